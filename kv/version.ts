@@ -52,3 +52,6 @@ export const coordinationQuotaSince = 8;
 
 /** Clients that poll for a lock get a turn in its queue; see `kv/state/locks.ts`. */
 export const pollingTurnsSince = 8;
+
+/** A recovered group repairs the moves whose entries it has lost; see rule 12 of `kv/shards/machine/machine.ts`. */
+export const recoveredMovesSince = 9;

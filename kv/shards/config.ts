@@ -45,6 +45,7 @@ import {
 } from "../../raft/encoding/layout.ts";
 import { type KeptToken, type TokenCommand, TokenTable } from "../../raft/service/tokens.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
+import { isSameOrSuccessor, type ServerCluster } from "../../raft/service/client/cluster_scope.ts";
 
 /** Number of a group: 1 to 2^31; 0 means no group. */
 export type GroupId = number;
@@ -86,7 +87,7 @@ export interface Placement {
 export interface KnownGroup {
   /**
    * The id of the group's cluster. It is empty if the group's servers were not asked for their identity when the group
-   * joined.
+   * joined. A recovered or adopted group replaces it.
    */
   readonly clusterId: string;
   /** The addresses of the group's servers. For a group that has left, these are the addresses at the time it left. */
@@ -162,6 +163,8 @@ export type ShardRefusal =
   | { readonly kind: "silentReceiver"; readonly group: GroupId; readonly problem: string }
   /** The shards that a group would own exceed its quota. */
   | { readonly kind: "fullReceiver"; readonly group: GroupId; readonly bytes: number; readonly quotaBytes: number }
+  /** A group that would receive shards may need cluster `version` for them, and only its operator may switch to it. */
+  | { readonly kind: "outdatedReceiver"; readonly group: GroupId; readonly version: number }
   /** There is no shard with that number. */
   | { readonly kind: "unknownShard"; readonly shard: number }
   /** The requested change to the access tokens is invalid. */
@@ -252,11 +255,12 @@ export function lastGivenUpAt({ known }: Pick<ShardConfiguration, "known">): num
   return Math.max(0, ...Object.values(known).map(({ givenUpAt }) => givenUpAt));
 }
 
-/** Adds groups. `clusterIds` holds the ids of their clusters, where known. */
+/** Adds groups. `clusterIds` holds the ids of their clusters, where known, and `origins` their predecessors. */
 export function join(
   configuration: ShardConfiguration,
   joining: Groups,
   clusterIds: Readonly<Record<GroupId, string>> = {},
+  origins: Readonly<Record<GroupId, ServerCluster["origin"]>> = {},
 ): ShardChange {
   const ids = groupsOf({ groups: joining });
   if (ids.length === 0) return { kind: "noGroups" };
@@ -264,7 +268,8 @@ export function join(
   for (const group of ids) {
     const servers = joining[group] ?? [];
     const clusterId = clusterIds[group] ?? "";
-    const problem = joinProblem(configuration, group, servers) ?? identityProblem(configuration, group, clusterId);
+    const problem = joinProblem(configuration, group, servers) ??
+      identityProblem(configuration, group, { clusterId, origin: origins[group] });
     if (problem !== null) return problem;
     known[group] = { clusterId: clusterId || (known[group]?.clusterId ?? ""), servers, givenUpAt: 0 };
   }
@@ -354,11 +359,11 @@ function joinProblem({ groups }: Placement, group: GroupId, servers: readonly st
 }
 
 /** Returns why a group cannot rejoin under a number that was used before; null if it can. */
-function identityProblem({ known }: ShardConfiguration, group: GroupId, clusterId: string): ShardRefusal | null {
+function identityProblem({ known }: ShardConfiguration, group: GroupId, cluster: ServerCluster): ShardRefusal | null {
   const before = known[group];
   if (before === undefined) return null;
   if (before.givenUpAt > 0) return { kind: "givenUp", group };
-  const isOther = before.clusterId !== "" && clusterId !== "" && before.clusterId !== clusterId;
+  const isOther = cluster.clusterId !== "" && !isSameOrSuccessor(cluster, before.clusterId);
   return isOther ? { kind: "usedNumber", group } : null;
 }
 

@@ -69,6 +69,7 @@ export const nodeEvents = {
   ],
   callRanTwice: ["warn", "The log or a snapshot shows that an earlier release executed a call of replicate() twice."],
   writeDropped: ["warn", "A write that a crash had interrupted was dropped at startup."],
+  shardLost: ["warn", "A group continues without the data of a shard, after a recovery or `give-up`."],
   damageFound: ["warn", "Files in the data directory were damaged."],
 
   outdated: ["error", "The cluster uses a newer version than this node supports."],

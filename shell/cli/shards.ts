@@ -39,7 +39,7 @@ const controllerOptions = [
 
 const reassignOptions = [
   ...controllerOptions,
-  ["--force", "Proceed even if a receiving group does not answer or lacks the capacity"],
+  ["--force", "Proceed even if a receiving group does not answer or cannot take the shards"],
 ] as const;
 
 /** The `shards` commands. */
@@ -122,7 +122,7 @@ export const shardCommands: readonly Command<Output>[] = [
     arguments: "<group:integer> <addresses:string>",
     description: "Add a running group, and wait until it has its share of the shards.",
     options: [
-      ...controllerOptions,
+      ...reassignOptions,
       ["--shards <count:integer>", "Number of shards, set when the first group joins; 256 by default"],
       ["--hash-tags", "Keep keys with the same {tag} in one shard; set when the first group joins"],
     ],
@@ -133,7 +133,10 @@ export const shardCommands: readonly Command<Output>[] = [
         shardCount: flags.integer("shards", 1, maxShards),
         hashTags: flags.isSet("hashTags"),
       };
-      await changeShards(target, (controller, limits) => controller.join(groups, limits));
+      await changeShards(
+        target,
+        (controller, limits) => controller.join(groups, { ...limits, force: flags.isSet("force") }),
+      );
     },
   },
   {

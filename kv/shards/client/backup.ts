@@ -324,7 +324,9 @@ export async function restoreShardsBackup(
     if (!hasJoined) await change(controller.join({ [backupGroup]: [address] }, limits));
     else if (!stored.includes(address)) await change(controller.relocate(backupGroup, stored, [address], limits));
     const joining = Object.entries(groups).filter(([group]) => !Object.hasOwn(initial.groups, group));
-    if (joining.length > 0) await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting }));
+    if (joining.length > 0) {
+      await change(controller.join(Object.fromEntries(joining), { ...limits, onWaiting, force: true }));
+    }
     if (!hasJoined || Object.hasOwn(initial.groups, backupGroup)) {
       await change(controller.leave([backupGroup], { ...limits, force: true }));
     }

@@ -32,7 +32,7 @@ import {
 } from "../controller/configurations.ts";
 import { ControllerChoice, type FoundStore } from "./controller_choice.ts";
 import { receiverRefusal } from "./receivers.ts";
-import { identityFrom, introductionsOf, relocate } from "../server/addresses.ts";
+import { identityFrom, type Introduction, introductionsOf, relocate } from "../server/addresses.ts";
 import {
   type GroupReport,
   type GroupWait,
@@ -66,6 +66,7 @@ import {
 import { newStoreId } from "../store_identity.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import type { Network } from "../../../raft/ports/network.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { type TokenCommand } from "../../../raft/service/tokens.ts";
 import { callKinds, checkOf, checks, clerkKinds } from "../../client/checks.ts";
@@ -86,7 +87,7 @@ export interface ShardControllerOptions extends ClerkOptions {
 }
 
 /** Settings of a join. */
-export interface JoinOptions extends CallOptions {
+export interface JoinOptions extends ReassignOptions {
   /**
    * Whether to check each group's servers before the group joins. A majority of them must respond, and must belong to
    * that group and to this sharded store. The default is true. Without the check, a group with wrong addresses can
@@ -97,12 +98,13 @@ export interface JoinOptions extends CallOptions {
   readonly onWaiting?: (waits: readonly GroupWait[]) => void;
 }
 
-/** Settings of a change that gives shards to groups that have joined earlier. */
+/** Settings of a change that gives shards to groups. */
 export interface ReassignOptions extends CallOptions {
   /**
    * Whether to skip the check of the receiving groups; false by default. Without `force`, the change is refused with
-   * "silentReceiver" if one of them does not answer, and with "fullReceiver" if the shards exceed its quota. Groups
-   * that joined with `asksServers: false` are not checked.
+   * "silentReceiver" if one of them does not answer, with "fullReceiver" if the shards exceed its quota, and with
+   * "outdatedReceiver" if they may need a cluster version that its `upgradeAfterMs: Infinity` holds back. Groups that
+   * join with `asksServers: false` are not checked.
    */
   readonly force?: boolean;
 }
@@ -131,7 +133,12 @@ const controllerCheck = checkOf<ShardControllerOptions>({ shardCount: "number", 
 /** Callers often pass the same options to a change and then to `settled`, so `onWaiting` is accepted and ignored. */
 const shared = { ignored: ["onWaiting"] };
 const callCheck = checkOf<CallOptions>(callKinds, shared);
-const joinCheck = checkOf<JoinOptions>({ ...callKinds, asksServers: "boolean", onWaiting: "function" });
+const joinCheck = checkOf<JoinOptions>({
+  ...callKinds,
+  force: "boolean",
+  asksServers: "boolean",
+  onWaiting: "function",
+});
 const reassignCheck = checkOf<ReassignOptions>({ ...callKinds, force: "boolean" }, shared);
 const leaveCheck = checkOf<LeaveOptions>({ ...callKinds, force: "boolean", needsSuccessor: "boolean" }, shared);
 const settleCheck = checkOf<SettleOptions>({ ...callKinds, shards: "array", onWaiting: "function" });
@@ -170,6 +177,7 @@ export class ShardController implements AsyncDisposable {
   readonly #choice: ControllerChoice;
   readonly #newClerk: () => Clerk;
   readonly #clerk: Clerk;
+  readonly #network: Network;
   readonly #connections: Connections;
   readonly #statusTimeoutMs: number;
   readonly #timeoutMs: number;
@@ -194,6 +202,7 @@ export class ShardController implements AsyncDisposable {
     this.#clerk = this.#newClerk();
     const { attemptTimeoutMs = defaultStatusTimeoutMs } = options;
     const network = networkWith(options.tls, options.network ?? realPlatform.network);
+    this.#network = network;
     this.#statusTimeoutMs = attemptTimeoutMs;
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
     this.#connections = new Connections({ network, clock: this.#clerk.clock, connectTimeoutMs: attemptTimeoutMs });
@@ -208,7 +217,8 @@ export class ShardController implements AsyncDisposable {
     for (const servers of Object.values(groups)) {
       joinCheck.assertArguments("join()", { "a group": [servers, "strings"] });
     }
-    const limits = this.#shared(options);
+    const { force = false, ...rest } = options;
+    const limits = this.#shared(rest);
     if (options.asksServers === false) {
       return await this.#change((latest) => join(this.#checked(latest), groups), limits);
     }
@@ -222,7 +232,12 @@ export class ShardController implements AsyncDisposable {
     }
     const identities = await this.#identitiesOf(groups, before ?? await this.#latest(limits), limits);
     if ("kind" in identities) return identities;
-    return await this.#change((latest) => join(this.#checked(latest), groups, identities.clusterIds), limits);
+    const { clusterIds, origins } = identities;
+    return await this.#reassign(
+      (latest) => join(this.#checked(latest), groups, clusterIds, origins),
+      { force },
+      limits,
+    );
   }
 
   /**
@@ -484,20 +499,22 @@ export class ShardController implements AsyncDisposable {
   /** Makes a change once the groups that receive shards have confirmed that they can take them. */
   #reassign(
     change: (configuration: ShardConfiguration) => ShardChange,
-    options: ReassignOptions,
+    { force = false, ...rest }: ReassignOptions,
+    limits: SharedDeadline<CallOptions> = this.#shared(rest),
   ): Promise<ShardChange> {
-    const { force = false, ...rest } = options;
-    const limits = this.#shared(rest);
+    const { clock } = this.#clerk;
+    const asking = { network: this.#network, clock, timeoutMs: this.#statusTimeoutMs };
     // Leave time to report the refusal instead of a timeout.
     const waiting = { ...limits, timeoutMs: Math.min(receiverWaitMs, limits.timeoutMs / 2) };
     return this.#change(async (before) => {
       const outcome = change(before);
       if (force || outcome.kind !== "changed") return outcome;
       for (;;) {
-        const refusal = await receiverRefusal(before, outcome.configuration, this.#connections, this.#statusTimeoutMs);
-        if (refusal?.kind !== "silentReceiver" || await sleepBetweenPolls(waiting, this.#clerk.clock)) {
-          return refusal ?? outcome;
-        }
+        const refusal = await receiverRefusal(before, outcome.configuration, this.#connections, asking);
+        if (refusal?.kind !== "silentReceiver") return refusal ?? outcome;
+        // A joining group serves only when it has applied all earlier configurations, which may take long.
+        const isJoining = !Object.hasOwn(before.groups, refusal.group);
+        if (await sleepBetweenPolls(isJoining ? limits : waiting, clock)) return refusal;
       }
     }, limits);
   }
@@ -563,8 +580,9 @@ export class ShardController implements AsyncDisposable {
     groups: Groups,
     configuration: ShardConfiguration | null,
     limits: SharedDeadline<JoinOptions>,
-  ): Promise<{ readonly clusterIds: Readonly<Record<GroupId, string>> } | ShardRefusal> {
+  ): Promise<{ clusterIds: Record<GroupId, string>; origins: Record<GroupId, Introduction["origin"]> } | ShardRefusal> {
     const clusterIds: Record<GroupId, string> = {};
+    const origins: Record<GroupId, Introduction["origin"]> = {};
     const { clock } = this.#clerk;
     const notify = notifierOf(limits, clock);
     for (const group of groupsOf({ groups })) {
@@ -582,6 +600,7 @@ export class ShardController implements AsyncDisposable {
         const identity = identityFrom(group, introductions, configuration?.store ?? null);
         if (typeof identity === "string") {
           clusterIds[group] = identity;
+          origins[group] = introductions.find(({ status }) => status !== null)?.origin;
           break;
         }
         if (identity.kind !== "silentGroup") return identity;
@@ -590,7 +609,7 @@ export class ShardController implements AsyncDisposable {
         if (await sleepBetweenPolls(limits, clock)) return identity;
       }
     }
-    return { clusterIds };
+    return { clusterIds, origins };
   }
 
   #shared<Options extends CallOptions>(options: Options): SharedDeadline<Options> {

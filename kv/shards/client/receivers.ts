@@ -4,44 +4,61 @@
  *
  * @module
  */
-import { kvStatusOf } from "../../protocol.ts";
-import { clusterNameOf, type GroupId, noGroup, type ShardConfiguration, type ShardRefusal } from "../config.ts";
+import { type KvStatus, kvStatusOf } from "../../protocol.ts";
+import { idempotencyKeysSince } from "../../version.ts";
+import { clusterNameOf, copyAfter, type GroupId, type ShardConfiguration, type ShardRefusal } from "../config.ts";
 import type { Connections } from "../connections.ts";
 import { type GroupReport, reportOf, silenceOf } from "../machine/status.ts";
 import { isDone } from "../protocol.ts";
 import { arrayFrom } from "../../../raft/encoding/fields.ts";
+import { MembersClient, type MembersClientOptions } from "../../../raft/mod.ts";
 import { statusRequest } from "../../../raft/service/protocol.ts";
 import { statusFromCbor } from "../../../raft/service/status.ts";
+
+/** The highest cluster version that a group may need to read a shard; see `HostedShard.restoredSince`. */
+const newestShardFormat = idempotencyKeysSince;
 
 /** Returns why a group cannot take the shards that `next` gives it; null if all can. */
 export async function receiverRefusal(
   before: ShardConfiguration,
   next: ShardConfiguration,
   connections: Connections,
-  timeoutMs: number,
+  options: MembersClientOptions & { readonly timeoutMs: number },
 ): Promise<ShardRefusal | null> {
-  // A group that joined with `asksServers: false` has no cluster id, and need not be running.
-  const isChecked = (group: GroupId): boolean => (before.known[group]?.clusterId ?? "") !== "";
-  const moving = [...next.shards.keys()].filter((shard) => next.shards[shard] !== before.shards[shard]);
-  const receivers = new Set(moving.map((shard) => next.shards[shard] ?? noGroup).filter(isChecked));
-  if (receivers.size === 0) return null;
-  const asked = [...new Set([...before.shards, ...receivers])];
-  const reports = await Promise.all(asked.map((group) => reportOf(before, group, connections, timeoutMs)));
+  const { timeoutMs } = options;
+  const moves = next.shards.flatMap((to, shard) => {
+    const from = copyAfter(before, shard)?.group ?? to;
+    // A group that joined with `asksServers: false` has no cluster id, and need not be running.
+    return from === to || !next.known[to]?.clusterId ? [] : [{ from, to }];
+  });
+  if (moves.length === 0) return null;
+  const asked = [...new Set([...before.abandoned ?? before.shards, ...moves.map(({ to }) => to)])];
+  const reports = await Promise.all(asked.map(async (group) => {
+    const report = await reportOf(next, group, connections, timeoutMs);
+    const address = next.known[group]?.servers[report.servers.indexOf(report.latest)] ?? "";
+    return { ...report, address, status: report.latest && await statusAt(group, address, connections, timeoutMs) };
+  }));
   const sizes = sizesOf(reports);
-  for (const report of reports.filter(({ group }) => receivers.has(group))) {
-    const { group, latest, servers } = report;
-    const address = before.known[group]?.servers[servers.indexOf(latest)] ?? "";
-    const quotaBytes = latest?.isServing ? await quotaAt(group, address, connections, timeoutMs) : null;
-    if (quotaBytes === null) {
+  for (const report of reports) {
+    const { group, latest, address, status } = report;
+    const formerOwners = new Set(moves.filter(({ to }) => to === group).map(({ from }) => from));
+    const sources = reports.filter((other) => formerOwners.has(other.group));
+    if (sources.length === 0) continue;
+    if (status === null || !latest?.isServing) {
       const problem = silenceOf(report) || latest?.problem || "it has no leader that is serving requests";
       return { kind: "silentReceiver", group, problem };
     }
     const bytesIn = ({ shards }: ShardConfiguration): number =>
       shards.reduce((sum, owner, shard) => owner === group ? sum + (sizes.get(shard) ?? 0) : sum, 0);
-    const bytes = bytesIn(next);
+    const [bytes, { quotaBytes }] = [bytesIn(next), status];
     if (quotaBytes > 0 && bytes > Math.max(quotaBytes, bytesIn(before))) {
       return { kind: "fullReceiver", group, bytes, quotaBytes };
     }
+    const version = Math.min(newestShardFormat, Math.max(...sources.map((one) => one.status?.clusterVersion ?? 0)));
+    if (status.clusterVersion >= version || status.version < version) continue;
+    // Without an answer, the change proceeds: the group itself never switches against its setting.
+    const upgrade = await new MembersClient([address], options).upgradeStatus().catch(() => null);
+    if (upgrade?.isManual) return { kind: "outdatedReceiver", group, version };
   }
   return null;
 }
@@ -55,14 +72,14 @@ function sizesOf(reports: readonly GroupReport[]): ReadonlyMap<number, number> {
   return sizes;
 }
 
-/** Returns a group's quota in bytes, which is 0 if it reports none. Returns null if the server does not answer. */
-async function quotaAt(
+/** Returns the status of a group's server, or null if it does not answer. */
+async function statusAt(
   group: GroupId,
   address: string,
   connections: Connections,
   timeoutMs: number,
-): Promise<number | null> {
+): Promise<KvStatus | null> {
   const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, statusRequest, timeoutMs);
   if (reply === null || !isDone(reply)) return null;
-  return kvStatusOf(statusFromCbor(arrayFrom(reply, "a reply")[1] ?? null)).quotaBytes;
+  return kvStatusOf(statusFromCbor(arrayFrom(reply, "a reply")[1] ?? null));
 }

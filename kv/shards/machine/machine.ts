@@ -75,8 +75,14 @@
  *    The shard is frozen at once if it has no next owner, or if the group is given up. It is also frozen by a disaster
  *    recovery, which may have lost the "freeze" command, or even the arrival, of a shard that has since moved on.
  *
- * The rules leave one case open. An operator may give up a group that is only partitioned and still has a leader. Until
- * that group learns that it was given up, it keeps serving the clients that can reach it.
+ * **A recovered or adopted group is a new cluster**, and the servers of the former cluster may return.
+ * 11. Before the new cluster serves, it *registers*: it writes a configuration with its cluster id. The former cluster
+ *    refuses that configuration, so by rule 6 it never serves again.
+ * 12. The lost entries may have installed a copy, changed the shard, and had the copy dropped. So at its registration,
+ *    the group turns every copy that it still awaits into a replacement.
+ *
+ * The rules leave one case open. An operator may give up or recover a group that is only partitioned and still has a
+ * leader. Until that leader reaches the controller, it keeps serving the clients that can reach it.
  *
  * @module
  */
@@ -86,7 +92,7 @@ import { historiesPerGroup } from "../../state/watches.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import { type KvQuery } from "../../operations/queries.ts";
 import type { KvMachineOptions } from "../../machine/machine.ts";
-import { lockQueuesSince } from "../../version.ts";
+import { lockQueuesSince, recoveredMovesSince } from "../../version.ts";
 import {
   type CopyChunk,
   type CopyName,
@@ -335,9 +341,15 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
    * See `StateMachine.recovered` and rule 10. Copies of reassigned shards are unaffected, because they never change.
    */
   recovered(clusterTimeMs: number): void {
+    // A leaving shard may have issued numbers in the lost entries too. Earlier versions did not skip those.
+    if (this.#clusterVersion < recoveredMovesSince) this.#freezeReassigned();
+    for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
+    this.#freezeReassigned();
+  }
+
+  #freezeReassigned(): void {
     for (const leaving of this.#state.leaving.values()) this.#freeze(leaving);
     for (const incoming of this.#state.gaining.values()) incoming.freezeOnArrival();
-    for (const hosted of this.#state.serving.values()) hosted.skipNumbers(clusterTimeMs);
   }
 
   /** See `StateMachine.timeStepped`. Only served shards are affected. */
@@ -514,6 +526,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
       return { kind: "refused", reason: "otherStore" };
     }
     state.configuration = next;
+    const isRegistration = before?.known[this.group]?.clusterId !== next.known[this.group]?.clusterId;
+    if (isRegistration && this.#clusterVersion >= recoveredMovesSince) {
+      this.#freezeReassigned();
+      for (const incoming of state.gaining.values()) incoming.expectReplacements(next.number);
+    }
     if (before !== null && before.abandoned !== null && state.keepsVersions) this.#nameNextOwners(before.number, next);
     for (const [shard, owner] of next.shards.entries()) {
       const wasMine = before?.shards[shard] === this.group;

@@ -195,7 +195,7 @@ type ChunkOutcome =
 /** A shard that this group owns and is still fetching. */
 export class GainingShard {
   /** The copy that the shard is fetched from. */
-  readonly source: CopySource;
+  source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
   /** The cluster version that the copy needs, if a chunk was refused for lack of it; otherwise 0. Not replicated. */
@@ -259,6 +259,15 @@ export class GainingShard {
       if (change.kind === "reassigned") {
         this.later[at] = { kind: "reassigned", frozenAt: change.frozenAt, to: change.to };
       }
+    }
+  }
+
+  /** Treats all awaited copies as replacements, chosen in configuration `since`: they may be outdated or gone. */
+  expectReplacements(since: number): void {
+    this.source = { ...this.source, since };
+    for (const [at, change] of this.later.entries()) {
+      if (change.kind !== "gained" || change.source === null) continue;
+      this.later[at] = { kind: "gained", source: { ...change.source, since } };
     }
   }
 

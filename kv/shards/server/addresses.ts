@@ -17,6 +17,7 @@ import {
 } from "../config.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../protocol.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
+import type { ServerCluster } from "../../../raft/service/client/cluster_scope.ts";
 import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 
 /** A server's answer to the query for its identity, or the reason why there is no answer. */
@@ -31,6 +32,8 @@ export interface Introduction {
   readonly isOther: boolean;
   /** The highest cluster version that the server supports, if it has answered. */
   readonly version?: number;
+  /** The predecessors of the server's cluster, if it has answered. */
+  readonly origin?: ServerCluster["origin"];
 }
 
 /** Queries all servers of a group concurrently for their identity. */
@@ -42,9 +45,9 @@ export async function introductionsOf(
 ): Promise<Introduction[]> {
   return await Promise.all(servers.map(async (address): Promise<Introduction> => {
     const destination = { address, clusterName: clusterNameOf(group) };
-    let version: number;
+    let version: number, origin: ServerCluster["origin"];
     try {
-      ({ version } = (await connections.open(destination)).client.server);
+      ({ version, origin } = (await connections.open(destination)).client.server);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       return { address, status: null, reason, isOther: error instanceof RpcConnectError && error.kind === "refused" };
@@ -52,7 +55,7 @@ export async function introductionsOf(
     const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
     if (reply === null) return { address, status: null, reason: `${address} does not answer`, isOther: false };
     try {
-      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false, version };
+      return { address, status: groupStatusFromReply(reply), reason: "", isOther: false, version, origin };
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
       return {
@@ -125,4 +128,13 @@ export function relocate(
     groups: Object.hasOwn(groups, group) ? { ...groups, [group]: servers } : groups,
     known: { ...all, [group]: { ...known, servers } },
   });
+}
+
+/** Records that the cluster `clusterId` has taken over a group. Like {@link relocate}, refuses if there are no groups. */
+export function register(configuration: ShardConfiguration, group: GroupId, clusterId: string): ShardChange {
+  const { groups, known: { [group]: known }, known: all } = configuration;
+  if (known === undefined) return { kind: "unknownGroup", group };
+  if (Object.keys(groups).length === 0) return { kind: "noGroups" };
+  if (known.givenUpAt > 0 || known.clusterId === clusterId) return { kind: "unchanged", configuration };
+  return next(configuration, configuration.shards, { known: { ...all, [group]: { ...known, clusterId } } });
 }

@@ -22,6 +22,7 @@ import {
   writeOf,
 } from "../controller/configurations.ts";
 import type { Connections } from "../connections.ts";
+import { register } from "./addresses.ts";
 import { type GroupLeader, Pause } from "./mover.ts";
 import {
   controllerClusterName,
@@ -38,6 +39,7 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { OpenedRaft } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
 import type { Network } from "../../../raft/ports/network.ts";
+import { isSameOrSuccessor } from "../../../raft/service/client/cluster_scope.ts";
 import type { Connect } from "../../../raft/service/client/options.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
@@ -150,6 +152,9 @@ export interface WatchOptions {
 
 const otherStore = "its controller belongs to another sharded store";
 
+const superseded = "a recovered or adopted cluster has taken over this group. " +
+  "Start these servers on empty directories, and add them to that cluster";
+
 const changedWithoutGroup =
   "accepted a configuration change before this group could report its own configuration. As a result, the group no " +
   "longer has any shards. To reuse its servers, start them on empty directories, with a group number that was never used";
@@ -224,6 +229,7 @@ export class ConfigurationWatch {
           if (difference !== "") return difference;
         }
         if (newest === null || newest <= (configuration?.number ?? -1)) {
+          if (configuration !== null && await this.#register(configuration)) continue;
           if (configuration !== null) await this.#open(term);
           return "";
         }
@@ -242,6 +248,21 @@ export class ConfigurationWatch {
       }
       throw error;
     }
+  }
+
+  /**
+   * Registers a recovered or adopted cluster; see rule 11 of `shards/machine/machine.ts`. Returns whether there is now
+   * a newer configuration to apply.
+   */
+  async #register(configuration: ShardConfiguration): Promise<boolean> {
+    const { machine, members, controller, askTimeoutMs } = this.#options;
+    const change = register(configuration, machine.group, members.clusterId);
+    if (!members.isContinuation || change.kind !== "changed") return false;
+    await controller.change(
+      (latest) => latest.number === configuration.number ? change : { kind: "unchanged", configuration: latest },
+      { timeoutMs: 4 * askTimeoutMs },
+    );
+    return true;
   }
 
   /** Opens the group for a term. The same command sets the quota, so it is repeated when the quota should change. */
@@ -265,7 +286,8 @@ export class ConfigurationWatch {
     if (next === null) {
       return `its controller lacks configuration ${number}, and is waiting for other groups that have it`;
     }
-    const problem = this.#mismatch(next);
+    const problem = this.#mismatch(configuration, next);
+    if (problem === superseded) await this.#close(problem);
     if (problem !== "") return problem;
     const isScoped = leader.clusterVersion >= scopedShardsSince;
     // A recovered group may have applied this configuration before, and handed the shards over, in entries that are
@@ -334,13 +356,16 @@ export class ConfigurationWatch {
     this.#answered = answered;
   }
 
-  /** Returns why this group must not apply a configuration, or an empty string if it may. */
-  #mismatch({ store, known }: ShardConfiguration): string {
-    const { machine, members } = this.#options;
-    const { group, state: { configuration } } = machine;
+  /** Returns why this group must not apply the configuration after its own, or an empty string if it may. */
+  #mismatch(configuration: ShardConfiguration | null, { store, known }: ShardConfiguration): string {
+    const { machine: { group }, members: { clusterId, options } } = this.#options;
     if (configuration !== null && configuration.store !== store) return otherStore;
     const expected = known[group]?.clusterId ?? "";
-    if (expected === "" || expected === members.clusterId) return "";
+    if (isSameOrSuccessor({ clusterId, origin: options.meta.meta.origin ?? undefined }, expected)) return "";
+    const before = configuration?.known[group]?.clusterId ?? "";
+    if (before === clusterId) return superseded;
+    // This cluster has the group's log, and has yet to register. It replaces earlier recoveries from that log.
+    if (before !== "") return "";
     return `another group had number ${group}: start this group with a number that was never used`;
   }
 }

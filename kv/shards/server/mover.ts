@@ -50,6 +50,7 @@ import {
   groupStatusRequest,
   isDone,
 } from "../protocol.ts";
+import type { OpenedRaft } from "../../../raft/embed/open.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
@@ -68,6 +69,8 @@ interface MoverOptions {
   readonly pollMs: number;
   /** Timeout of a request to another group's server, in milliseconds. */
   readonly askTimeoutMs: number;
+  readonly members: Pick<OpenedRaft["members"], "isContinuation">;
+  readonly tell: OpenedRaft["tell"];
   /** Called on an error that no retry can solve: the node must stop. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -115,7 +118,7 @@ export class Mover {
     const waiting = [...machine.state.gaining.values()].find((incoming) => this.#awaitsUpgrade(incoming));
     if (waiting !== undefined) {
       const what = waiting.neededVersion === keyTtlsSince ? "keys with a TTL" : "idempotency keys or results";
-      return `an arriving shard has ${what}, which need cluster version ${waiting.neededVersion}: upgrade and start all its servers`;
+      return `an arriving shard has ${what}, which need cluster version ${waiting.neededVersion}: upgrade and start all its servers, and finish the upgrade`;
     }
     return this.#memoryProblem;
   }
@@ -187,7 +190,8 @@ export class Mover {
       yield { group: obligation.group, name: `drop ${key}`, run: () => this.#drop(obligation) };
     }
     for (const [key, copy] of frozen) {
-      if (!isGivenUp(configuration, copy.to)) continue;
+      // A recovered group may have lost the entry that dropped the copy, and nobody will ask again.
+      if (!isGivenUp(configuration, copy.to) && !this.#options.members.isContinuation) continue;
       const owner = configuration.shards[copy.shard] ?? noGroup;
       yield { group: owner, name: `release ${key}`, run: () => this.#release(copy, owner, configuration) };
     }
@@ -239,6 +243,9 @@ export class Mover {
       // A damaged copy concerns only its shard. After any other failure, pause instead of freezing the next shard.
       if (result?.kind === "refused" && result.reason === "damaged") return "later";
       if (result?.kind !== "accepted") return "silent";
+      if (answer === "gone") {
+        this.#options.tell?.("shardLost", `The copy of shard ${shard} is lost; import missing keys from a backup`);
+      }
     }
     return "done";
   }
@@ -328,7 +335,7 @@ export class Mover {
   }
 
   /**
-   * Drops a copy that this group has kept for a group that was given up. The shard's current owner may need the copy as
+   * Drops a copy whose next owner may never ask for that. The shard's current owner may still need the copy, perhaps as
    * a replacement, so this step succeeds only once that owner serves the shard.
    */
   async #release({ shard, frozenAt }: FrozenCopy, owner: GroupId, newest: ShardConfiguration): Promise<StepOutcome> {
@@ -388,10 +395,12 @@ const submitTimeoutMs = 5_000;
 /** Submits the group's internal commands while this server is the leader. */
 export class GroupLeader {
   readonly #replica: GroupReplica;
+  readonly #isUpgradeManual: boolean;
   readonly #stop = new AbortController();
 
-  /** `replica` is the group's replicated machine. */
-  constructor(replica: GroupReplica) {
+  /** `replica` is the group's replicated machine. See `ShardServerOptions` for `upgradeAfterMs`. */
+  constructor(replica: GroupReplica, upgradeAfterMs?: number) {
+    this.#isUpgradeManual = upgradeAfterMs === Infinity;
     this.#replica = replica;
   }
 
@@ -415,9 +424,9 @@ export class GroupLeader {
     return this.#replica.node.clusterVersion;
   }
 
-  /** See `ReplicatedStateMachine.raiseVersion`. */
+  /** Raises the cluster version without a delay, unless only the operator may do that. */
   raiseVersion(version: number): Promise<VersionObstacle | null> {
-    return this.#replica.raiseVersion(version);
+    return this.#replica.raiseVersion(version, this.#isUpgradeManual ? Infinity : 0);
   }
 
   /** Aborts {@link stopped}. Call this when the server stops. */

@@ -153,7 +153,8 @@ export class ShardServer implements AsyncDisposable {
       nodeId: opened.id,
     });
     this.#connections = new Connections({ clock, network, connectTimeoutMs: askTimeoutMs, nodeId: opened.id });
-    const [controller, connections, leader] = [this.#controller, this.#connections, new GroupLeader(replica)];
+    const [controller, connections] = [this.#controller, this.#connections];
+    const leader = new GroupLeader(replica, options.upgradeAfterMs);
     const onFailed = (error: unknown): void => replica.node.fail(error);
     const common = { machine, leader, connections, clock, pollMs };
     this.#leader = leader;
@@ -162,7 +163,7 @@ export class ShardServer implements AsyncDisposable {
     const watching = { ...common, id: this.id, controller, members, quota, askTimeoutMs, tell };
     this.#watch = new ConfigurationWatch(watching);
     this.#addresses = new AddressWatch(watching);
-    this.#mover = new Mover({ ...common, configurations: controller, askTimeoutMs, onFailed });
+    this.#mover = new Mover({ ...watching, configurations: controller, onFailed });
     opened.metrics?.onRead(({ moveBlocked }) => moveBlocked.set(this.#mover.blockage !== ""));
     this.#leaseExpirer = startLeaseExpirer(machine, replica, opened.clock);
     this.#versions = new VersionUpgrader({

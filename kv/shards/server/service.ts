@@ -305,6 +305,9 @@ export class GroupService {
     if (!("hosted" in copy)) return this.#freeze(request, respond);
     const chunk = this.#copies.read(copy, offset);
     if (chunk !== null) return respond(chunkReply(chunk));
+    // After a recovery, the copy may be shorter than what was already sent. An early end makes the receiver start over.
+    const end = { shard, frozenAt, offset, bytes: new Uint8Array(0), isLast: true };
+    if (this.#options.node.opened.members.isContinuation) return respond(chunkReply(end));
     respond(refusalReply({ kind: "unavailable", message: `shard ${shard} has no data at offset ${offset}` }));
   }
 

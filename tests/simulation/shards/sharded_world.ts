@@ -16,6 +16,7 @@ import {
   stateOfShards,
 } from "../../../kv/shards/client/backup.ts";
 import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
+import type { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
 import { openSnapshot } from "../../../raft/node/state_machine.ts";
@@ -247,6 +248,14 @@ export class ShardedWorld {
     process.kill();
     this.#isRestoring = false;
     for (const name of this.controllerNames) this.start(name);
+  }
+
+  /** Kills a server, runs an offline command such as `recoverDataDirectory` on its directory, and restarts it. */
+  async runOffline(name: string, command: typeof recoverDataDirectory): Promise<void> {
+    this.kill(name);
+    await command("data", this.#simulation.process(name).start());
+    this.kill(name);
+    this.start(name);
   }
 
   /** Turns off all machines of a group until {@link turnOn} is called. */
