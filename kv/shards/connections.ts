@@ -12,7 +12,7 @@ import { RpcClient } from "../../raft/wire/rpc_client.ts";
 interface ConnectionsOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** Timeout for connecting, including the handshake, in milliseconds. */
+  /** Timeout for connecting, in milliseconds. It includes the handshake if `reconnectMs` is set. */
   readonly connectTimeoutMs: number;
   /** See `DialTiming.reconnectMs`. */
   readonly reconnectMs?: number;
@@ -156,6 +156,8 @@ export class Connections {
       // A chunk of a shard may take any time, as long as its bytes keep arriving.
       ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
+      // A single attempt must give up on a dead host soon, but TLS and the hello take two more round trips.
+      ...reconnectMs === undefined && { handshakeTimeoutMs: 1.5 * connectTimeoutMs },
       reconnectMs,
       signal: this.#closing.signal,
       onClosed: (reason) => {

@@ -48,6 +48,8 @@ export interface DialTiming {
   readonly firstIp?: number | undefined;
   /** Called when a host has accepted the connection. If this is set, `timeoutMs` starts again for the handshake. */
   readonly onReached?: (() => void) | undefined;
+  /** If set, this timeout replaces the rest of `timeoutMs` when a host has accepted the connection. */
+  readonly handshakeTimeoutMs?: number | undefined;
 }
 
 /** Options of {@link dial}. */
@@ -84,7 +86,7 @@ export type DialOutcome =
  * reason.
  */
 export async function dial(network: Network, address: string, options: DialOptions): Promise<DialOutcome> {
-  const { clock, timeoutMs, lookupTimeoutMs, signal } = options;
+  const { clock, timeoutMs, lookupTimeoutMs, handshakeTimeoutMs, signal } = options;
   signal?.throwIfAborted();
   const attempt = new AbortController();
   let hasEnded = false;
@@ -108,11 +110,12 @@ export async function dial(network: Network, address: string, options: DialOptio
         timer = abortAfter(timeoutMs + (ips.length === 0 && problem !== "" ? lookupTimeoutMs : 0));
       }
     }
-    const onReached = options.onReached && ((): void => {
+    const onReached = (): void => {
+      if (options.onReached === undefined && handshakeTimeoutMs === undefined) return;
       timer.cancel();
-      if (!hasEnded) timer = abortAfter(timeoutMs);
+      if (!hasEnded) timer = abortAfter(handshakeTimeoutMs ?? timeoutMs);
       options.onReached?.();
-    });
+    };
     const dialler = new Dialler(network, address, { ...options, onReached });
     const outcome = await (ips.length > 1 ? dialler.tryAll(ips, attempt.signal) : dialler.try(ips[0], attempt.signal));
     if (outcome.kind !== "unreachable") return outcome;

@@ -32,3 +32,18 @@ Deno.test("shards: while the dial to a silent server continues, a client tries t
     assertEquals([...dials.values()].filter(({ length }) => length > 1), []);
   });
 });
+
+Deno.test("shards: a group joins and fetches its shards although a dial takes longer than a request may", async () => {
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 2 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    // A request may take 500 ms here, and a dial needs two round trips.
+    const latency = { minMs: 150, maxMs: 150 };
+    for (const other of [...world.clientNames, "g1-1"]) {
+      simulation.network.setLinkLatency("g2-1", other, latency);
+      simulation.network.setLinkLatency(other, "g2-1", latency);
+    }
+    assertEquals((await controller.join(world.groups(2), { timeoutMs: 5_000 })).kind, "changed");
+    await controller.settled(2, { timeoutMs: 5_000 });
+  });
+});
