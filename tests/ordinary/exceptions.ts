@@ -31,4 +31,16 @@ export const exceptions: readonly Exception[] = [
     factor: 2.4,
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
   },
+  {
+    cells: /^keyed\//,
+    checks: /^twin bytes$/,
+    factor: 1.5,
+    reason: "A keyed write first claims its idempotency key in a second shard, to detect reuse across shards.",
+  },
+  {
+    cells: /^keyed\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
+    checks: /^twin p99 put$/,
+    factor: 5,
+    reason: "It waits for up to three commits (session, claim and write), each of which may queue behind an fsync.",
+  },
 ];
