@@ -17,6 +17,12 @@
  * # The types of the public API: RELEASE_api.json.gz
  * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
  *
+ * # Its tests, which replace those of the previous release in `suite_long_test.ts`: RELEASE_tests.tgz
+ * deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT
+ *
+ * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
+ * deno task test:ordinary --record --checkout CHECKOUT
+ *
  * # Nodes and clients, for `tests/e2e/rolling_upgrade.ts` and `tests/e2e/mixed_cluster_long_test.ts`: RELEASE.js.gz
  * echo 'export * from "CHECKOUT/mod.ts";' > RELEASE.ts
  * deno bundle --minify --no-config --output RELEASE.js RELEASE.ts && gzip -9n RELEASE.js

@@ -1,0 +1,33 @@
+/**
+ * Runs the last release's tests, unedited, against this code. A failure means that a released behaviour has changed,
+ * even if today's copy of the test was adapted. `RELEASED_TESTS=kv/client/lock` selects files by a part of their path.
+ */
+import { assert, assertEquals } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { runSuite } from "./suite/run.ts";
+
+/** The tests that are expected to fail, each with the reason. A regression does not belong here. */
+const exceptions: Record<string, string> = {
+  "arguments: the tables cover every published function that has parameters":
+    "It checks the test's own tables against the repository's lists of names, and runs no product code.",
+  "shards: all shards of a group share one limit on the memory of sessions":
+    "Its harness lowers an internal threshold, which no entry point publishes.",
+  "versions: a new command is rejected until all members support it, while other commands succeed":
+    "Its harness throws the internal ShapeError, and this code does not recognize the release's copy of that class.",
+};
+
+Deno.test("releases: the tests of 0.3.0 pass unedited", async () => {
+  const filter = Deno.env.get("RELEASED_TESTS") ?? "";
+  const { count, failed, output } = await runSuite(
+    "70b3e3f3",
+    fileURLToPath(new URL("../..", import.meta.url)),
+    filter,
+  );
+  const unexpected = failed.filter((name) => !(name in exceptions));
+  if (unexpected.length > 0) console.log(output.slice(output.indexOf(" ERRORS ")));
+  assertEquals(unexpected, []);
+  assert(count >= (filter === "" ? 500 : 1), `Only ${count} tests ran`);
+  if (filter === "") {
+    assertEquals(Object.keys(exceptions).filter((name) => !failed.includes(name)), [], "Obsolete exceptions");
+  }
+});
