@@ -47,10 +47,11 @@ import { slowLookupMs } from "../../raft/ports/resolver.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import type { Connect, ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";
 import { askStatus } from "../../raft/service/status.ts";
+import type { Routes } from "../../raft/service/client/route.ts";
 import { FetchError, fetchView } from "../../raft/service/client/view_fetch.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";
 import { isWrongAddress } from "../../raft/wire/rpc_client.ts";
@@ -71,11 +72,11 @@ export interface StoreCallsOptions
   /** See {@link ClerkOptions}. */
   readonly random: Random;
   /**
-   * See `ServiceClientOptions`.
+   * Replaces the addresses; see `ServiceClient`.
    *
    * @internal
    */
-  readonly connectSpare?: Connect | undefined;
+  readonly routes?: Routes | undefined;
 }
 
 /** The operations that a Clerk without sessions may resend. */
@@ -111,7 +112,7 @@ export class StoreCalls extends KeyCalls {
       timeoutMs,
       attemptTimeoutMs,
       connect,
-      connectSpare: options.connectSpare,
+      routes: options.routes,
       onWaiting,
       sessions: this.#hasSessions,
       explain: callFailure,

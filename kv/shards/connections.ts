@@ -4,9 +4,10 @@
  * @module
  */
 import type { CborValue } from "../../raft/encoding/cbor.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
 import { isSameOrSuccessor } from "../../raft/service/client/cluster_scope.ts";
+import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
 interface ConnectionsOptions {
@@ -20,18 +21,6 @@ interface ConnectionsOptions {
   readonly token?: string | undefined;
   /** The member id of the node that opens the connections; clients omit it. */
   readonly nodeId?: string;
-}
-
-/** A shared connection. */
-export interface SharedConnection {
-  /** The server's address. */
-  readonly address: string;
-  /** Sends requests. Closing it fails the calls of all callers. */
-  readonly client: RpcClient;
-  /** When the last message arrived, in monotonic milliseconds. */
-  lastHeardMs: number;
-  /** Called when the connection has closed, after the outcomes of all calls have been delivered. */
-  readonly onClosed: Set<(reason: string) => void>;
 }
 
 /** A server of a group. */
@@ -53,15 +42,23 @@ interface Destination {
  */
 export type RequestFor = CborValue | ((version: number) => CborValue);
 
-/** If whole replies of this many bytes arrive within a timeout, the link is busy, and the next reply may be queued. */
-const largeReplyBytes = 4096;
+/** Returns `client`, or throws if its server is not in the destination's cluster. */
+export function expectCluster(client: RpcClient, { address, clusterId: expected = "" }: Destination): RpcClient {
+  if (isSameOrSuccessor(client.server, expected)) return client;
+  const { clusterId } = client.server;
+  // A connection learns the cluster id only in the handshake. A server without a cluster may join one later, so close
+  // this connection to get a new handshake next time.
+  if (clusterId === "") client.close("the server is in no cluster yet");
+  const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
+  throw new Error(`${address} ${found}`);
+}
 
 /** Opens connections, and shares them. */
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #closing = new AbortController();
   /** The connections, keyed by cluster name and address. This includes connections that are still being opened. */
-  readonly #connections = new Map<string, Promise<SharedConnection>>();
+  readonly #connections = new Map<string, Promise<RpcClient>>();
 
   /** Creates the pool. Connections are opened on first use. */
   constructor(options: ConnectionsOptions) {
@@ -72,19 +69,11 @@ export class Connections {
    * Returns the connection to a server, opening it if necessary. Rejects if that fails or the server belongs to another
    * cluster.
    */
-  async open(destination: Destination): Promise<SharedConnection> {
-    const connection = await this.#shared(destination);
-    const { address, clusterId: expected = "" } = destination;
-    if (isSameOrSuccessor(connection.client.server, expected)) return connection;
-    const { clusterId } = connection.client.server;
-    // A connection learns the cluster id only in the handshake. A server without a cluster may join one later, so close
-    // this connection to get a new handshake next time.
-    if (clusterId === "") connection.client.close("the server is in no cluster yet");
-    const found = clusterId === "" ? "is in no cluster yet" : "belongs to another group with the same number";
-    throw new Error(`${address} ${found}`);
+  async open(destination: Destination): Promise<RpcClient> {
+    return expectCluster(await this.#shared(destination), destination);
   }
 
-  #shared(destination: Destination): Promise<SharedConnection> {
+  #shared(destination: Destination): Promise<RpcClient> {
     const name = `${destination.clusterName} ${destination.address}`;
     let opening = this.#connections.get(name);
     if (opening === undefined) {
@@ -103,35 +92,11 @@ export class Connections {
    * starts again while a large reply is arriving, which may be this one or one ahead of it.
    */
   async ask(destination: Destination, request: RequestFor, timeoutMs: number): Promise<CborValue | null> {
-    const { clock } = this.#options;
-    let connection: SharedConnection;
-    try {
-      connection = await this.open(destination);
-    } catch {
-      return null;
-    }
-    const { client } = connection;
+    const client = await this.open(destination).catch(() => null);
+    if (client === null) return null;
     const body = typeof request === "function" ? request(client.server.version) : request;
-    return await new Promise((resolve) => {
-      const startTimer = (): Timer => {
-        const [startMs, startBytes] = [clock.monotonicMs(), client.receivedBytes];
-        return clock.after(timeoutMs, () => {
-          const isSilent = connection.lastHeardMs < startMs;
-          // Small replies to other requests are no sign of progress.
-          if (client.receivedBytes - startBytes >= (isSilent ? 1 : largeReplyBytes)) return void (timer = startTimer());
-          cancel();
-          resolve(null);
-          // If nothing at all has arrived, the connection is probably dead.
-          if (isSilent) client.close(`no answer for ${timeoutMs} ms`);
-        });
-      };
-      let timer = startTimer();
-      const cancel = client.call(body, (outcome) => {
-        timer.cancel();
-        connection.lastHeardMs = clock.monotonicMs();
-        resolve(outcome.kind === "reply" ? outcome.body : null);
-      });
-    });
+    const outcome = await client.ask(body, readAnyBody, { clock: this.#options.clock, timeoutMs });
+    return outcome.kind === "reply" ? outcome.body : null;
   }
 
   /** Closes all connections. */
@@ -140,15 +105,14 @@ export class Connections {
     const all = [...this.#connections.values()];
     const closed = await Promise.allSettled(all);
     for (const outcome of closed) {
-      if (outcome.status === "fulfilled") outcome.value.client.close("closed");
+      if (outcome.status === "fulfilled") outcome.value.close("closed");
     }
   }
 
-  async #dial(name: string, { address, clusterName }: Destination): Promise<SharedConnection> {
+  async #dial(name: string, { address, clusterName }: Destination): Promise<RpcClient> {
     const { network, clock, connectTimeoutMs, reconnectMs, token, nodeId } = this.#options;
     this.#closing.signal.throwIfAborted();
-    const onClosed = new Set<(reason: string) => void>();
-    const client = await RpcClient.connect(network, address, {
+    return await RpcClient.connect(network, address, {
       clock,
       clusterName,
       token,
@@ -160,11 +124,7 @@ export class Connections {
       ...reconnectMs === undefined && { handshakeTimeoutMs: 1.5 * connectTimeoutMs },
       reconnectMs,
       signal: this.#closing.signal,
-      onClosed: (reason) => {
-        this.#connections.delete(name);
-        for (const callback of [...onClosed]) callback(reason);
-      },
+      onClosed: () => void this.#connections.delete(name),
     });
-    return { address, client, lastHeardMs: clock.monotonicMs(), onClosed };
   }
 }

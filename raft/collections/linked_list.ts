@@ -29,6 +29,11 @@ export class LinkedList<Item extends Linked<Item>> {
     return this.#oldest;
   }
 
+  /** The item that was added last; null if the list is empty. */
+  get newest(): Item | null {
+    return this.#newest;
+  }
+
   /** Appends an item, which must not be in a list. */
   add(item: Item): void {
     item.previous = this.#newest;

@@ -210,7 +210,7 @@ interface AskStatusOptions {
   /** Aborts the request. */
   readonly signal: AbortSignal;
   /** A request whose reply is awaited first. A linearizable read delays the status until an election is over. */
-  readonly barrier?: BodyWriter;
+  readonly barrier?: CborValue | BodyWriter;
 }
 
 /**

@@ -68,7 +68,7 @@ export function isWrongAddress(error: unknown): boolean {
 /** The limits of {@link RpcClient.ask}. */
 interface AskOptions {
   readonly clock: Clock;
-  /** In milliseconds. It starts again while {@link RpcClient.bulkBytes} grows. */
+  /** In milliseconds. It starts again while {@link RpcClient.progressBytes} grows. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
 }
@@ -146,10 +146,10 @@ export class RpcClient {
   }
 
   /**
-   * The number of bytes received in large or incomplete replies. While it grows, an overdue reply may be arriving, or be
-   * queued behind another, so the server does not count as silent. Small replies to other requests prove neither.
+   * The number of bytes received in progress notices, and in large or incomplete replies. While it grows, an overdue
+   * reply may be on its way, so the server does not count as silent. Small replies to other requests prove nothing.
    */
-  get bulkBytes(): number {
+  get progressBytes(): number {
     return this.#connection.receivedBytes - this.#smallReplyBytes;
   }
 
@@ -212,9 +212,9 @@ export class RpcClient {
       };
       const abort = (): void => end({ kind: "lost", reason: "the request was aborted" });
       const startTimer = (): Timer => {
-        const { bulkBytes, receivedBytes } = this;
+        const { progressBytes, receivedBytes } = this;
         return clock.after(timeoutMs, () => {
-          if (this.bulkBytes > bulkBytes) return void (timer = startTimer());
+          if (this.progressBytes > progressBytes) return void (timer = startTimer());
           const reason = `no answer within ${timeoutMs} ms`;
           end({ kind: "lost", reason });
           if (this.receivedBytes === receivedBytes) this.close(reason);
@@ -252,12 +252,14 @@ export class RpcClient {
   }
 
   #receive(item: Uint8Array, isOwn: boolean): void {
-    if (item.length < largeReplyBytes) this.#smallReplyBytes += frameHeaderBytes + item.length;
     const { correlationId, body } = decodeCall(item, isOwn, this.#readerOf);
     if (correlationId > this.#lastId) {
       return this.#connection.close(`${this.server.nodeId} replied to request ${correlationId}, which was never sent`);
     }
-    this.#calls.take(correlationId)?.callback({ kind: "reply", body });
+    const call = this.#calls.take(correlationId);
+    if (call === undefined) return;
+    if (item.length < largeReplyBytes) this.#smallReplyBytes += frameHeaderBytes + item.length;
+    call.callback({ kind: "reply", body });
   }
 
   #closed(reason: string): void {

@@ -47,12 +47,12 @@ import { type Operation, operations, operationText, stepsOf } from "../../operat
 import { isQuery, type KvQuery, queries, queryText } from "../../operations/queries.ts";
 import type { Step } from "../../operations/steps.ts";
 import type { KvStatus } from "../../protocol.ts";
-import { Connections } from "../connections.ts";
 import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardIn, shardOf, shardsWithPrefix } from "../config.ts";
 import { tagOf } from "../hash_tags.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
+import { ShardRoute } from "./shard_route.ts";
 import { ShardRouter } from "./router.ts";
 import { filledPage, limitPerShard, mergedPage } from "./pages.ts";
 import { SharedPolls } from "./shared_polls.ts";
@@ -63,8 +63,7 @@ import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
-import { dialTimeoutFactor } from "../../../raft/service/client/connector.ts";
-import { notifyWaiting, type ServiceWaitOptions } from "../../../raft/service/client/options.ts";
+import { notifyWaiting, type ServiceWaitOptions, settingsOf } from "../../../raft/service/client/options.ts";
 
 const thresholds = defineThresholds("shardClerk", {
   /** Maximum number of shards that a cross-shard call queries concurrently. */
@@ -98,12 +97,6 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #options: StoreCallsOptions;
   readonly #idempotency: IdempotencyKeys;
   readonly #configurations: ConfigurationReader;
-  readonly #connections: Connections;
-  /**
-   * Spare connections for lease and lock renewals, used when a renewal is stuck behind other calls; see
-   * `kv/client/renewals.ts`.
-   */
-  readonly #spareConnections: Connections;
   readonly #router: ShardRouter;
   readonly #controllerClerk: Clerk;
   readonly #shards = new Map<number, SingleShardClient>();
@@ -134,20 +127,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     );
     this.#configurations = new ConfigurationReader(controllers, { connect, ...rest, ...ports });
     this.#controllerClerk = new Clerk(controllers, { ...ports, attemptTimeoutMs, sessions: false });
-    const pool = {
-      network,
-      clock,
-      connectTimeoutMs: dialTimeoutFactor * attemptTimeoutMs,
-      reconnectMs: attemptTimeoutMs,
-      token: rest.token,
-    };
-    this.#connections = new Connections(pool);
-    this.#spareConnections = new Connections(pool);
     this.#router = new ShardRouter({
       configurations: this.#configurations,
-      clock,
-      random,
-      refreshTimeoutMs: attemptTimeoutMs,
+      controllers,
+      settings: settingsOf(this.#options),
       onEmpty: (detail, sinceMs) =>
         notifyWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
       onOtherStore: () => this.#resetForNewStore(),
@@ -313,7 +296,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
     // The clients need the connections to close their sessions.
     await Promise.all([this.#configurations[Symbol.asyncDispose](), ...clients]);
-    await Promise.all([this.#connections.close(), this.#spareConnections.close()]);
+    await this.#router.close();
   }
 
   /** Same as {@link close}. */
@@ -438,8 +421,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     if (shard === undefined) {
       shard = new SingleShardClient(number, {
         ...this.#options,
-        connect: this.#router.connector(number, this.#connections),
-        connectSpare: this.#router.connector(number, this.#spareConnections),
+        routes: (purpose, user) => new ShardRoute(this.#router, number, purpose, user),
       });
       this.#shards.set(number, shard);
       if (this.#isClosed) void shard.close();

@@ -154,6 +154,10 @@ function continuing(client: RpcClient, formerIds: readonly string[]): ServerConn
     get isOpen(): boolean {
       return client.isOpen;
     },
+    version: client.version,
+    get progressBytes(): number {
+      return client.progressBytes;
+    },
     call: client.call.bind(client),
     close: client.close.bind(client),
   };

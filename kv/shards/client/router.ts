@@ -1,40 +1,35 @@
 /**
- * Routes calls for a shard to the leader of the group that serves it.
+ * Maps each shard to the link of the group that serves it.
  *
- * Each shard has its own client. That client connects through the router instead of opening its own connection, so all
- * shards share one connection to each server. If a group does not serve the shard, the client disconnects and
- * reconnects. The router then directs the client to the shard's owner in the newest configuration, and the client
- * retries its calls with the same session and serial numbers. An owner that has not begun to fetch the shard names the
- * former owner, which still serves it.
+ * That is usually the owner in the newest configuration. But the former owner serves a shard until the new one begins
+ * to fetch it. The new owner names the former one in its refusal. If it is down, the router asks the other groups.
  *
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
 import { poll } from "../../client/shared_time.ts";
-import type { Connections, SharedConnection } from "../connections.ts";
+import { Connections, expectCluster } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
 import { clusterNameOf, type GroupId, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
+import { askStatus } from "../machine/status.ts";
 import { forShard } from "../protocol.ts";
 import { continues, supersedes } from "../store_identity.ts";
-import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
+import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import type { Clock, Random } from "../../../raft/ports/clock.ts";
-import { addressStaggerMs, race } from "../../../raft/ports/race.ts";
-import { type Connect, noticeMs, type ServerConnection } from "../../../raft/service/client/options.ts";
-import type { Reply } from "../../../raft/service/replies.ts";
-import { type BodyReader, type BodyWriter, readAnyBody } from "../../../raft/wire/rpc.ts";
-import type { RpcOutcome } from "../../../raft/wire/rpc_client.ts";
+import { Backoff } from "../../../raft/ports/clock.ts";
+import { GroupLink } from "../../../raft/service/client/group_link.ts";
+import { type ClientSettings, type Connect, noticeMs } from "../../../raft/service/client/options.ts";
+import { KnownMembers } from "../../../raft/service/client/server_choice.ts";
+import type { Refusal } from "../../../raft/service/replies.ts";
+import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 interface ShardRouterOptions {
   /** Reads configurations from the controller. */
   readonly configurations: ConfigurationReader;
-  readonly clock: Clock;
-  readonly random: Random;
-  /**
-   * Timeout for reading the newest configuration, in milliseconds. After a timeout, calls use the cached configuration.
-   */
-  readonly refreshTimeoutMs: number;
+  /** The addresses of the controller. */
+  readonly controllers: readonly string[];
+  readonly settings: ClientSettings;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
   /**
@@ -53,8 +48,25 @@ const refreshPauseMs = 20;
  */
 const staleHintMs = 1_000;
 
-/** Tracks which group owns each shard, and connects the shard's client to that group. */
+/** A group counts as down after failing for this many milliseconds, which is longer than most elections. */
+const downMs = 500;
+
+/** The longest pause between two surveys for the shards of a group that is down, in milliseconds. */
+const maxSurveyPauseMs = 30_000;
+
+/** A period in which a group has not answered. Times are in monotonic milliseconds. */
+interface Outage {
+  readonly sinceMs: number;
+  /** When the other groups are next asked which of its shards they still serve. */
+  surveyDueMs: number;
+  readonly surveyPauses: Backoff;
+  /** Called when the shards that wait for the group may have another one. */
+  readonly listeners: Set<() => void>;
+}
+
+/** Tracks which group serves each shard. */
 export class ShardRouter {
+  readonly settings: ClientSettings;
   readonly #options: ShardRouterOptions;
   #configuration: ShardConfiguration | null = null;
   /**
@@ -66,24 +78,20 @@ export class ShardRouter {
   #refreshedMs = -Infinity;
   /** When `onEmpty` was last called. */
   #noticedMs = -Infinity;
-  /**
-   * The probable leader of each group: the server that last acted as leader, or that another server named as leader.
-   */
-  readonly #leaders = new Map<GroupId, string>();
-  /**
-   * For each group, the number of connection attempts made while its leader was unknown. The count selects the next
-   * server in round-robin order.
-   */
-  readonly #turns = new Map<GroupId, number>();
+  readonly #links = new Map<GroupId, GroupLink>();
+  readonly #outages = new Map<GroupId, Outage>();
+  readonly #surveyConnections: Connections;
   /** For each shard, the group that last answered one of its calls. */
   readonly #answering: GroupId[] = [];
-  /** For each shard that is about to move, the former owner that the new owner has named. */
+  /** For each shard that is about to move, the former owner that still serves it. */
   readonly #formerOwners = new Map<number, GroupId>();
   /** For each shard, the group that last refused it without a hint, and until when hints at that group are ignored. */
   readonly #refusals = new Map<number, { readonly group: GroupId; readonly untilMs: number }>();
 
   constructor(options: ShardRouterOptions) {
     this.#options = options;
+    this.settings = options.settings;
+    this.#surveyConnections = new Connections({ ...this.settings, connectTimeoutMs: this.settings.attemptTimeoutMs });
   }
 
   /** The newest known configuration; null before the first read. */
@@ -95,9 +103,10 @@ export class ShardRouter {
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out which groups own the shards";
     const reason = "the controller has no configuration yet; add a group with: balsa shards join GROUP ADDRESSES";
-    const { clock, onEmpty } = this.#options;
-    return await poll(this.#options, { ...options, attempt, timeoutReason: reason }, async (limits) => {
-      const found = await this.#read(limits);
+    const { settings: { clock }, onEmpty } = this.#options;
+    return await poll(this.settings, { ...options, attempt, timeoutReason: reason }, async (limits) => {
+      // The caller's scope must not become tied to the controller's cluster.
+      const found = await this.#read({ ...limits, scope: undefined });
       if (found !== null) return found;
       const nowMs = clock.monotonicMs();
       if (nowMs - Math.max(limits.sinceMs, this.#noticedMs) >= noticeMs) {
@@ -110,11 +119,11 @@ export class ShardRouter {
 
   /** Returns the group that last answered a call for a shard. It may differ from the owner during a move. */
   lastGroupOf(shard: number): GroupId {
-    return this.#answering[shard] ?? this.#groupOf(shard);
+    return this.#answering[shard] ?? this.groupOf(shard);
   }
 
   /** Returns the group that most likely serves a shard. */
-  #groupOf(shard: number): GroupId {
+  groupOf(shard: number): GroupId {
     const configuration = this.#configuration;
     if (configuration === null) return noGroup;
     const former = this.#formerOwners.get(shard) ?? noGroup;
@@ -122,100 +131,115 @@ export class ShardRouter {
     return isUsable ? former : configuration.shards[shard] ?? noGroup;
   }
 
-  /**
-   * Returns the `connect` function for a shard's client. The function takes its connections from the pool
-   * `connections`. It uses the requested address if that server belongs to the shard's owner. Otherwise it chooses one
-   * of the owner's servers.
-   */
-  connector(shard: number, connections: Connections): Connect {
-    return async (address, { onClosed }) => {
-      await this.#refreshIfSuspect();
-      const group = this.#groupOf(shard);
-      const servers = this.#configuration?.known[group]?.servers ?? [];
-      if (servers.length === 0) {
-        this.#freshness = "stale";
-        throw new Error(`no group has shard ${shard}`);
+  /** Returns the link to a group. The link to `noGroup` fails every dial, so its users keep looking for an owner. */
+  linkOf(group: GroupId): GroupLink {
+    const known = this.#links.get(group);
+    if (known !== undefined) return known;
+    const { servers = this.#options.controllers } = this.#configuration?.known[group] ?? {};
+    const { network, clock, token } = this.settings;
+    const clusterName = clusterNameOf(group);
+    const connect: Connect = async (address, options) => {
+      if (this.#configuration?.known[group] === undefined) throw new Error("no group has the shard");
+      const client = await RpcClient.connect(network, address, { clock, clusterName, token, ...options });
+      const clusterId = this.#configuration?.known[group]?.clusterId;
+      try {
+        return expectCluster(client, { address, clusterName, clusterId });
+      } catch (error) {
+        client.close("the server is in another cluster");
+        throw error;
       }
-      const first = servers.includes(address) ? address : this.#leaders.get(group) ?? this.#nextInTurn(group, servers);
-      const shared = await this.#open(shard, group, [first, ...servers.filter((one) => one !== first)], connections);
-      const target = shared.address;
-      return new ShardConnection(shard, { server: target, servers }, shared, this.#options.clock, {
-        onReply: (reply) => {
-          this.#observeOwner(shard, group, reply);
-          this.#observeReply(group, servers, target, reply);
-        },
-        onLost: () => this.#failed(shard, group, target),
-        onClosed,
-      });
     };
+    const settings = { ...this.settings, clusterName, connect };
+    // The link's own reads have no queries, so any shard will do.
+    const link = new GroupLink(new KnownMembers(servers, true), settings, (request) => forShard(0, request));
+    this.#links.set(group, link);
+    return link;
+  }
+
+  /** Records that a group has answered a call for a shard. */
+  answered(shard: number, group: GroupId): void {
+    this.#answering[shard] = group;
+    this.#outages.delete(group);
+  }
+
+  /** Records that a group does not serve a shard, and follows its hint at the former owner. */
+  refused(shard: number, group: GroupId, reply: Extract<Refusal, { readonly kind: "elsewhere" }>): void {
+    this.#suspect(reply.number > (this.#configuration?.number ?? 0) ? "stale" : "suspect");
+    this.#outages.delete(group);
+    this.#formerOwners.delete(shard);
+    if (reply.group !== undefined) this.#hint(shard, reply.group);
+    else this.#refusals.set(shard, { group, untilMs: this.settings.clock.monotonicMs() + staleHintMs });
   }
 
   /**
-   * Connects to the first of a group's `servers`. While no server has answered or refused, the next one is tried too.
-   * The pool keeps all connections, and dials each server only once.
+   * Records that an attempt to reach a group's leader has failed after `tookMs`. The group may be down, or may have
+   * left the store. Until it answers, `listener` is called whenever the router learns more.
    */
-  async #open(shard: number, group: GroupId, servers: readonly string[], pool: Connections): Promise<SharedConnection> {
-    const clusterId = this.#configuration?.known[group]?.clusterId;
-    const attempts = servers.map((address) => () =>
-      pool.open({ address, clusterName: clusterNameOf(group), clusterId }).catch((error: Error) => {
-        this.#failed(shard, group, address);
-        return error;
-      })
-    );
-    const options = { clock: this.#options.clock, staggerMs: addressStaggerMs, signal: undefined };
-    const [first] = await race(attempts, { ...options, wins: () => true, discard() {} });
-    if (first === undefined || first instanceof Error) throw first;
-    return first;
-  }
-
-  /** Follows a hint at a shard's former owner, and forgets that group once it no longer serves the shard. */
-  #observeOwner(shard: number, group: GroupId, reply: Reply<unknown>): void {
-    if (reply.kind === "done") return void (this.#answering[shard] = group);
-    if (reply.kind === "notLeader" && reply.leader !== null) return;
-    this.#formerOwners.delete(shard);
-    if (reply.kind !== "elsewhere") return;
-    const nowMs = this.#options.clock.monotonicMs();
-    if (reply.group === undefined) return void this.#refusals.set(shard, { group, untilMs: nowMs + staleHintMs });
-    const refusal = this.#refusals.get(shard);
-    if (refusal?.group !== reply.group || refusal.untilMs <= nowMs) this.#formerOwners.set(shard, reply.group);
-  }
-
-  /** Updates the known leader and the freshness of the configuration from a reply. */
-  #observeReply(group: GroupId, servers: readonly string[], server: string, reply: Reply<unknown>): void {
-    if (reply.kind === "elsewhere") {
-      const isNewer = reply.number > (this.#configuration?.number ?? 0);
-      this.#suspect(isNewer ? "stale" : "suspect");
-    } else if (reply.kind === "notLeader") {
-      if (this.#leaders.get(group) === server) this.#leaders.delete(group);
-      // Use the leader's address only if the configuration lists it, because servers may reach each other at different
-      // addresses than clients use.
-      if (reply.address !== null && servers.includes(reply.address)) this.#leaders.set(group, reply.address);
-      else if (reply.leader === null) this.#suspect("suspect");
-    } else this.#leaders.set(group, server);
-  }
-
-  /** Records that a server is unreachable: it may be down, or its group may have left the store. */
-  #failed(shard: number, group: GroupId, server: string): void {
-    this.#formerOwners.delete(shard);
-    if (this.#leaders.get(group) === server) this.#leaders.delete(group);
+  failed(shard: number, group: GroupId, tookMs: number, listener: () => void): void {
+    const nowMs = this.settings.clock.monotonicMs();
+    const outage = this.#outages.get(group) ?? {
+      sinceMs: nowMs - tookMs,
+      surveyDueMs: nowMs - tookMs + downMs,
+      surveyPauses: new Backoff(2 * downMs, maxSurveyPauseMs),
+      listeners: new Set(),
+    };
+    this.#outages.set(group, outage);
+    outage.listeners.add(listener);
+    // An owner that answers repeats its hint if that still holds. Otherwise the hint is worth waiting for an election.
+    const isWorthWaiting = this.#outages.has(this.#ownerOf(shard)) && !this.isDown(group);
+    if (this.#formerOwners.get(shard) === group && !isWorthWaiting) this.#formerOwners.delete(shard);
     this.#suspect("suspect");
+    void this.refreshIfSuspect();
+    if (nowMs < outage.surveyDueMs || group === noGroup) return;
+    outage.surveyDueMs = nowMs + outage.surveyPauses.next();
+    for (const [other, { servers }] of Object.entries(this.#configuration?.known ?? {})) {
+      if (Number(other) !== group) servers.forEach((address) => void this.#survey(Number(other), address));
+    }
+  }
+
+  /** Whether a group has been failing for longer than an election would explain. */
+  isDown(group: GroupId): boolean {
+    return this.settings.clock.monotonicMs() - (this.#outages.get(group)?.sinceMs ?? Infinity) >= downMs;
+  }
+
+  /** Closes all connections. */
+  async close(): Promise<void> {
+    await Promise.all([this.#surveyConnections, ...this.#links.values()].map((one) => one.close()));
+  }
+
+  /** Asks a server which shards its group still has, of those whose owners are failing. */
+  async #survey(group: GroupId, address: string): Promise<void> {
+    const status = await askStatus(group, address, this.#surveyConnections, this.settings.attemptTimeoutMs);
+    for (const { shard, state } of status?.shards ?? []) {
+      const owner = this.#ownerOf(shard);
+      if (state !== "gaining" && owner !== group && this.#outages.has(owner)) this.#hint(shard, group);
+    }
+    this.#notify();
+  }
+
+  #ownerOf(shard: number): GroupId {
+    return this.#configuration?.shards[shard] ?? noGroup;
+  }
+
+  #hint(shard: number, group: GroupId): void {
+    const refusal = this.#refusals.get(shard);
+    const isStale = refusal?.group === group && this.settings.clock.monotonicMs() < refusal.untilMs;
+    if (!isStale) this.#formerOwners.set(shard, group);
+  }
+
+  #notify(): void {
+    for (const { listeners } of this.#outages.values()) listeners.forEach((listener) => listener());
   }
 
   #suspect(suspicion: "suspect" | "stale"): void {
     if (this.#freshness !== "stale") this.#freshness = suspicion;
   }
 
-  #nextInTurn(group: GroupId, servers: readonly string[]): string {
-    const turn = this.#turns.get(group) ?? 0;
-    this.#turns.set(group, turn + 1);
-    return servers[turn % servers.length] ?? "";
-  }
-
   /**
    * Refreshes the configuration if it may be out of date. Waits for the refresh only if it is certainly out of date.
    */
-  async #refreshIfSuspect(): Promise<void> {
-    const { clock } = this.#options;
+  async refreshIfSuspect(): Promise<void> {
+    const { clock } = this.settings;
     if (this.#freshness === "fresh" || clock.monotonicMs() < this.#refreshedMs + refreshPauseMs) return;
     this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
     // Do not wait on a mere suspicion: calls to unchanged groups must keep working while the controller is down.
@@ -223,9 +247,9 @@ export class ShardRouter {
   }
 
   async #refresh(): Promise<void> {
-    const { clock, refreshTimeoutMs } = this.#options;
+    const { clock, attemptTimeoutMs } = this.settings;
     try {
-      await this.#read({ timeoutMs: refreshTimeoutMs });
+      await this.#read({ timeoutMs: attemptTimeoutMs });
     } catch (error) {
       // Keep using the cached configuration. If it is wrong, the next attempt triggers another refresh.
       if (!(error instanceof ClerkError || error instanceof ShapeError || error instanceof CborError)) throw error;
@@ -239,7 +263,7 @@ export class ShardRouter {
     const { configurations } = this.#options;
     const found = await configurations.latest(options);
     if (found === null) return null;
-    const { number = 0, store = found.store } = this.#configuration ?? {};
+    const { number = 0, store = found.store, known } = this.#configuration ?? {};
     // This client may already use a store that was restored from a backup. If the controller of the original store
     // comes back at the same addresses, ignore it.
     if (supersedes(store, found.store)) return this.#configuration;
@@ -250,109 +274,22 @@ export class ShardRouter {
     if (!isOlder || !await configurations.isAsking(options)) this.#configuration = found;
     this.#freshness = "fresh";
     if (found.store !== store) {
-      this.#leaders.clear();
+      this.#outages.clear();
       this.#formerOwners.clear();
       if (!continues(found.store, store)) this.#options.onOtherStore();
     }
+    if (this.#configuration === found) this.#updateLinks(known ?? {}, found.known);
+    this.#notify();
     return found;
   }
-}
 
-/** The callbacks of a {@link ShardConnection}. */
-interface ShardConnectionEvents {
-  /** Called with each reply. */
-  readonly onReply: (reply: Reply<unknown>) => void;
-  /** Called when the shared connection has closed. */
-  readonly onLost: () => void;
-  /** Called when this connection has closed, after the outcomes of all calls have been delivered. */
-  readonly onClosed: (reason: string) => void;
-}
-
-/** A logical connection for one shard, on top of a shared connection. */
-class ShardConnection implements ServerConnection {
-  readonly group: ServerConnection["group"];
-  readonly #shard: number;
-  readonly #shared: SharedConnection;
-  readonly #clock: Clock;
-  readonly #events: ShardConnectionEvents;
-  /** Calls in flight: maps each callback to the function that cancels the call. */
-  readonly #calls = new Map<(outcome: RpcOutcome<never>) => void, () => void>();
-  readonly #onSharedClosed = (reason: string): void => {
-    if (!this.#isOpen) return;
-    this.#isOpen = false;
-    this.#shared.onClosed.delete(this.#onSharedClosed);
-    this.#events.onLost();
-    this.#events.onClosed(reason);
-  };
-  #isOpen = true;
-  /** When the connection last went from idle to having a call in flight. */
-  #waitingSinceMs = 0;
-
-  constructor(
-    shard: number,
-    group: ServerConnection["group"],
-    shared: SharedConnection,
-    clock: Clock,
-    events: ShardConnectionEvents,
-  ) {
-    this.group = group;
-    this.#shard = shard;
-    this.#shared = shared;
-    this.#clock = clock;
-    this.#events = events;
-    shared.onClosed.add(this.#onSharedClosed);
-  }
-
-  get isOpen(): boolean {
-    return this.#isOpen && this.#shared.client.isOpen;
-  }
-
-  get version(): number {
-    return this.#shared.client.version;
-  }
-
-  get pendingCalls(): number {
-    return this.#shared.client.pendingCalls;
-  }
-
-  call<Body = CborValue>(
-    body: CborValue | BodyWriter,
-    callback: (outcome: RpcOutcome<Body>) => void,
-    readBody: BodyReader<Body> = readAnyBody as BodyReader<Body>,
-  ): () => void {
-    if (this.#calls.size === 0) this.#waitingSinceMs = this.#clock.monotonicMs();
-    const cancel = this.#shared.client.call<Body>(forShard(this.#shard, body), (outcome) => {
-      this.#calls.delete(callback);
-      if (outcome.kind === "reply") {
-        this.#shared.lastHeardMs = this.#clock.monotonicMs();
-        // The cast is safe, because every caller passes a `readBody` that returns a `Reply`.
-        this.#events.onReply(outcome.body as Reply<unknown>);
-      }
-      callback(outcome);
-    }, readBody);
-    this.#calls.set(callback, cancel);
-    return () => {
-      cancel();
-      this.#calls.delete(callback);
-    };
-  }
-
-  /**
-   * Closes this logical connection. If nothing has arrived on the shared connection while this shard's calls were
-   * waiting, the server is probably unreachable, so the shared connection is closed too.
-   */
-  close(reason = "closed by the client"): void {
-    if (!this.#isOpen) return;
-    const isSilent = this.#calls.size > 0 && this.#shared.lastHeardMs < this.#waitingSinceMs;
-    if (isSilent) return this.#shared.client.close(reason);
-    // Mark it closed first, so that the callbacks cannot send new calls on it.
-    this.#isOpen = false;
-    this.#shared.onClosed.delete(this.#onSharedClosed);
-    for (const [callback, cancel] of [...this.#calls]) {
-      cancel();
-      callback({ kind: "lost", reason });
-    }
-    this.#calls.clear();
-    this.#events.onClosed(reason);
+  /** Passes on new addresses, and closes the links to groups that have become different clusters. */
+  #updateLinks(before: ShardConfiguration["known"], now: ShardConfiguration["known"]): void {
+    const outdated = [...this.#links].filter(([group, { members }]) =>
+      ![before[group]?.clusterId, members.clusterId].includes(now[group]?.clusterId)
+    );
+    for (const [group] of outdated) this.#links.delete(group);
+    for (const [group, { members }] of this.#links) members.given = now[group]?.servers ?? members.given;
+    for (const [, link] of outdated) void link.close();
   }
 }

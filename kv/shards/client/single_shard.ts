@@ -31,7 +31,7 @@ export class SingleShardClient extends StoreCalls {
   isRetired = false;
 
   constructor(number: number, options: StoreCallsOptions) {
-    super([`shard ${number}`], options);
+    super([], options);
     this.number = number;
   }
 

@@ -47,7 +47,7 @@ export async function introductionsOf(
     const destination = { address, clusterName: clusterNameOf(group) };
     let version: number, origin: ServerCluster["origin"];
     try {
-      ({ version, origin } = (await connections.open(destination)).client.server);
+      ({ version, origin } = (await connections.open(destination)).server);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
       return { address, status: null, reason, isOther: error instanceof RpcConnectError && error.kind === "refused" };

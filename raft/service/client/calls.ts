@@ -13,7 +13,7 @@ import { ShapeError } from "../../encoding/fields.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import { CallError, type CallErrorReason } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
-import type { Refusals } from "./refusals.ts";
+import type { PollSearch } from "./poll_search.ts";
 
 /** One call, until its outcome is known. */
 export class Call {
@@ -43,7 +43,7 @@ export class Call {
   /** Which server last refused the call, and why; empty if no server has. */
   lastRefusal = "";
   /** The servers that could not serve this long-poll query, if any. */
-  refusals: Refusals | null = null;
+  search: PollSearch | null = null;
   #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
 
   /** `settle` is called once, with a result or an error. */

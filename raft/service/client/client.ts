@@ -25,6 +25,7 @@
  *
  * @module
  */
+import { type Linked, LinkedList } from "../../collections/linked_list.ts";
 import type { Shape } from "../../encoding/shape.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock } from "../../ports/clock.ts";
@@ -48,9 +49,10 @@ import {
   timeoutProblem,
 } from "./options.ts";
 import { ClusterScope, replacedMessage } from "./cluster_scope.ts";
-import type { Link } from "./connector.ts";
-import { LeaderLink } from "./leader_link.ts";
-import { Refusals } from "./refusals.ts";
+import type { Link, Purpose } from "./channel.ts";
+import { GroupLink } from "./group_link.ts";
+import { directRoutes, type Route, type Routes } from "./route.ts";
+import { PollSearch } from "./poll_search.ts";
 import { KnownMembers } from "./server_choice.ts";
 import { openRequest } from "../protocol.ts";
 import type { Protocol } from "../served_machine.ts";
@@ -68,20 +70,32 @@ const callsPerScanMs = 500;
 const readOpened = replyReader((reader) => reader.unsigned());
 
 /**
- * Passes a client's {@link KnownMembers} to the constructor of its sub-clients (the long-poll client and the spare
- * client). The key is the sub-client's options object.
+ * The options of a client that shares its links with other clients.
+ *
+ * @internal
  */
-const sharedMembers = new WeakMap<ServiceClientOptions, KnownMembers>();
+export interface Routing {
+  /** Replaces the addresses. */
+  readonly routes?: Routes | undefined;
+  /** Default: "calls". */
+  readonly purpose?: Purpose;
+}
+
+/** A batch in flight. */
+interface Sent extends Linked<Sent> {
+  readonly batch: Batch;
+  readonly link: Link;
+}
 
 /** Sends commands and queries to the current leader. */
 export class ServiceClient<Command, Result, Query, Answer> implements AsyncDisposable {
-  readonly #addresses: readonly string[];
   readonly #options: ClientSettings;
   readonly #protocol: Protocol<Command, Result, Query, Answer>;
   readonly #clock: Clock;
   readonly #codec: BatchCodec<Command, Result, Query, Answer>;
-  readonly #members: KnownMembers;
-  readonly #link: LeaderLink;
+  readonly #routes: Routes;
+  readonly #route: Route;
+  readonly #inFlight = new LinkedList<Sent>();
   readonly #scanner: TimeoutScanner;
   /** The number of calls that have no outcome yet. */
   #pendingCount = 0;
@@ -110,24 +124,22 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   constructor(
     addresses: readonly string[],
     protocol: Protocol<Command, Result, Query, Answer>,
-    options: ServiceClientOptions,
+    options: ServiceClientOptions & Routing,
   ) {
-    expectAddresses(addresses);
-    this.#members = sharedMembers.get(options) ?? new KnownMembers();
-    this.#addresses = addresses;
+    if (options.routes === undefined) expectAddresses(addresses);
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
     this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
-    this.#link = new LeaderLink(addresses, this.#options, {
-      isWanted: () => this.#pendingCount > 0,
-      onOpen: (link) => this.#connected(link),
+    this.#routes = options.routes ?? directRoutes(new GroupLink(new KnownMembers(addresses), this.#options));
+    this.#route = this.#routes(options.purpose ?? "calls", {
+      isWaiting: () => this.#pendingCount > 0,
+      onReady: () => this.#connected(),
       onWrongAddresses: (reasons) => this.#pendingCalls().forEach((call) => call.fail("invalid", reasons)),
-      members: this.#members,
     });
     this.#flows = { writes: new FlowControl(this.#options.random), reads: new FlowControl(this.#options.random) };
     this.#scanner = new TimeoutScanner(this.#clock, () => this.#scan());
-    this.#release = new SessionRelease(this.#clock, protocol, () => this.#session, () => this.#link.current?.client);
+    this.#release = new SessionRelease(this.#clock, protocol, () => this.#session, this.#route);
   }
 
   /**
@@ -136,7 +148,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * @internal
    */
   get servers(): readonly string[] {
-    return [...new Set([...this.#addresses, ...this.#members.reported])];
+    return this.#route.channel.group.members.all;
   }
 
   /**
@@ -145,8 +157,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * @internal
    */
   get hasOtherRequestsInFlight(): boolean {
-    const link = this.#link.current;
-    return link !== null && (link.client.pendingCalls ?? Infinity) > (link.inFlight.oldest?.isUrgent ? 1 : 0);
+    return [...this.#route.current?.inFlight ?? []].some(({ isUrgent }) => !isUrgent);
   }
 
   /** Executes a command exactly once. Rejects with a {@link CallError}. */
@@ -190,9 +201,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * Rejects with a {@link CallError}.
    */
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
-    // A node stops reading from a connection that has too many open requests or unread replies. Long polls therefore
-    // use separate connections, where they cannot block other calls.
-    const client = this.#isClosed ? this : this.#longPollClient ??= this.#newPart({});
+    const purpose = this.#route.channel.purpose === "urgent" ? "leaderPolls" : "polls";
+    const client = this.#isClosed ? this : this.#longPollClient ??= this.#newPart(purpose);
     const call = { ...options, timeoutMs: Infinity };
     return client.#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
   }
@@ -205,8 +215,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   get spare(): ServiceClient<Command, Result, Query, Answer> {
     if (this.#isClosed) return this;
-    const { connect, connectSpare = connect } = this.#options;
-    return this.#spare ??= this.#newPart({ connect: connectSpare, onWaiting: undefined });
+    return this.#spare ??= this.#newPart("urgent");
   }
 
   /** Fails all pending calls, and closes the session and all connections. */
@@ -222,14 +231,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const isWriting = this.#pendingBatches().some(({ kind, isInFlight }) => kind === "commands" && isInFlight);
     if (isWriting) this.#session = null;
     const parts = [this.#longPollClient, this.#spare].map((part) => part?.[Symbol.asyncDispose]());
-    return Promise.all([this.#release.close(() => this.#link.close()), ...parts]);
+    return Promise.all([this.#release.close(() => this.#route.close()), ...parts]);
   }
 
-  /** Creates a sub-client. It has its own connection, but shares what this client knows about the cluster. */
-  #newPart(overrides: Partial<ClientSettings>): ServiceClient<Command, Result, Query, Answer> {
-    const settings = { ...this.#options, ...overrides };
-    sharedMembers.set(settings, this.#members);
-    return new ServiceClient(this.#addresses, this.#protocol, settings);
+  /** Creates a sub-client. It uses another channel of the same link. */
+  #newPart(purpose: Purpose): ServiceClient<Command, Result, Query, Answer> {
+    return new ServiceClient([], this.#protocol, { ...this.#options, routes: this.#routes, purpose });
   }
 
   #call<Item, Out>(
@@ -277,8 +284,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     });
   }
 
-  #connected({ client: { server } }: Link): void {
-    if (server !== undefined) {
+  #connected(): void {
+    const link = this.#route.current;
+    if (link !== null) {
+      const server = this.#route.clusterOf(link);
       if (!this.#scope.admits(server)) this.#resetSession();
       this.#scope.enter(server);
     }
@@ -310,8 +319,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   #sendAll(): void {
     if (this.#pendingCount === 0 || this.#isClosed) return;
-    const link = this.#link.current;
-    if (link === null) return this.#link.want();
+    const link = this.#route.current;
+    if (link === null) return this.#route.channel.want();
     // A closing connection remains the current one until all its requests have an outcome.
     if (!link.client.isOpen) return;
     const nowMs = this.#clock.monotonicMs();
@@ -326,10 +335,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Takes the next batch to send; null if none can be sent now. */
   #next(link: Link, nowMs: number): Batch | null {
-    const { server } = link.client;
+    const server = this.#route.clusterOf(link);
     // A new server may not be the leader. So send it only one batch at a time, until a reply shows that it is in
     // contact with a leader.
-    const isProbing = !link.isConfirmed && link.inFlight.oldest !== null;
+    const isProbing = !this.#route.isConfirmed(link) && this.#inFlight.newest?.link === link ||
+      link.channel.defers(link);
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
       for (const batch of list) {
@@ -342,7 +352,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         // A command that may have run is sent until its deadline, because only a reply can tell its outcome.
         const maySkip = !batch.isUrgent && !batch.mayHaveRun;
         for (const call of batch.calls) {
-          if (server !== undefined && call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
+          if (call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
           if (call.deadlineMs <= nowMs && kind !== "wait") this.#timeOut(call, nowMs);
           else if (maySkip && flow.wouldMissDeadline(call, nowMs)) this.#shed(call, nowMs);
         }
@@ -377,34 +387,33 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const { kind } = batch;
     batch.isInFlight = true;
     batch.sentAtMs = nowMs;
+    const sent: Sent = { batch, link, previous: null, next: null };
+    this.#inFlight.add(sent);
     link.inFlight.add(batch);
     this.#flows[batch.lane].sent(batch);
     if (kind === "commands") this.#release.sent(batch);
     link.inFlightBytes += batch.writer.length;
     if (kind === "open") {
-      link.client.call(openRequest, (outcome: RpcOutcome<Reply<number>>) => {
+      link.client.call(this.#route.wrap(openRequest), (outcome: RpcOutcome<Reply<number>>) => {
         this.#isOpening = false;
-        this.#received(link, batch, outcome, (id) => this.#opened(link, id));
+        this.#received(sent, outcome, (id) => this.#opened(link, id));
       }, readOpened);
     } else {
       const request = this.#codec.requestOf(batch, kind, this.#session, link.client.version);
-      link.client.call(request, (outcome: RpcOutcome<BatchReply>) => {
-        this.#received(link, batch, outcome, (items) => this.#done(link, batch, items));
+      link.client.call(this.#route.wrap(request), (outcome: RpcOutcome<BatchReply>) => {
+        this.#received(sent, outcome, (items) => this.#done(link, batch, items));
       }, this.#codec.readerOf(batch));
     }
   }
 
-  #opened({ client: { server } }: Link, id: number): void {
+  #opened(link: Link, id: number): void {
     // Ignore a late reply from a cluster that has since been replaced: its session id is not valid in the new one.
-    if (server === undefined || this.#scope.admits(server)) this.#session = new ClientSession(id);
+    if (this.#scope.admits(this.#route.clusterOf(link))) this.#session = new ClientSession(id);
   }
 
-  #received<Done>(
-    link: Link,
-    batch: Batch,
-    outcome: RpcOutcome<Reply<Done>>,
-    done: (done: Done) => void,
-  ): void {
+  #received<Done>(sent: Sent, outcome: RpcOutcome<Reply<Done>>, done: (done: Done) => void): void {
+    const { batch, link } = sent;
+    this.#inFlight.remove(sent);
     batch.isInFlight = false;
     link.inFlight.remove(batch);
     link.inFlightBytes -= batch.writer.length;
@@ -419,7 +428,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       }
       this.#retry(batch);
     }
-    this.#link.settled(link);
+    link.channel.settled(link);
     this.#scheduleSending();
   }
 
@@ -431,12 +440,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void, nowMs: number): void {
-    this.#link.answered(link, nowMs);
+    link.channel.answered(link, nowMs);
+    if (this.#route.intercept(link, batch, reply)) return this.#retry(batch);
     if (reply.kind === "done") {
       // Any server can answer a stale read, so such an answer does not prove that the server is in contact with a
       // leader. While a refused long poll goes from server to server, the link must keep backing off.
-      if (batch.kind !== "stale" && !batch.calls[0]?.refusals) {
-        this.#link.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
+      if (batch.kind !== "stale" && !batch.calls[0]?.search) {
+        link.channel.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
       }
       this.#lastProgressMs = nowMs;
       return done(reply.done);
@@ -450,7 +460,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     for (let at = 0; at < items.length; at++) {
       const [call, item] = [calls[at], items[at]];
       if (call === undefined) break;
-      if (link.client.server !== undefined) call.scope?.enter(link.client.server);
+      call.scope?.enter(this.#route.clusterOf(link));
       if (item === null || item === undefined) {
         batch.mayHaveRun = true;
         call.fail("expired", "the cluster no longer has its result");
@@ -484,14 +494,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    * answer in time, the caller gets the last refusal as the outcome.
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
-    const { server = link.address, servers = this.servers } = link.client.group ?? {};
+    const { all: servers, unreachable } = link.channel.group.members;
     for (const call of batch.calls) {
-      const refusals = call.refusals ??= new Refusals();
-      const isFirst = refusals.add(server, refusal);
-      const { length } = refusals.remaining(servers);
+      const search = call.search ??= new PollSearch();
+      const isFirst = search.add(link.address, refusal);
+      const { length } = search.remaining(servers);
       if (length === 0) call.settle(refusal);
       else if (isFirst) this.#setRefusalDeadline(call, this.#clock.monotonicMs(), length);
-      if (!call.isSettled) this.#link.leave(link, refusals.next(servers, this.#members.unreachable));
+      if (!call.isSettled) link.channel.leave(link, search.next(servers, unreachable));
     }
     this.#retry(batch);
   }
@@ -501,17 +511,17 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     switch (refusal.kind) {
       case "elsewhere":
         this.#retry(batch);
-        return this.#link.leave(link, null);
+        return link.channel.leave(link, null);
       case "notLeader":
         this.#retry(batch);
-        this.#link.setWaitReason(
+        link.channel.setWaitReason(
           "noLeader",
           address,
           refusal.leader ? `it reports ${refusal.leader} as the leader` : "",
         );
-        return this.#link.leave(link, refusal.address);
+        return link.channel.leave(link, refusal.address);
       case "expired":
-        this.#link.confirm(link, nowMs, 0);
+        link.channel.confirm(link, nowMs, 0);
         if (batch.session === this.#session?.id) this.#session = null;
         if (batch.mayHaveRun) return this.#failExpired(batch);
         batch.session = 0;
@@ -520,8 +530,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         if (batch.kind !== "open") {
           return this.#failInvalid(batch, "invalid", refusedByServer + refusal.message);
         }
-        this.#link.setWaitReason("unavailable", address, refusal.message);
-        return this.#link.leave(link, null);
+        link.channel.setWaitReason("unavailable", address, refusal.message);
+        return link.channel.leave(link, null);
       case "failed":
         batch.mayHaveRun = true;
         // `#failInvalid` retries the calls individually. That is only safe with a session: without one, the commands
@@ -544,15 +554,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         for (const call of batch.calls) call.shortage = refusal.kind;
         if (refusal.kind === "overloaded") this.#shedRefused(batch, nowMs);
         this.#retry(batch);
-        this.#link.setWaitReason(refusal.kind, address, refusal.message);
+        link.channel.setWaitReason(refusal.kind, address, refusal.message);
         this.#flows[batch.lane].pause(nowMs);
         return this.#scanner.at(this.#flows[batch.lane].pausedUntilMs);
       default:
         if (refusal.kind === "unknown") batch.mayHaveRun = true;
         else for (const call of batch.calls) call.lastRefusal = `${address} says: ${refusal.message}`;
         this.#retry(batch);
-        this.#link.setWaitReason("unavailable", address, refusal.message);
-        return this.#link.leave(link, null);
+        link.channel.setWaitReason("unavailable", address, refusal.message);
+        return link.channel.leave(link, null);
     }
   }
 
@@ -604,23 +614,25 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const recentMs = nowMs - Math.max(this.#options.attemptTimeoutMs, call.timeoutMs / 2);
     const isBehindBacklog = this.#flows[batch.lane].isBacklogged &&
       this.#lastProgressMs > Math.max(call.startedMs, recentMs);
-    const isQueued = !batch.isInFlight && !batch.mayHaveRun && !batch.isUrgent && this.#link.current !== null;
+    const isQueued = !batch.isInFlight && !batch.mayHaveRun && !batch.isUrgent && this.#route.current !== null;
     if (isQueued && (isBehindBacklog || call.shortage === "overloaded")) return this.#shed(call, nowMs);
-    if (call.refusals !== null) {
+    if (call.search !== null) {
       // Some servers have refused this long-poll query. But the current server may have accepted the query, and may
       // still be waiting for an answer to become available. In that case, extend the deadline past the query's wait
       // time.
       if (batch.isInFlight && nowMs < batch.dueMs) return this.#setRefusalDeadline(call, batch.dueMs);
-      return call.settle(call.refusals.last);
+      return call.settle(call.search.last);
     }
-    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#link.timeoutDetail;
+    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#route.channel.timeoutDetail;
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
 
   /** Returns the batches that are queued or in flight. */
   #pendingBatches(): Batch[] {
-    return batchesIn([...this.#queue.lists, ...this.#link.links.map(({ inFlight }) => inFlight)]);
+    const batches = batchesIn(this.#queue.lists);
+    for (let sent = this.#inFlight.oldest; sent !== null; sent = sent.next) batches.push(sent.batch);
+    return batches;
   }
 
   /** Returns the calls of those batches that have no outcome. */
@@ -641,8 +653,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       nextMs = Math.min(nextMs, call.deadlineMs, dueMs + timeoutScanMs);
       if (dueMs === nowMs) oldestMs = Math.min(oldestMs, call.startedMs);
     }
-    this.#link.checkSilence(nowMs);
-    if (oldestMs < nowMs) this.#link.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
+    // The oldest batch may still be at the former group of a shard.
+    const former = this.#inFlight.oldest?.link.channel;
+    if (former !== this.#route.channel) former?.checkSilence(nowMs);
+    this.#route.channel.checkSilence(nowMs);
+    if (oldestMs < nowMs) this.#route.channel.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
     // While no server can be reached, nothing else removes failed calls from the queue.
     for (const batch of this.#queue.takeSettled()) this.#complete(batch);
     this.#scheduleSending();

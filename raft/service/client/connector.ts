@@ -3,12 +3,10 @@
  *
  * @module
  */
-import { LinkedList } from "../../collections/linked_list.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 import { askStatus } from "../status.ts";
-import type { Batch } from "./calls.ts";
 import { findRival } from "./cluster_survey.ts";
 import type { ClientSettings, ServerConnection } from "./options.ts";
 import type { ServerList } from "./server_choice.ts";
@@ -25,33 +23,6 @@ export const askTimeoutMs = 600;
  */
 export const dialTimeoutFactor = 4;
 
-/** A connection and its unanswered requests. */
-export interface Link {
-  /** The server's address. */
-  readonly address: string;
-  /** The connection. */
-  readonly client: ServerConnection;
-  /** Unanswered requests, in the order of sending. */
-  readonly inFlight: LinkedList<Batch>;
-  /** When the connection was opened, in monotonic milliseconds. */
-  readonly openedMs: number;
-  /** The total size of the unanswered requests, in bytes. */
-  inFlightBytes: number;
-  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
-  isConfirmed: boolean;
-  /**
-   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
-   * server is in contact with a leader. The initial value is the time at which the connection was opened.
-   */
-  lastProgressMs: number;
-  /**
-   * Tracks a reply that is still arriving: when the client last noticed new bytes, and how many bytes the connection
-   * has received in total.
-   */
-  lastBytesMs: number;
-  receivedBytes: number;
-}
-
 /** The server is not in a cluster yet. The message says what it is waiting for. */
 export class NotInClusterError extends Error {
   override readonly name = "NotInClusterError";
@@ -64,8 +35,8 @@ interface Attempt {
   readonly signal: AbortSignal;
   /** Called when the host has accepted the connection. */
   readonly onReached: () => void;
-  /** Called when the connection closes, if it was opened successfully. */
-  readonly onClosed: (link: Link, reason: string) => void;
+  /** Called when the connection closes. */
+  readonly onClosed: (reason: string) => void;
 }
 
 /** Opens the connections of one client. */
@@ -81,49 +52,30 @@ export class Connector {
   }
 
   /** Connects to a server. Rejects if it is unreachable or in another cluster, or with a {@link NotInClusterError}. */
-  async open(address: string, { onClosed, ...attempt }: Attempt): Promise<Link> {
+  async open(address: string, attempt: Attempt): Promise<ServerConnection> {
     const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
-    let link: Link | null = null;
-    const options = {
-      ...attempt,
-      timeoutMs: dialTimeoutFactor * attemptTimeoutMs,
-      reconnectMs: attemptTimeoutMs,
-      onClosed: (reason: string) => {
-        if (link !== null) onClosed(link, reason);
-      },
-    };
+    const options = { ...attempt, timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
     const client: ServerConnection = connect === undefined
       ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options })
       : await connect(address, options);
     const { server } = client;
-    if (server?.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
-    const others = this.#servers.unverified(address, server?.addresses ?? []);
+    if (server.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
+    const others = this.#servers.unverified(address, server.addresses);
     if (others.length > 0 && connect === undefined) await this.#verify(address, client, others, attempt.signal);
     // The check is incomplete if it was aborted.
     if (attempt.signal.aborted) client.close("the connection is no longer needed");
     attempt.signal.throwIfAborted();
     if (!this.isInCluster(address, client)) {
       client.close("the server is in another cluster");
-      throw new Error(`${address} is in another cluster (${server?.clusterId}), not the one that this client uses`);
+      throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
     }
-    if (server !== undefined) this.#servers.addMembers(server.clusterId, server.addresses);
-    const openedMs = clock.monotonicMs();
-    return link = {
-      address,
-      client,
-      openedMs,
-      inFlight: new LinkedList(),
-      inFlightBytes: 0,
-      isConfirmed: false,
-      lastProgressMs: openedMs,
-      lastBytesMs: openedMs,
-      receivedBytes: client.receivedBytes ?? 0,
-    };
+    this.#servers.addMembers(server.clusterId, server.addresses);
+    return client;
   }
 
   /** Whether the client may use a server, as far as its cluster is concerned. */
   isInCluster(address: string, { server }: ServerConnection): boolean {
-    return server === undefined || this.#servers.isInCluster(address, server);
+    return this.#servers.isInCluster(address, server);
   }
 
   /**
@@ -152,7 +104,7 @@ export class Connector {
   ): Promise<void> {
     const { server } = client;
     const { clock, clusterName, chosen } = this.#settings;
-    if (server === undefined || server.clusterId === chosen.clusterId) return;
+    if (server.clusterId === chosen.clusterId) return;
     const rival = await findRival(server, others, async (other, decided) => {
       const signal = AbortSignal.any([decided, closing]);
       const asked = await RpcClient.connect(this.#network, other, {

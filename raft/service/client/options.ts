@@ -81,27 +81,7 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 }
 
 /** A connection to a server, as a client uses it. */
-export interface ServerConnection extends Pick<RpcClient, "isOpen" | "call" | "close"> {
-  /**
-   * The server's member id and cluster. If this field is omitted, the client does not check which cluster the server
-   * belongs to.
-   */
-  readonly server?: Pick<RpcClient["server"], "nodeId" | "clusterId" | "addresses" | "origin">;
-  /**
-   * The number of bytes received so far. It lets the client distinguish a large reply that is still arriving from a
-   * silent server. A connection may omit this field if its replies are always short.
-   */
-  readonly receivedBytes?: number;
-  /** The highest cluster version that the server supports, if known. */
-  readonly version?: number;
-  /** The number of unanswered requests, including those of other clients that share the connection. */
-  readonly pendingCalls?: number;
-  /**
-   * Present only in a sharded store, where a router chooses the server. It holds the address of the chosen server, and
-   * the addresses of all servers in that server's shard group.
-   */
-  readonly group?: { readonly server: string; readonly servers: readonly string[] } | undefined;
-}
+export type ServerConnection = Pick<RpcClient, "isOpen" | "server" | "version" | "progressBytes" | "call" | "close">;
 
 interface ConnectOptions {
   /** Total timeout for connecting and for the handshake, in milliseconds. */
@@ -208,13 +188,6 @@ export interface ServiceClientOptions {
    * @internal
    */
   readonly connect?: Connect | undefined;
-  /**
-   * Opens the connections of `ServiceClient.spare`, the sub-client for calls that must not wait behind others. Defaults
-   * to {@link connect}. Set this if `connect` returns shared connections, because the sub-client needs its own.
-   *
-   * @internal
-   */
-  readonly connectSpare?: Connect | undefined;
 }
 
 /** The expected type of each of the {@link ServiceClientOptions}, for validation at run time. */
@@ -233,7 +206,6 @@ export const serviceClientKinds: Kinds<ServiceClientOptions> = {
   sendsTokenCommands: "unchecked",
   unavailableReason: "unchecked",
   connect: "unchecked",
-  connectSpare: "unchecked",
 };
 
 /** Checks the options of a client that passes them on to a `ServiceClient`. */

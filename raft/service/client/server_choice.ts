@@ -22,11 +22,12 @@ const fullRoundInterval = 8;
  */
 const refusalMs = 100;
 
-/**
- * What a client knows about its cluster. A client shares this object with its sub-clients (such as the one for long
- * polls), so what one of them learns helps the others.
- */
+/** What a client knows about a cluster. All its channels to that cluster share this object. */
 export class KnownMembers {
+  /** At least one address. */
+  given: readonly string[];
+  /** Whether only the given servers are dialled, because a shard configuration lists all members for clients. */
+  readonly isComplete: boolean;
   /** The members that the cluster has reported. */
   reported: readonly string[] = [];
   /** The cluster's id; empty until it is known. */
@@ -44,6 +45,16 @@ export class KnownMembers {
    * members.
    */
   skipped = new Set<string>();
+
+  constructor(given: readonly string[], isComplete = false) {
+    this.given = given;
+    this.isComplete = isComplete;
+  }
+
+  /** The given servers, followed by the other members. */
+  get all(): readonly string[] {
+    return this.isComplete ? this.given : [...new Set([...this.given, ...this.reported])];
+  }
 }
 
 /**
@@ -57,7 +68,6 @@ export class KnownMembers {
  * the server may just be starting.
  */
 export class ServerList {
-  readonly #given: readonly string[];
   readonly #known: KnownMembers;
   /** Servers of this round that were not tried yet. */
   #untried: string[] = [];
@@ -68,9 +78,8 @@ export class ServerList {
   /** Index of the given server with which the next round starts. */
   #first: number;
 
-  /** `given` has at least one server; `first` is the index of the one to try first. */
-  constructor(given: readonly string[], first: number, known: KnownMembers = new KnownMembers()) {
-    this.#given = given;
+  /** `first` is the index of the given server to try first. */
+  constructor(known: KnownMembers, first: number) {
     this.#known = known;
     this.#first = first;
   }
@@ -90,7 +99,7 @@ export class ServerList {
    */
   unverified(address: string, members: readonly string[]): readonly string[] {
     if (this.#known.isConfirmed) return [];
-    const others = [...new Set(this.#given)].filter((other) => other !== address);
+    const others = [...new Set(this.#known.given)].filter((other) => other !== address);
     return others.every((other) => members.includes(other)) ? [] : others;
   }
 
@@ -98,8 +107,8 @@ export class ServerList {
   next(): string {
     if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % fullRoundInterval === 0);
     const address = this.#untried.shift() ?? "";
-    const at = this.#given.indexOf(address);
-    if (at >= 0) this.#first = (at + 1) % this.#given.length;
+    const at = this.#known.given.indexOf(address);
+    if (at >= 0) this.#first = (at + 1) % this.#known.given.length;
     return address;
   }
 
@@ -108,7 +117,7 @@ export class ServerList {
    * through the servers.
    */
   nextOther(address: string): string | null {
-    const others = [...new Set([...this.#given, ...this.#known.reported])].filter((other) => other !== address);
+    const others = this.#known.all.filter((other) => other !== address);
     return others[this.#otherCount++ % others.length] ?? null;
   }
 
@@ -139,7 +148,7 @@ export class ServerList {
    */
   isInCluster(address: string, server: ServerCluster): boolean {
     const { clusterId, origin } = server;
-    const isGiven = this.#given.includes(address);
+    const isGiven = this.#known.given.includes(address);
     const own = this.#known.clusterId;
     this.#known.formerIds.set(clusterId, origin?.formerIds ?? []);
     if (own === clusterId) this.#known.foreign.delete(address);
@@ -148,7 +157,7 @@ export class ServerList {
     if (!this.#known.isConfirmed || clusterId === "") return isGiven;
     if (!isGiven || this.#isPredecessor(clusterId)) return false;
     this.#known.foreign.set(address, clusterId);
-    return this.#given.every((one) => this.#known.foreign.get(one) === clusterId);
+    return this.#known.given.every((one) => this.#known.foreign.get(one) === clusterId);
   }
 
   /**
@@ -177,22 +186,22 @@ export class ServerList {
     if (addresses.length === 0 || this.#isPredecessor(clusterId)) return;
     this.#known.clusterId = clusterId;
     const former = this.#known.reported.filter((address) => !addresses.includes(address));
-    const known = [...this.#given, ...addresses];
+    const known = [...this.#known.given, ...addresses];
     this.#known.skipped = new Set([...this.#known.skipped, ...former].filter((address) => known.includes(address)));
     this.#known.reported = addresses;
   }
 
   /**
-   * Whether `clusterId` is a predecessor of the client's confirmed cluster. A sub-client may still be connected to the
-   * predecessor after another sub-client has moved on to the successor.
+   * Whether `clusterId` is a predecessor of the client's confirmed cluster. A channel may still be connected to the
+   * predecessor after another channel has moved on to the successor.
    */
   #isPredecessor(clusterId: string): boolean {
     return this.#known.isConfirmed && this.#known.formerIds.get(this.#known.clusterId)?.includes(clusterId) === true;
   }
 
   #round(isFull: boolean): string[] {
-    const given = [...this.#given.slice(this.#first), ...this.#given.slice(0, this.#first)];
-    const others = this.#known.reported.filter((address) => !given.includes(address));
+    const given = [...this.#known.given.slice(this.#first), ...this.#known.given.slice(0, this.#first)];
+    const others = this.#known.all.filter((address) => !given.includes(address));
     const all = [...given, ...others];
     const isReachable = (address: string): boolean =>
       !this.#known.unreachable.has(address) && !this.#known.skipped.has(address);

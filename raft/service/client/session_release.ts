@@ -16,7 +16,7 @@ import type { Protocol } from "../served_machine.ts";
 import { closingSerial, slotBytes } from "../session_table.ts";
 import type { Batch } from "./calls.ts";
 import type { ClientSession } from "./client_session.ts";
-import type { ServerConnection } from "./options.ts";
+import type { Route } from "./route.ts";
 
 const thresholds = defineThresholds("sessionRelease", {
   /** Results of fewer bytes are not worth a log entry. */
@@ -35,13 +35,13 @@ export class SessionRelease<Result> {
   readonly #clock: Clock;
   readonly #bytesOf: ((result: Result) => number) | undefined;
   readonly #session: () => ClientSession | null;
-  readonly #connection: () => ServerConnection | undefined;
+  readonly #route: Route;
   /** An upper bound of the size of the results that the client has and the cluster still keeps. */
   #keptBytes = 0;
   #hasWritten = false;
   #timer: Timer | null = null;
 
-  /** `session` and `connection` return what the client currently uses. */
+  /** `session` returns the client's current session. */
   constructor(
     clock: Clock,
     { result, keptBytesOf = result.bytesOf?.bind(result) }: Pick<
@@ -49,12 +49,12 @@ export class SessionRelease<Result> {
       "result" | "keptBytesOf"
     >,
     session: () => ClientSession | null,
-    connection: () => ServerConnection | undefined,
+    route: Route,
   ) {
     this.#clock = clock;
     this.#bytesOf = keptBytesOf;
     this.#session = session;
-    this.#connection = connection;
+    this.#route = route;
   }
 
   /** Records that a batch of commands was sent. */
@@ -70,7 +70,7 @@ export class SessionRelease<Result> {
         this.#keptBytes += slotBytes + (this.#bytesOf?.(result) ?? 0);
       }
     }
-    this.#watch();
+    this.#releaseWhenIdle();
   }
 
   /** Closes the session if that is possible, and then calls `disconnect`. */
@@ -87,12 +87,12 @@ export class SessionRelease<Result> {
     return this.#clock === realClock ? closed : Promise.resolve();
   }
 
-  #watch(): void {
+  #releaseWhenIdle(): void {
     if (this.#timer !== null || this.#keptBytes < thresholds.minBytes) return;
     this.#hasWritten = false;
     this.#timer = this.#clock.after(thresholds.idleMs, () => {
       this.#timer = null;
-      if (this.#hasWritten) return this.#watch();
+      if (this.#hasWritten) return this.#releaseWhenIdle();
       if (this.#report(this.#session()?.lowestSerial ?? 1, () => {})) this.#keptBytes = 0;
     });
     this.#timer.unref?.();
@@ -100,10 +100,10 @@ export class SessionRelease<Result> {
 
   /** Sends a batch without commands. Returns false if there is no session or no connection. */
   #report(lowestSerial: number, onEnded: () => void): boolean {
-    const [session, connection] = [this.#session(), this.#connection()];
+    const [session, connection] = [this.#session(), this.#route.current?.client];
     if (session === null || !connection?.isOpen) return false;
     const position = { session: session.id, firstSerial: lowestSerial, lowestSerial };
-    connection.call(executeRequest(position, 0, new Uint8Array()), () => onEnded(), readReply);
+    connection.call(this.#route.wrap(executeRequest(position, 0, new Uint8Array())), () => onEnded(), readReply);
     return true;
   }
 }

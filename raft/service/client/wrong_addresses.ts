@@ -36,8 +36,6 @@ export class WrongAddresses {
   /** Records that a node has answered at `address`, and warns about the wrong addresses beside it. */
   connected(address: string): void {
     this.#reasons.delete(address);
-    // The client of one shard has a single label instead of addresses.
-    if (this.#given.size === 1) return;
     // The client may never dial the other addresses.
     for (const other of this.#given) {
       const reason = other === address ? undefined : this.#reasons.get(other) ?? syntaxProblem(other);

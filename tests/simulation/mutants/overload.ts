@@ -47,7 +47,7 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   },
   {
     name: "overload-search-redials",
-    file: "raft/service/client/leader_link.ts",
+    file: "raft/service/client/channel.ts",
     find: "if (!isOfUse || ",
     replace: "if (true || ",
     whyItMatters: "while there is no leader, all clients repeat their handshakes several times a second",
@@ -82,11 +82,11 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   },
   {
     name: "overload-several-dials-per-node",
-    file: "raft/service/client/leader_link.ts",
+    file: "raft/service/client/channel.ts",
     find: "if (this.#dials.has(address)) return",
     replace: "if (this.#dials.size < 0) return",
     also: [{
-      file: "raft/service/client/leader_link.ts",
+      file: "raft/service/client/channel.ts",
       find: "left > 0 && this.#dials.has(address);",
       replace: "left < 0;",
     }],
@@ -102,7 +102,7 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "session-results-kept-while-idle",
     file: release,
-    find: "    this.#watch();\n  }\n",
+    find: "    this.#releaseWhenIdle();\n  }\n",
     replace: "  }\n",
     whyItMatters: "an idle client keeps the results of its last burst",
   },

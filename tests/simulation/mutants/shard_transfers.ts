@@ -61,9 +61,9 @@ export const transferMutants: readonly Omit<Mutant, "swarm">[] = [
   {
     name: "transfers-timed-out",
     origin: "a past failure: below 0.5 MB/s a move never ended",
-    file: "kv/shards/connections.ts",
-    find: "(isSilent ? 1 : largeReplyBytes)",
-    replace: "Infinity",
+    file: "raft/wire/rpc_client.ts",
+    find: "this.progressBytes > progressBytes",
+    replace: "progressBytes < 0",
     whyItMatters: "each chunk is cancelled shortly before it has arrived, and is then sent again",
     focus: "transfers",
   },

@@ -258,8 +258,8 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     name: "configuration-never-looked-up-again",
     origin: "a client fetches the configuration again when its request is refused",
     file: router,
-    find: '    if (reply.kind === "elsewhere") {\n',
-    replace: '    if (reply.kind === "elsewhere" && reply.number < 0) {\n',
+    find: '    this.#suspect(reply.number > (this.#configuration?.number ?? 0) ? "stale" : "suspect");\n',
+    replace: "",
     whyItMatters: "a client never learns that its shard has moved",
   },
   {

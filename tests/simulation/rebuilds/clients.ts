@@ -41,6 +41,10 @@ export class Program {
         get isOpen(): boolean {
           return client.isOpen;
         },
+        // A client of the first release cannot tell clusters apart.
+        server: { ...client.server, clusterId: "any", addresses: [] },
+        version: 0,
+        progressBytes: 0,
         call: client.call.bind(client),
         close: client.close.bind(client),
       };

@@ -15,7 +15,7 @@
  */
 import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/replicate/connect.ts";
-import { LeaderLink } from "../../../raft/service/client/leader_link.ts";
+import { Channel } from "../../../raft/service/client/channel.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
@@ -37,12 +37,12 @@ export type Instrument = <Target extends object>(kind: "node" | "client", target
 
 /** Calls `listener` whenever an overloaded server refuses a client's request, until the result is disposed of. */
 function onOverloaded(listener: () => void): Disposable {
-  const { setWaitReason } = LeaderLink.prototype;
-  LeaderLink.prototype.setWaitReason = function (reason, server, detail) {
+  const { setWaitReason } = Channel.prototype;
+  Channel.prototype.setWaitReason = function (reason, server, detail) {
     if (reason === "overloaded") listener();
     setWaitReason.call(this, reason, server, detail);
   };
-  return { [Symbol.dispose]: () => void (LeaderLink.prototype.setWaitReason = setWaitReason) };
+  return { [Symbol.dispose]: () => void (Channel.prototype.setWaitReason = setWaitReason) };
 }
 
 class ReplicateScenario implements Scenario {

@@ -5,6 +5,7 @@ import { MembersClient } from "../../../../raft/members/client.ts";
 import { MemoryPlatform } from "../../../../raft/embed/platform.ts";
 import type { Network } from "../../../../raft/ports/network.ts";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
+import type { HelloReply } from "../../../../raft/wire/hello.ts";
 import { ServiceClient } from "../../../../raft/service/client/client.ts";
 import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
@@ -152,7 +153,9 @@ Deno.test("service client: while calls are waiting, the reason is reported once 
 
 Deno.test("service client: many clients share one timer, each call times out at its own deadline, and no timer leaks", async () => {
   const clock = new ManualClock();
-  const connect = () => Promise.resolve({ isOpen: true, call: () => () => {}, close() {} });
+  const server = { nodeId: "n1", clusterId: "id", addresses: [] } as unknown as HelloReply;
+  const connect = () =>
+    Promise.resolve({ isOpen: true, server, version: 0, progressBytes: 0, call: () => () => {}, close() {} });
   const options = { network: new MemoryPlatform().network, clock, random: { next: () => 0 }, connect };
   const timeouts = Array.from({ length: 50 }, (_, at) => 150 + 7 * at);
   const took: number[] = [];

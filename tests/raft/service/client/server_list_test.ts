@@ -3,7 +3,7 @@
  * with; it learns the other members from the cluster. A round is one pass through the servers.
  */
 import { assertEquals } from "@std/assert";
-import { ServerList } from "../../../../raft/service/client/server_choice.ts";
+import { KnownMembers, ServerList } from "../../../../raft/service/client/server_choice.ts";
 
 /** Returns the next `count` servers to try, assuming that none is the leader. */
 function take(servers: ServerList, count: number): string {
@@ -11,7 +11,7 @@ function take(servers: ServerList, count: number): string {
 }
 
 Deno.test("ServerList: tries the given servers in turn, and other members only if no given server is reachable", () => {
-  const servers = new ServerList(["a", "b"], 1);
+  const servers = new ServerList(new KnownMembers(["a", "b"]), 1);
   assertEquals(take(servers, 5), "b a b a b");
   servers.setMembers("id", ["a", "c", "d"]);
   servers.found();
@@ -26,7 +26,7 @@ Deno.test("ServerList: tries the given servers in turn, and other members only i
 });
 
 Deno.test("ServerList: a server that refuses connections is still tried in each round, because it may be starting", () => {
-  const servers = new ServerList(["a", "b"], 0);
+  const servers = new ServerList(new KnownMembers(["a", "b"]), 0);
   servers.setMembers("id", ["a", "b", "c"]);
   servers.failed("b", 1);
   assertEquals(take(servers, 4), "a b a b");
@@ -35,14 +35,14 @@ Deno.test("ServerList: a server that refuses connections is still tried in each 
 });
 
 Deno.test("ServerList: a server that is no longer a member is skipped, except in every eighth round", () => {
-  const servers = new ServerList(["a", "b"], 0);
+  const servers = new ServerList(new KnownMembers(["a", "b"]), 0);
   servers.setMembers("id", ["a", "b", "c"]);
   servers.setMembers("id", ["b", "d"]);
   assertEquals([take(servers, 7), take(servers, 3), take(servers, 2)], ["b b b b b b b", "a b d", "b b"]);
 });
 
 Deno.test("ServerList: an outdated member list from a former member does not replace the current list", () => {
-  const servers = new ServerList(["a"], 0);
+  const servers = new ServerList(new KnownMembers(["a"]), 0);
   servers.setMembers("id", ["c", "d"]);
   servers.addMembers("id", ["a", "b"]);
   servers.addMembers("another id", ["x"]);
@@ -51,7 +51,7 @@ Deno.test("ServerList: an outdated member list from a former member does not rep
 });
 
 Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to a successor of that cluster", () => {
-  const servers = new ServerList(["a", "b", "c"], 0);
+  const servers = new ServerList(new KnownMembers(["a", "b", "c"]), 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
     servers.isInCluster(address, { clusterId: cluster, origin: { isBegun: true, formerIds: former } });
   assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "no cluster has answered yet");
@@ -66,7 +66,7 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
 });
 
 Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers belong to that cluster", () => {
-  const servers = new ServerList(["a", "b"], 0);
+  const servers = new ServerList(new KnownMembers(["a", "b"]), 0);
   servers.settle("one");
   assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("a", { clusterId: "two" })], [
     false,

@@ -1,9 +1,9 @@
 /**
- * A client's connection to the leader: decides which server to connect to, and when.
+ * A client's connection to a Raft group for one purpose: decides which server to connect to, and when.
  *
- * The client does not know which server is the leader. {@link LeaderLink}, called *the link* here, follows the most
+ * The client does not know which server is the leader. A {@link Channel} follows the most
  * recent leader hint. A hint is the leader's address as reported by another server. If there is no hint, it tries the
- * servers in turn. One pass over the servers is a *round*. After each round without success the link backs off
+ * servers in turn. One pass over the servers is a *round*. After each round without success the channel backs off
  * exponentially, to avoid flooding a struggling cluster. A connection to a server that is not the leader is *drained*
  * instead of being closed at once: it stays open until the requests sent on it have been answered.
  *
@@ -12,30 +12,42 @@
  * A drained connection is *parked* for the next round. The search ends when a server proves that it has a leader.
  *
  * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
- * the link asks another server who the leader is.
+ * the channel asks another server who the leader is.
  *
- * Each server reports the member list in the handshake. Connections are long-lived, so the link also refreshes that
+ * Each server reports the member list in the handshake. Connections are long-lived, so the channel also refreshes that
  * list periodically.
  *
  * @module
  */
+import { LinkedList } from "../../collections/linked_list.ts";
+import type { CborValue } from "../../encoding/cbor_value.ts";
+import type { BodyWriter } from "../../wire/rpc.ts";
+import type { Batch } from "./calls.ts";
 import { nameOf } from "../../core/types.ts";
 import { Backoff, type Timer } from "../../ports/clock.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { networkWith } from "../../ports/tls_network.ts";
 import { addressStaggerMs } from "../../ports/race.ts";
-import { askTimeoutMs, Connector, type Link, NotInClusterError } from "./connector.ts";
-import { type ClientSettings, type ClientWaiting, noticeMs, notifyWaiting, type WaitingReason } from "./options.ts";
+import { askTimeoutMs, Connector, NotInClusterError } from "./connector.ts";
+import {
+  type ClientSettings,
+  type ClientWaiting,
+  noticeMs,
+  notifyWaiting,
+  type ServerConnection,
+  type WaitingReason,
+} from "./options.ts";
 import { WrongAddresses } from "./wrong_addresses.ts";
 import { timeoutScanMs } from "./timeout_scanner.ts";
 import { readRequest, statusRequest } from "../protocol.ts";
+import { replyReader } from "../replies.ts";
 import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
 import { askStatus, readStatus } from "../status.ts";
 
 /** The minimum and maximum backoff after a round, in milliseconds. */
-const minPauseMs = 10;
-const maxPauseMs = 500;
+export const minPauseMs = 10;
+export const maxPauseMs = 500;
 
 /**
  * The client disconnects from a completely silent server after `AdaptiveTimeout.disconnectMs`. If a server keeps
@@ -46,32 +58,82 @@ const silencesPerAnswer = 5;
 /** Interval, in milliseconds, at which the client refreshes the member list from a responsive server. */
 const refreshMs = 5_000;
 
+/** How many bytes all users together send to a server that may not lead. One batch can exceed this. */
+const maxProbeBytes = 4096;
+
+/** A server answers this request once it is in contact with a leader. */
+const emptyRead = readRequest("linearizable", 0, new Uint8Array());
+const readAnyReply = replyReader((reader) => reader.skip());
+
 /** A dial in progress. */
 interface Dial {
   readonly abort: AbortController;
   /** Whether to continue if another server answers first: the server is said to lead, or is already in the handshake. */
-  isPromising: boolean;
+  mustFinish: boolean;
   /** Resolves when the dial has ended. */
   ended?: Promise<void>;
 }
 
-/** The client that owns a {@link LeaderLink}. */
-interface LinkOwner {
-  /** Whether a connection is needed. If not, the link does not dial. */
-  readonly isWanted: () => boolean;
-  /** Called when a connection is ready. */
-  readonly onOpen: (link: Link) => void;
-  /** Called if no node can answer at any of the client's addresses. */
-  readonly onWrongAddresses: (reasons: string) => void;
-  /** What the client knows about its cluster. */
-  readonly members: KnownMembers;
+/**
+ * Each purpose has its own connection, because a node stops reading from one with too many open requests or unread
+ * replies. "urgent" carries small calls that must overtake others. Any node answers "polls", unlike "leaderPolls".
+ */
+export type Purpose = "calls" | "urgent" | "polls" | "leaderPolls";
+
+/** A connection and its unanswered requests. */
+export interface Link {
+  readonly channel: Channel;
+  /** The server's address. */
+  readonly address: string;
+  /** The connection. */
+  readonly client: ServerConnection;
+  /** The unanswered requests of all users, in the order of sending. */
+  readonly inFlight: LinkedList<Batch>;
+  /** When the connection was opened, in monotonic milliseconds. */
+  readonly openedMs: number;
+  /** The total size of the unanswered requests, in bytes. */
+  inFlightBytes: number;
+  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
+  isConfirmed: boolean;
+  /**
+   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
+   * server is in contact with a leader. The initial value is the time at which the connection was opened.
+   */
+  lastProgressMs: number;
+  /** The last known value of `client.progressBytes`, and when it was last seen to grow between two replies. */
+  progressBytes: number;
+  lastBytesMs: number;
 }
 
-/** A client's connection to the leader, opened and replaced as needed. */
-export class LeaderLink {
+/** A client that sends on a {@link Channel}. */
+export interface ChannelUser {
+  /** Whether it has pending calls. The channel dials only while a user has. */
+  readonly isWaiting: () => boolean;
+  /** Called when a connection is ready. */
+  readonly onReady: () => void;
+  /** Called when the connection is lost, or when there is none and a dial has not succeeded after `tookMs`. */
+  readonly onFailure: (tookMs: number) => void;
+  /** Called if no node can answer at any of the client's addresses. */
+  readonly onWrongAddresses: (reasons: string) => void;
+}
+
+/** What the channels to one Raft group share. */
+export interface ChannelGroup {
+  readonly members: KnownMembers;
+  readonly channels: ReadonlyMap<Purpose, Channel>;
+  /** The server at which the last search for the leader ended; null once a channel has left it. */
+  leader: string | null;
+  /** Returns a request as the group's servers expect it. */
+  readonly wrap: (request: CborValue | BodyWriter) => CborValue | BodyWriter;
+}
+
+/** A connection to a group, opened and replaced as needed. */
+export class Channel {
+  readonly group: ChannelGroup;
+  readonly purpose: Purpose;
+  readonly users: Set<ChannelUser> = new Set();
   readonly #settings: ClientSettings;
   readonly #network: Network;
-  readonly #owner: LinkOwner;
   readonly #servers: ServerList;
   readonly #wrong: WrongAddresses;
   /** Former connections that still have unanswered requests. */
@@ -93,7 +155,7 @@ export class LeaderLink {
    * count selects the IP address to try first, so that successive dials rotate through them.
    */
   readonly #dialCounts = new Map<string, number>();
-  /** No further server is tried until this timer fires: the link is backing off, or waiting for a dial. */
+  /** No further server is tried until this timer fires: the channel is backing off, or waiting for a dial. */
   #pause: Timer | null = null;
   readonly #pauses: Backoff;
   /** The leader hint: the server to try next, if any. */
@@ -104,6 +166,12 @@ export class LeaderLink {
   #refreshedMs = 0;
   /** When {@link checkSilence} last ran, in monotonic milliseconds. */
   #checkedMs = 0;
+  /** When it last ran after a gap, in monotonic milliseconds. */
+  #resumedMs = 0;
+  /** When {@link verify} last sent a request, in monotonic milliseconds. */
+  #verifiedMs = -Infinity;
+  /** See {@link defers}. */
+  #hasDeferred = false;
   #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
   /**
    * An earlier value of `#waitReason`, kept because it explains the wait better than the failures of later attempts do.
@@ -114,17 +182,18 @@ export class LeaderLink {
   /** When `onWaiting` was last called, in monotonic milliseconds. */
   #notifiedMs = 0;
 
-  /** `addresses` lists at least one server. */
-  constructor(addresses: readonly string[], settings: ClientSettings, owner: LinkOwner) {
+  constructor(group: ChannelGroup, purpose: Purpose, settings: ClientSettings) {
+    const addresses = group.members.given;
     const { random, attemptTimeoutMs } = settings;
     this.#settings = settings;
     this.#network = networkWith(settings.tls, settings.network);
-    this.#owner = owner;
+    this.group = group;
+    this.purpose = purpose;
     this.#waitReason = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
     this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
-    this.#servers = new ServerList(addresses, Math.floor(random.next() * addresses.length), owner.members);
+    this.#servers = new ServerList(group.members, Math.floor(random.next() * addresses.length));
     this.#wrong = new WrongAddresses(addresses);
     this.#connector = new Connector(settings, this.#network, this.#servers);
   }
@@ -153,7 +222,7 @@ export class LeaderLink {
   }
 
   /** The current connection and all other connections that may have unanswered calls. */
-  get links(): readonly Link[] {
+  get #links(): readonly Link[] {
     const current = this.#current === null ? [] : [this.#current];
     return this.#draining.size === 0 ? current : [...current, ...this.#draining];
   }
@@ -161,15 +230,23 @@ export class LeaderLink {
   /** Tries the next server, unless a connection is open or it is too early. */
   want(): void {
     if (this.#isClosed || this.#current !== null || this.#pause !== null) return;
-    const hint = this.#hint;
+    const calls = this.group.channels.get("calls");
+    if (this.purpose === "leaderPolls" && this.#hint === null && calls !== undefined && calls.#isSearching) {
+      return void this.#wantAfter(minPauseMs);
+    }
+    const { members: { isComplete, given }, leader } = this.group;
+    // Servers may reach each other at other addresses than clients use.
+    const hint = isComplete && !given.includes(this.#hint ?? "") ? null : this.#hint;
     this.#hint = null;
-    const address = hint ?? this.#nextServer();
+    // Polls spread over all servers.
+    const isLeaderUsable = leader !== null && this.purpose !== "polls" && !this.#dials.has(leader);
+    const address = hint ?? (isLeaderUsable ? leader : this.#nextServer());
     const parked = this.#parked.get(address);
     this.#parked.delete(address);
     if (parked?.client.isOpen && this.#connector.isInCluster(address, parked.client)) return this.#use(parked);
     parked?.client.close("the server is in another cluster");
     if (this.#dials.has(address)) return void this.#wantAfter(addressStaggerMs);
-    const dial: Dial = { abort: new AbortController(), isPromising: hint !== null };
+    const dial: Dial = { abort: new AbortController(), mustFinish: hint !== null };
     dial.ended = this.#dial(address, hint !== null, dial);
     this.#dials.set(address, dial);
   }
@@ -183,11 +260,12 @@ export class LeaderLink {
     // Use the member list from the handshake only if the handshake was recent. Otherwise a periodic refresh may have
     // fetched a newer list.
     const isFresh = !link.isConfirmed && nowMs - link.openedMs < refreshMs;
-    if (isFresh && server !== undefined) this.#servers.setMembers(server.clusterId, server.addresses);
-    if (!link.isConfirmed && server !== undefined) this.#servers.settle(server.clusterId);
+    if (isFresh && !this.group.members.isComplete) this.#servers.setMembers(server.clusterId, server.addresses);
+    if (!link.isConfirmed) this.#servers.settle(server.clusterId);
     link.isConfirmed = true;
     link.lastProgressMs = nowMs;
     if (link !== this.#current) return;
+    if (this.purpose !== "polls") this.group.leader = link.address;
     this.#timeout.answered(tookMs, nowMs);
     this.#tries = 0;
     if (this.#dialCounts.size > 0) this.#dialCounts.clear();
@@ -202,8 +280,8 @@ export class LeaderLink {
     const { address, client } = link;
     // Any further bytes belong to the next reply. If `checkSilence` sees a higher count, it knows that the server is
     // still sending.
-    link.receivedBytes = client.receivedBytes ?? 0;
-    if (nowMs - this.#refreshedMs < refreshMs || client.server === undefined) return;
+    link.progressBytes = client.progressBytes;
+    if (nowMs - this.#refreshedMs < refreshMs || this.group.members.isComplete) return;
     this.#refreshedMs = nowMs;
     client.call(statusRequest, (outcome) => {
       // A server that is waiting to join may have an outdated member list.
@@ -221,15 +299,35 @@ export class LeaderLink {
   leave(link: Link, hint: string | null): void {
     if (link !== this.#current) return;
     this.#current = null;
+    if (this.purpose !== "polls" && this.group.leader === link.address) this.group.leader = null;
     if (link.inFlight.oldest !== null) this.#draining.add(link);
     else this.#park(link);
     if (hint !== null && hint !== link.address) this.#hint = hint;
     this.#tryNext();
   }
 
+  /** Leaves a server if it turns out to be cut off from its leader. Its refusals may then be out of date. */
+  verify(link: Link): void {
+    const nowMs = this.#settings.clock.monotonicMs();
+    if (nowMs - this.#verifiedMs < maxPauseMs) return;
+    this.#verifiedMs = nowMs;
+    link.client.call(this.group.wrap(emptyRead), (outcome) => {
+      if (outcome.kind === "reply" && ["notLeader", "unavailable"].includes(outcome.body.kind)) this.leave(link, null);
+    }, readAnyReply);
+  }
+
+  /** Whether a server that may not lead has enough requests for now. If so, its next reply notifies all users. */
+  defers(link: Link): boolean {
+    if (link.isConfirmed || link.inFlightBytes < maxProbeBytes || link.inFlight.oldest?.kind === "stale") return false;
+    return this.#hasDeferred = true;
+  }
+
   /** Called when a request was answered or lost. Parks a draining connection after its last request. */
   settled(link: Link): void {
     if (link.inFlight.oldest === null && this.#draining.delete(link)) this.#park(link);
+    if (!this.#hasDeferred) return;
+    this.#hasDeferred = false;
+    for (const user of this.users) user.onReady();
   }
 
   /**
@@ -238,7 +336,7 @@ export class LeaderLink {
    */
   #suspect(link: Link, silentMs: number, nowMs: number): void {
     const { server } = link.client;
-    if (silentMs < this.#timeout.suspicionMs(nowMs) || link !== this.#current || server === undefined) return;
+    if (silentMs < this.#timeout.suspicionMs(nowMs) || link !== this.#current) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
     this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => this.#asking = null);
@@ -250,14 +348,15 @@ export class LeaderLink {
    */
   checkSilence(nowMs: number): void {
     // If this process is too busy to check on time, replies may be waiting unread.
-    const isOnTime = nowMs - this.#checkedMs < 2 * timeoutScanMs;
+    if (nowMs - this.#checkedMs >= 2 * timeoutScanMs) this.#resumedMs = nowMs;
+    const isOnTime = nowMs - this.#resumedMs >= timeoutScanMs / 2;
     this.#checkedMs = nowMs;
-    for (const link of this.links) {
+    for (const link of this.#links) {
       const { oldest } = link.inFlight;
       if (oldest === null) continue;
       const lateMs = nowMs - oldest.dueMs;
-      const { receivedBytes = 0 } = link.client;
-      if (receivedBytes > link.receivedBytes) Object.assign(link, { receivedBytes, lastBytesMs: nowMs });
+      const { progressBytes } = link.client;
+      if (progressBytes > link.progressBytes) Object.assign(link, { progressBytes, lastBytesMs: nowMs });
       const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
       // Any server can answer a long-poll query, so a leader change does not matter.
       if (oldest.kind !== "wait" && isOnTime) this.#suspect(link, silentMs, nowMs);
@@ -279,6 +378,7 @@ export class LeaderLink {
    * oldest call. `sinceMs` is that start time or the time of the last answer, whichever is later.
    */
   notify(nowMs: number, waitingSinceMs: number, sinceMs: number): void {
+    if (this.purpose === "urgent" || this.purpose === "leaderPolls") return;
     if (nowMs - Math.max(sinceMs, this.#notifiedMs) < noticeMs) return;
     this.#notifiedMs = nowMs;
     const asked = this.#current?.inFlight.oldest ?? null;
@@ -293,12 +393,24 @@ export class LeaderLink {
     this.#closing.abort(new Error("the client was closed"));
     this.#cancelPause();
     this.#endSearch("the client was closed");
-    for (const link of this.links) link.client.close("the client was closed");
+    for (const link of this.#links) link.client.close("the client was closed");
+    for (const user of this.users) user.onFailure(0);
     await Promise.all([...[...this.#dials.values()].map(({ ended }) => ended), this.#asking]);
   }
 
   get #isClosed(): boolean {
     return this.#closing.signal.aborted;
+  }
+
+  get #isWanted(): boolean {
+    for (const user of this.users) if (user.isWaiting()) return true;
+    return false;
+  }
+
+  /** Whether the channel is between two servers, or awaits the reply that shows whether its server has a leader. */
+  get #isSearching(): boolean {
+    if (this.group.leader !== null || !this.#isWanted) return false;
+    return this.#current === null || (this.#current.inFlight.oldest?.kind ?? "stale") !== "stale";
   }
 
   async #askAnother(link: Link, silent: string, silentMs: number): Promise<void> {
@@ -311,7 +423,7 @@ export class LeaderLink {
       network: this.#network,
       signal,
       timeoutMs: askTimeoutMs,
-      barrier: readRequest("linearizable", 0, new Uint8Array()),
+      barrier: this.group.wrap(emptyRead),
     })
       .catch(() => null);
     // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.
@@ -321,6 +433,14 @@ export class LeaderLink {
     }
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
+    for (const channel of this.group.channels.values()) channel.#replace(link.client.server.nodeId, leader);
+  }
+
+  /** Leaves the silent member `nodeId`, if it is the current server, now that there is another leader. */
+  #replace(nodeId: string, leader: { readonly id: string; readonly address: string }): void {
+    const link = this.#current;
+    if (link?.client.server.nodeId !== nodeId) return;
+    if (this.purpose === "polls") return link.client.close(`${leader.id} leads`);
     // When a connection closes, the client retries the commands that were in flight on it. Without sessions, those
     // commands could then be executed twice. So a client without sessions lets the connection drain.
     if (!this.#settings.sessions) return this.leave(link, leader.address);
@@ -337,7 +457,7 @@ export class LeaderLink {
 
   async #dial(address: string, isHint: boolean, dial: Dial): Promise<void> {
     const { signal } = dial.abort;
-    const { clock, attemptTimeoutMs, connect } = this.#settings;
+    const { clock, attemptTimeoutMs } = this.#settings;
     // Report "connecting" only for the first attempt. On later attempts, the reason for the last failure is more
     // informative.
     if (this.#tries === 0 && this.#dials.size === 0) this.setWaitReason("connecting", address, "");
@@ -347,35 +467,40 @@ export class LeaderLink {
     // Another server is of little use if this one is known to lead, or if it is already busy with the handshake.
     let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(addressStaggerMs, attemptTimeoutMs));
     const onReached = (): void => {
-      dial.isPromising = true;
+      dial.mustFinish = true;
       if (this.#current === null) pause = this.#wantAfter(attemptTimeoutMs);
     };
     const fail = (problem: string): void =>
       this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);
-    const overdue = connect === undefined
-      ? clock.after(
-        attemptTimeoutMs,
-        () => fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`),
-      )
-      : null;
-    const onClosed = (link: Link, reason: string): void => this.#onClosed(link, reason);
-    const link = await this.#connector.open(address, { firstIp, signal, onReached, onClosed }).catch((error) => {
+    const overdue = clock.after(
+      attemptTimeoutMs,
+      () => fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`),
+    );
+    let link: Link | null = null;
+    const onClosed = (reason: string): void => {
+      if (link !== null) this.#onClosed(link, reason);
+    };
+    const client = await this.#connector.open(address, { firstIp, signal, onReached, onClosed }).catch((error) => {
       if (signal.aborted) return;
       if (error instanceof NotInClusterError) {
         this.#reached(address);
         this.#lastingReason = this.#waitReason = { reason: "unavailable", server: address, detail: error.message };
-        return;
+        return this.#failed(address, 0);
       }
       fail(messageOf(error));
       // Once the client has reached its cluster, this is an outage like any other: a proxy may answer for a stopped
       // node.
       const reasons = this.#wrong.failed(address, error);
-      if (reasons !== null && this.#owner.members.clusterId === "") this.#owner.onWrongAddresses(reasons);
+      if (reasons === null || this.group.members.clusterId !== "") return;
+      for (const user of this.users) user.onWrongAddresses(reasons);
     });
-    overdue?.cancel();
+    overdue.cancel();
     this.#dials.delete(address);
-    if (signal.aborted) return link?.client.close(messageOf(signal.reason));
-    if (link?.client.isOpen) return this.#opened(link, isHint, link.openedMs - startedMs);
+    if (signal.aborted) return client?.close(messageOf(signal.reason));
+    if (client?.isOpen) {
+      link = newLink(this, address, client, clock.monotonicMs());
+      return this.#opened(link, isHint, link.openedMs - startedMs);
+    }
     if (this.#current === null && (this.#pause === pause || this.#dials.size === 0)) this.#tryNext();
   }
 
@@ -387,9 +512,16 @@ export class LeaderLink {
   #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
     this.#servers.failed(address, tookMs);
     this.setWaitReason("unreachable", address, problem);
+    this.#failed(address, tookMs);
     if (!isHint) return;
     const detail = `the leader is at ${address}, which this client cannot reach: ${problem}`;
     this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };
+  }
+
+  #failed(address: string, tookMs: number): void {
+    if (this.group.leader === address) this.group.leader = null;
+    if (this.#current !== null) return;
+    for (const user of this.users) user.onFailure(tookMs);
   }
 
   #opened(link: Link, isHint: boolean, tookMs: number): void {
@@ -403,9 +535,10 @@ export class LeaderLink {
       this.#parked.get(address)?.client.close("the client has a newer connection");
       return void this.#parked.set(address, link);
     }
-    // Only a new connection wins this race. A parked one always would, so a distant server would never be reached.
-    for (const { abort, isPromising } of this.#dials.values()) {
-      if (!isPromising) abort.abort(new Error("another server was faster"));
+    // Slower dials are aborted here, but not when a parked connection is reused. Reuse is instant, so a dial to a
+    // distant server would be aborted in every round.
+    for (const { abort, mustFinish } of this.#dials.values()) {
+      if (!mustFinish) abort.abort(new Error("another server was faster"));
     }
     this.#use(link);
   }
@@ -413,14 +546,15 @@ export class LeaderLink {
   #use(link: Link): void {
     this.#cancelPause();
     this.#current = link;
-    this.#owner.onOpen(link);
+    for (const user of this.users) user.onReady();
   }
 
   /** Keeps a drained connection for the next round if that is of use, and closes it otherwise. */
   #park(link: Link): void {
     const { address, client } = link;
     // An address that is not a member's own may stand for several servers, so the next dial may reach another one.
-    const isOfUse = client.server?.addresses.includes(address) && !this.#current?.isConfirmed;
+    const isMember = this.group.members.isComplete || client.server.addresses.includes(address);
+    const isOfUse = isMember && !this.#current?.isConfirmed;
     if (!isOfUse || this.#parked.has(address) || this.#isClosed) {
       return client.close("the client has switched to another server");
     }
@@ -442,6 +576,7 @@ export class LeaderLink {
     this.#current = null;
     if (this.#isClosed) return;
     this.setWaitReason("unreachable", link.address, reason);
+    this.#failed(link.address, 0);
     this.#tryNext();
   }
 
@@ -451,7 +586,7 @@ export class LeaderLink {
     this.#tries++;
     this.#cancelPause();
     if (this.#tries % this.#servers.roundSize === 0) this.#wantAfter(this.#pauses.next());
-    else if (this.#owner.isWanted()) this.want();
+    else if (this.#isWanted) this.want();
   }
 
   /** Tries no further server for `delayMs`. */
@@ -459,7 +594,7 @@ export class LeaderLink {
     this.#pause?.cancel();
     return this.#pause = this.#settings.clock.after(delayMs, () => {
       this.#pause = null;
-      if (this.#owner.isWanted()) this.want();
+      if (this.#isWanted) this.want();
     });
   }
 
@@ -469,7 +604,22 @@ export class LeaderLink {
   }
 }
 
+function newLink(channel: Channel, address: string, client: ServerConnection, openedMs: number): Link {
+  return {
+    channel,
+    address,
+    client,
+    openedMs,
+    inFlight: new LinkedList(),
+    inFlightBytes: 0,
+    isConfirmed: false,
+    lastProgressMs: openedMs,
+    lastBytesMs: openedMs,
+    progressBytes: client.progressBytes,
+  };
+}
+
 /** Whether a status comes from a different cluster than the one that a link is connected to. */
 function isOtherCluster({ clusterId }: { readonly clusterId: string }, { client: { server } }: Link): boolean {
-  return clusterId !== "" && clusterId !== server?.clusterId;
+  return clusterId !== "" && clusterId !== server.clusterId;
 }

@@ -1,0 +1,129 @@
+/**
+ * The route of one shard's client, which follows the shard from group to group.
+ *
+ * A route stays with its group until that group refuses the shard or fails. A newer configuration is not enough: the
+ * former owner serves the shard until it is fetched, and only that group has a watch's changes from before the move.
+ * A refusal pauses this route alone, because the group's other shards use the same channel.
+ *
+ * @module
+ */
+import type { GroupId } from "../config.ts";
+import { forShard } from "../protocol.ts";
+import type { ShardRouter } from "./router.ts";
+import { Backoff, type Timer } from "../../../raft/ports/clock.ts";
+import type { Batch } from "../../../raft/service/client/calls.ts";
+import {
+  type Channel,
+  type ChannelUser,
+  type Link,
+  maxPauseMs,
+  minPauseMs,
+  type Purpose,
+} from "../../../raft/service/client/channel.ts";
+import type { ServerCluster } from "../../../raft/service/client/cluster_scope.ts";
+import type { Route, RouteUser } from "../../../raft/service/client/route.ts";
+import type { Reply } from "../../../raft/service/replies.ts";
+
+/** Sessions and leases move with their shard, so no group's cluster limits them. */
+const anyCluster: ServerCluster = { clusterId: "" };
+
+/** Leads to the group that serves a shard. */
+export class ShardRoute implements Route {
+  channel: Channel;
+  readonly wrap: Route["wrap"] = (request) => forShard(this.#shard, request);
+  readonly #router: ShardRouter;
+  readonly #shard: number;
+  readonly #user: ChannelUser;
+  readonly #pauses: Backoff;
+  #group: GroupId;
+  #pause: Timer | null = null;
+  /** The group that last refused the shard; null after an answer. */
+  #refusedBy: GroupId | null = null;
+  #isClosed = false;
+
+  constructor(router: ShardRouter, shard: number, purpose: Purpose, user: RouteUser) {
+    this.#router = router;
+    this.#shard = shard;
+    this.#user = { ...user, onFailure: (tookMs) => this.#failed(tookMs) };
+    this.#pauses = new Backoff(minPauseMs, maxPauseMs, router.settings.random);
+    this.#group = router.groupOf(shard);
+    this.channel = router.linkOf(this.#group).channel(purpose);
+    this.channel.users.add(this.#user);
+  }
+
+  get current(): Link | null {
+    return this.#pause === null ? this.channel.current : null;
+  }
+
+  isConfirmed(link: Link): boolean {
+    return link.isConfirmed && this.#refusedBy === null;
+  }
+
+  clusterOf(): ServerCluster {
+    return anyCluster;
+  }
+
+  intercept(link: Link, { kind }: Batch, reply: Reply<unknown>): boolean {
+    // A server ends the polls of a shard that leaves with "unavailable".
+    const isRefused = reply.kind === "elsewhere" || reply.kind === "unavailable" && kind === "wait";
+    if (link.channel !== this.channel || this.#isClosed) return isRefused;
+    if (reply.kind === "done") {
+      this.#router.answered(this.#shard, this.#group);
+      this.#refusedBy = null;
+      this.#pauses.reset();
+    } else if (isRefused) {
+      if (reply.kind === "elsewhere") this.#router.refused(this.#shard, this.#group, reply);
+      // A server refuses stale reads and polls without asking its leader.
+      if (kind !== "stale" && kind !== "wait") this.channel.confirm(link, this.#router.settings.clock.monotonicMs(), 0);
+      else if (this.#refusedBy === this.#group) this.channel.verify(link);
+      if (this.#pause === null) this.#backOff();
+    } else if (reply.kind === "unavailable" || reply.kind === "notLeader" && !this.#isListed(reply.address)) {
+      this.#failed(0);
+    }
+    return isRefused;
+  }
+
+  close(): Promise<void> {
+    this.#isClosed = true;
+    this.#pause?.cancel();
+    this.channel.users.delete(this.#user);
+    return Promise.resolve();
+  }
+
+  #isListed(address: string | null): boolean {
+    return address !== null && this.channel.group.members.given.includes(address);
+  }
+
+  #backOff(): void {
+    this.#refusedBy = this.#group;
+    this.#pause = this.#router.settings.clock.after(this.#pauses.next(), async () => {
+      await this.#router.refreshIfSuspect();
+      this.#pause = null;
+      this.#reroute();
+      this.#user.onReady();
+    });
+  }
+
+  #failed(tookMs: number): void {
+    if (this.#user.isWaiting()) this.#router.failed(this.#shard, this.#group, tookMs, this.#rerouteIfFailing);
+    this.#rerouteIfFailing();
+  }
+
+  readonly #rerouteIfFailing = (): void => {
+    const { purpose, current, group } = this.channel;
+    // The group's other servers also have the changes that a watch has yet to read.
+    const isFailing = purpose === "polls" ? this.#router.isDown(this.#group) : !current?.isConfirmed;
+    if (isFailing || group !== this.#router.linkOf(this.#group)) this.#reroute();
+  };
+
+  #reroute(): void {
+    if (this.#isClosed) return;
+    this.#group = this.#router.groupOf(this.#shard);
+    const channel = this.#router.linkOf(this.#group).channel(this.channel.purpose);
+    if (channel === this.channel) return;
+    this.channel.users.delete(this.#user);
+    this.channel = channel;
+    channel.users.add(this.#user);
+    this.#user.onReady();
+  }
+}
