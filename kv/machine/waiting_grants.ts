@@ -7,14 +7,9 @@
 import { maxWaitingGrants } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock } from "../../raft/ports/clock.ts";
 import type { Waiter, Waiting } from "../../raft/service/served_machine.ts";
-
-interface HeldQuery {
-  readonly query: Extract<KvQuery, { readonly kind: "lockGrant" }>;
-  readonly waiter: Waiter<KvAnswer>;
-  readonly timer: Timer;
-}
+import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";
 
 /**
  * Holds `lockGrant` queries, and delegates all other queries to `others`. When a lock is granted, only the new holder's
@@ -22,23 +17,22 @@ interface HeldQuery {
  */
 export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
   readonly #state: ReadableState;
-  readonly #clock: Clock;
+  readonly #polls: LongPolls;
   readonly #others: Waiting<KvQuery, KvAnswer>;
   /** The queries by ticket. No set is empty. A ticket has several queries if its client has reconnected. */
-  readonly #byTicket = new Map<number, Set<HeldQuery>>();
-  #count = 0;
+  readonly #byTicket = new Map<number, Set<LongPoll>>();
 
   constructor(state: ReadableState, clock: Clock, others: Waiting<KvQuery, KvAnswer>) {
     this.#state = state;
-    this.#clock = clock;
+    this.#polls = new LongPolls(clock, maxWaitingGrants);
     this.#others = others;
     this.restored();
   }
 
   /** Call it when the lock table has been replaced. */
   restored(): void {
-    this.#state.locks.onGranted = (ticket) => this.#wake(ticket);
-    for (const ticket of this.#byTicket.keys()) this.#wake(ticket);
+    this.#state.locks.onGranted = (ticket) => this.#byTicket.get(ticket)?.forEach((poll) => this.#polls.wake(poll));
+    this.#polls.wakeAll();
   }
 
   /**
@@ -54,35 +48,24 @@ export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
   /** See {@link Waiting}. */
   wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
     if (query.kind !== "lockGrant") return this.#others.wait(query, waiter);
-    if (this.#count >= maxWaitingGrants) return false;
-    const timer = this.#clock.after(waiter.waitMs, () => this.#answer(held, answerOf(this.#state, query)));
-    const held: HeldQuery = { query, waiter, timer };
-    this.#byTicket.set(query.ticket, (this.#byTicket.get(query.ticket) ?? new Set<HeldQuery>()).add(held));
-    this.#count++;
+    const { ticket } = query;
+    const polls = this.#byTicket.get(ticket) ?? new Set<LongPoll>();
+    const poll: LongPoll = {
+      ...waiter,
+      answer: (isClosing) => void waiter.answer(isClosing ? null : answerOf(this.#state, query)),
+      release: () => {
+        polls.delete(poll);
+        if (polls.size === 0) this.#byTicket.delete(ticket);
+      },
+    };
+    if (!this.#polls.hold(poll)) return false;
+    this.#byTicket.set(ticket, polls.add(poll));
     return true;
   }
 
   /** See {@link Waiting}. */
   close(): void {
-    for (const queries of this.#byTicket.values()) for (const held of queries) this.#answer(held, null);
+    this.#polls.close();
     this.#others.close();
-  }
-
-  #wake(ticket: number): void {
-    const queries = this.#byTicket.get(ticket);
-    if (queries === undefined) return;
-    // Reply after the current command or restore has finished.
-    queueMicrotask(() => {
-      for (const held of queries) this.#answer(held, answerOf(this.#state, held.query));
-    });
-  }
-
-  #answer(held: HeldQuery, answer: KvAnswer | null): void {
-    const queries = this.#byTicket.get(held.query.ticket);
-    queries?.delete(held);
-    if (queries?.size === 0) this.#byTicket.delete(held.query.ticket);
-    this.#count--;
-    held.timer.cancel();
-    held.waiter.answer(answer);
   }
 }

@@ -5,36 +5,22 @@
  */
 import { maxWaitingWatches } from "../limits.ts";
 import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "./watches.ts";
-import { type Linked, LinkedList } from "../../raft/collections/linked_list.ts";
 import { PrefixTree } from "../../raft/collections/prefix_tree.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { countWork } from "../../raft/ports/work.ts";
+import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";
 
 const thresholds = defineThresholds("kvWatchRegistry", {
   /** The mean time between two progress reports, in milliseconds. Each report makes a client send a new request. */
   reportMs: { normal: 1, tiny: 1 },
-  /** Maximum number of answers in one turn of the event loop. A change in an answer counts as `changeCost` answers. */
-  answersPerTurn: { normal: 1_024, tiny: 1 },
 });
 
 /** Progress reports are sent in groups of this size. */
 const reportsAtOnce = 32;
 
+/** The cost of a change in an answer, relative to an empty answer. */
 const changeCost = 1 / 4;
-
-/**
- * While more than `fewWatches` wait, long timeouts are rounded down to multiples of `timeoutStepMs`. The answers and
- * the next requests then share their timers, packets and read confirmations.
- */
-const fewWatches = 128;
-const timeoutStepMs = 200;
-
-/**
- * If more watches arrive in one step than this rate allows, the timeouts of the rest are spread out. Otherwise they
- * would time out together and return together for ever.
- */
-const calmWatchesPerMs = 3;
 
 /** A watch that waits for changes. */
 export interface WaitingWatch {
@@ -54,6 +40,14 @@ export interface WaitingWatch {
   readonly onCancel?: ((cancel: () => void) => void) | undefined;
 }
 
+/** A watch that shares its long poll with others; see `server/watch_sets.ts`. */
+interface Subscription extends Pick<WaitingWatch, "selection" | "from" | "isWanted"> {
+  /** Called once, possibly during a command, with the position of the first change that the watch may have. */
+  readonly wake: (from: WatchPosition, isClosing: boolean) => void;
+  /** Requests a progress report, `intervalMs` after the last one. The watches of a poll share this function. */
+  readonly reportProgress: (intervalMs: number) => void;
+}
+
 interface WatchRegistryOptions {
   readonly history: WatchHistory;
   readonly clock: Clock;
@@ -61,20 +55,12 @@ interface WatchRegistryOptions {
   readonly maxWaiting?: number;
 }
 
-interface Waiter extends Linked<Waiter> {
-  readonly watch: WaitingWatch;
-  readonly timeout: Timeout;
+interface Waiter extends LongPoll {
+  readonly selection: WatchSelection;
   /** The client has seen all changes before this position. */
   from: WatchPosition;
-  /** The waiter's group in the tree; null while the waiter is affected, and after it was removed. */
-  group: Group | null;
-}
-
-/** The waiters that time out together; never empty. */
-interface Timeout {
-  readonly atMs: number;
-  readonly timer: Timer;
-  readonly waiters: Set<Waiter>;
+  /** Whether its keys may have changed. */
+  isAffected: boolean;
 }
 
 /** The waiters that watch the same string, as a key or as a prefix. At least one of the sets is not empty. */
@@ -97,57 +83,65 @@ interface Group {
  * first. With thousands of watches, these are about to time out anyway, so writes cause no additional requests.
  */
 export class WatchRegistry implements WatchListener {
-  readonly #history: WatchHistory;
+  /** The changes that the watches read. */
+  readonly history: WatchHistory;
   readonly #clock: Clock;
-  readonly #maxWaiting: number;
-  /** All waiters, oldest first. */
-  readonly #waiters = new LinkedList<Waiter>();
-  #size = 0;
-  /** The waiters that are not affected, by watched key or prefix. */
+  readonly #polls: LongPolls;
+  /** The waiters that are not affected, by watched key or prefix, and the group of each. */
   readonly #groups = new PrefixTree<Group>();
-  /** The waiters whose keys have changed, and that have not been answered yet. */
-  readonly #affected = new Set<Waiter>();
-  /** By monotonic time. */
-  readonly #timeouts = new Map<number, Timeout>();
-  #isAnswerScheduled = false;
+  readonly #groupOf = new Map<Waiter, Group>();
+  /** The waiters that have a poll of their own, oldest first. */
+  readonly #ownPolls = new Set<Waiter>();
+  /** The number of subscriptions of each shared poll; never 0. */
+  readonly #sharedPolls = new Map<Subscription["reportProgress"], number>();
   /** The waiters whose position is at most this index are due for a progress report. */
   #reportUpTo = 0;
   #isReportScheduled = false;
-  /** The timers that continue the answers and the reports. */
-  #answerTimer: Timer | null = null;
   #reportTimer: Timer | null = null;
-  /** The earliest time of the next progress reports and of the next search for abandoned watches, in monotonic ms. */
+  /** The earliest time of the next progress reports, in monotonic milliseconds. */
   #nextReportsMs = -Infinity;
-  #nextSweepMs = -Infinity;
-  /** When the watches so far would have arrived at `calmWatchesPerMs`, in monotonic milliseconds. */
-  #calmAtMs = -Infinity;
-  /** By how much the last timeout was shortened, from 0 to 1. Steps of the golden ratio spread any number evenly. */
-  #spread = 0;
 
   constructor(options: WatchRegistryOptions) {
-    this.#history = options.history;
+    this.history = options.history;
     this.#clock = options.clock;
-    this.#maxWaiting = options.maxWaiting ?? maxWaitingWatches;
+    this.#polls = new LongPolls(options.clock, options.maxWaiting ?? maxWaitingWatches);
   }
 
   /** Number of waiting watches. */
   get size(): number {
-    return this.#size;
+    return this.#polls.size;
   }
 
   /** Adds a watch. Its client must have seen all changes so far. Returns false if there are too many watches. */
   wait(watch: WaitingWatch): boolean {
-    if (this.#size >= this.#maxWaiting) this.#removeAbandoned();
-    if (this.#size >= this.#maxWaiting) return false;
-    const timeout = this.#timeoutOf(watch);
-    const waiter: Waiter = { watch, timeout, from: watch.from, group: null, previous: null, next: null };
-    timeout.waiters.add(waiter);
-    this.#waiters.add(waiter);
-    this.#size++;
-    this.#enter(waiter);
-    this.#history.listener = this;
-    watch.onCancel?.(() => this.#remove(waiter));
+    const { selection, from, waitMs, isWanted } = watch;
+    const answer = (): number => {
+      if (!isWanted()) return 0;
+      const reading: WatchReading = waiter.isAffected
+        ? this.history.read(selection, waiter.from, watch.maxBytes)
+        : { kind: "changes", changes: [], ...this.#positionOf(waiter), isAll: true };
+      watch.answer(reading);
+      return 1 + (reading.kind === "changes" ? changeCost * reading.changes.length : 0);
+    };
+    const release = (): void => this.#release(waiter);
+    const waiter: Waiter = { selection, from, waitMs, isWanted, answer, release, isAffected: false };
+    if (!this.#enter(waiter)) return false;
+    this.#ownPolls.add(waiter);
+    watch.onCancel?.(() => this.#polls.remove(waiter));
     return true;
+  }
+
+  /** Like {@link wait}, without a timeout. Returns a function that unsubscribes; null if there are too many watches. */
+  subscribe({ selection, from, isWanted, wake, reportProgress }: Subscription): (() => void) | null {
+    const answer = (isClosing: boolean): void => wake(this.#positionOf(waiter), isClosing);
+    const release = (): void => {
+      this.#countShared(reportProgress, -1);
+      this.#release(waiter);
+    };
+    const waiter: Waiter = { selection, from, waitMs: Infinity, isWanted, answer, release, isAffected: false };
+    if (!this.#enter(waiter)) return null;
+    this.#countShared(reportProgress, 1);
+    return () => this.#polls.remove(waiter);
   }
 
   /** See {@link WatchListener}. */
@@ -162,12 +156,13 @@ export class WatchRegistry implements WatchListener {
 
   /** See {@link WatchListener}. */
   restarted(): void {
-    for (const waiter of this.#waiters) this.#affect(waiter);
+    for (const waiter of this.#groupOf.keys()) if (waiter.from.index <= this.history.index) this.#affect(waiter);
   }
 
   /** See {@link WatchListener}. */
   reportProgress(): void {
-    this.#reportUpTo = this.#history.index;
+    for (const report of this.#sharedPolls.keys()) report(this.size * thresholds.reportMs);
+    this.#reportUpTo = this.history.index;
     if (this.#isReportScheduled) return;
     this.#isReportScheduled = true;
     queueMicrotask(() => this.#report());
@@ -179,36 +174,21 @@ export class WatchRegistry implements WatchListener {
    * change.
    */
   close(): void {
-    for (const waiter of [...this.#waiters]) this.#answer(waiter);
-  }
-
-  #timeoutOf({ waitMs }: WaitingWatch): Timeout {
-    const nowMs = this.#clock.monotonicMs();
-    this.#calmAtMs = Math.min(Math.max(this.#calmAtMs, nowMs) + 1 / calmWatchesPerMs, nowMs + 2 * timeoutStepMs);
-    let atMs = nowMs + waitMs;
-    if (this.#calmAtMs > nowMs + timeoutStepMs) atMs -= waitMs / 2 * (this.#spread = (this.#spread + 0.618) % 1);
-    if (this.#size > fewWatches && waitMs > 10 * timeoutStepMs) atMs -= atMs % timeoutStepMs;
-    let timeout = this.#timeouts.get(atMs);
-    if (timeout === undefined) {
-      const waiters = new Set<Waiter>();
-      const timer = this.#clock.after(atMs - nowMs, () => waiters.forEach((waiter) => this.#answer(waiter)));
-      this.#timeouts.set(atMs, timeout = { atMs, timer, waiters });
-    }
-    return timeout;
+    this.#polls.close();
   }
 
   #report(): void {
     this.#reportTimer = null;
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#nextReportsMs) {
-      const oldest = Iterator.from(this.#waiters).take(reportsAtOnce).toArray();
+      const oldest = Iterator.from(this.#ownPolls).take(reportsAtOnce).toArray();
       // A watch from the future needs no report, but must not block those behind it.
-      const due = oldest.filter(({ from }) => from.index <= this.#reportUpTo || from.index > this.#history.index + 1);
+      const due = oldest.filter(({ from }) => from.index <= this.#reportUpTo || from.index > this.history.index + 1);
       this.#nextReportsMs = nowMs + (due.length - 1) * thresholds.reportMs;
-      for (const waiter of due) this.#answer(waiter);
+      for (const waiter of due) this.#polls.answer(waiter);
       if (due.length < reportsAtOnce) this.#reportUpTo = 0;
     }
-    this.#isReportScheduled = this.#reportUpTo > 0 && this.#size > 0;
+    this.#isReportScheduled = this.#reportUpTo > 0 && this.size > 0;
     if (!this.#isReportScheduled) return;
     this.#reportTimer = this.#clock.after(Math.ceil(this.#nextReportsMs - nowMs), () => this.#report());
   }
@@ -224,85 +204,48 @@ export class WatchRegistry implements WatchListener {
 
   #affect(waiter: Waiter): void {
     this.#leave(waiter);
-    this.#affected.add(waiter);
-    if (this.#isAnswerScheduled) return;
-    this.#isAnswerScheduled = true;
-    queueMicrotask(() => this.#answerAffected());
+    waiter.isAffected = true;
+    if (this.#ownPolls.has(waiter)) this.#polls.wake(waiter);
+    // A shared poll must know at once, or it could report progress beyond the change.
+    else this.#polls.answer(waiter);
   }
 
-  #answerAffected(): void {
-    this.#answerTimer = null;
-    let cost = 0;
-    for (const waiter of this.#affected) {
-      if (cost >= thresholds.answersPerTurn) {
-        this.#answerTimer = this.#clock.after(0, () => this.#answerAffected());
-        return;
-      }
-      const { watch, from } = waiter;
-      const reading = this.#history.read(watch.selection, from, watch.maxBytes);
-      cost += 1 + (reading.kind === "changes" ? changeCost * reading.changes.length : 0);
-      // If the history was cleared, there may be no change for this watch.
-      if (reading.kind === "changes" && reading.changes.length === 0) {
-        this.#affected.delete(waiter);
-        this.#enter(waiter);
-      } else if (this.#remove(waiter)) watch.answer(reading);
-    }
-    this.#isAnswerScheduled = false;
+  /** Returns the position of the first change that a waiter may have. */
+  #positionOf({ from, isAffected }: Waiter): WatchPosition {
+    return isAffected ? from : { index: Math.max(from.index, this.history.index + 1), offset: 0 };
   }
 
-  /** Answers a waiter with its changes, or with the current position if it has none. */
-  #answer(waiter: Waiter): void {
-    const { watch, from } = waiter;
-    const isAffected = this.#affected.has(waiter);
-    if (!this.#remove(waiter)) return;
-    if (isAffected) return watch.answer(this.#history.read(watch.selection, from, watch.maxBytes));
-    const index = Math.max(from.index, this.#history.index + 1);
-    watch.answer({ kind: "changes", changes: [], index, offset: 0, isAll: true });
+  #countShared(poll: Subscription["reportProgress"], difference: 1 | -1): void {
+    const count = (this.#sharedPolls.get(poll) ?? 0) + difference;
+    if (count === 0) this.#sharedPolls.delete(poll);
+    else this.#sharedPolls.set(poll, count);
   }
 
-  /** A search visits all waiters, so the next one waits a millisecond for every hundred. */
-  #removeAbandoned(): void {
-    const nowMs = this.#clock.monotonicMs();
-    if (nowMs < this.#nextSweepMs) return;
-    this.#nextSweepMs = nowMs + Math.floor(this.#size / 100);
-    countWork(this.#size);
-    for (const waiter of this.#waiters) {
-      if (!waiter.watch.isWanted()) this.#remove(waiter);
-    }
-  }
-
-  #enter(waiter: Waiter): void {
-    const { isPrefix, key: text } = waiter.watch.selection;
-    const group = waiter.group = this.#groups.getOrAdd(text, () => ({ text, ofKey: new Set(), ofPrefix: new Set() }));
+  /** Returns false if there are too many watches. */
+  #enter(waiter: Waiter): boolean {
+    if (!this.#polls.hold(waiter)) return false;
+    const { isPrefix, key: text } = waiter.selection;
+    const group = this.#groups.getOrAdd(text, () => ({ text, ofKey: new Set(), ofPrefix: new Set() }));
     (isPrefix ? group.ofPrefix : group.ofKey).add(waiter);
+    this.#groupOf.set(waiter, group);
+    this.history.listener = this;
+    return true;
   }
 
   #leave(waiter: Waiter): void {
-    const { group } = waiter;
-    if (group === null) return;
-    waiter.group = null;
-    (waiter.watch.selection.isPrefix ? group.ofPrefix : group.ofKey).delete(waiter);
+    const group = this.#groupOf.get(waiter);
+    if (group === undefined) return;
+    this.#groupOf.delete(waiter);
+    (waiter.selection.isPrefix ? group.ofPrefix : group.ofKey).delete(waiter);
     if (group.ofKey.size + group.ofPrefix.size === 0) this.#groups.delete(group.text);
   }
 
-  /** Returns false if the waiter was removed before. */
-  #remove(waiter: Waiter): boolean {
-    if (waiter.group === null && !this.#affected.delete(waiter)) return false;
-    countWork();
+  #release(waiter: Waiter): void {
     this.#leave(waiter);
-    const { timeout } = waiter;
-    timeout.waiters.delete(waiter);
-    if (timeout.waiters.size === 0) {
-      timeout.timer.cancel();
-      this.#timeouts.delete(timeout.atMs);
-    }
-    this.#waiters.remove(waiter);
-    if (--this.#size > 0) return true;
-    this.#history.listener = null;
-    this.#answerTimer?.cancel();
+    this.#ownPolls.delete(waiter);
+    if (this.size > 0) return;
+    this.history.listener = null;
     this.#reportTimer?.cancel();
-    this.#answerTimer = this.#reportTimer = null;
-    this.#isAnswerScheduled = this.#isReportScheduled = false;
-    return true;
+    this.#isReportScheduled = false;
   }
 }

@@ -131,8 +131,8 @@ export class WatchHistory implements StoreChanges {
   #share = 1;
   #archive = new WatchArchive(0);
   /**
-   * For a query that is both selection and position, how far a long search has found no change. A server reads the
-   * history again for each long poll after it has confirmed that it is up to date, for thousands of polls in one turn.
+   * Caches, by query object, the position up to which a read of several blocks has found no change. A server reads the
+   * history for a long poll both before and after a leader's confirmation; the second read continues from here.
    */
   readonly #searched = new WeakMap<WatchPosition, WatchPosition>();
   /** Oldest first. No block is empty. */

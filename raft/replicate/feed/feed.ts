@@ -13,9 +13,10 @@
  * @module
  */
 import { Pool } from "../../encoding/cbor_writer.ts";
-import type { Clock, Random, Timer } from "../../ports/clock.ts";
+import type { Clock, Random } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
+import { LongPolls } from "../../service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
 import type { FrozenState } from "../state/state.ts";
 import { Transfers } from "./transfers.ts";
@@ -41,15 +42,9 @@ const keptShare = 0.75;
 
 const none = { kind: "none" } as const;
 
-interface WaitingQuery {
-  readonly query: FeedQuery;
-  readonly waiter: Waiter<FeedAnswer>;
-  readonly timer: Timer;
-}
-
 /** Keeps a history of recent changes, and answers queries about the state. */
 export class Feed implements Waiting<FeedQuery, FeedAnswer> {
-  readonly #clock: Clock;
+  readonly #polls: LongPolls;
   readonly #transfers: Transfers;
   /** The id of the state. */
   #id = 0;
@@ -66,13 +61,12 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
    */
   readonly #positions = new Map<number, number>();
   readonly #pool = new Pool();
-  readonly #waiting = new Set<WaitingQuery>();
   /** Set while something in this process is waiting for the next change. */
   #change: PromiseWithResolvers<void> | null = null;
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */
   constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
-    this.#clock = clock;
+    this.#polls = new LongPolls(clock, thresholds.maxWaiting);
     this.#transfers = new Transfers(clock, random, freeze);
   }
 
@@ -99,8 +93,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     this.#transfers.advance(id);
     this.#change?.resolve();
     this.#change = null;
-    if (this.#waiting.size === 0) return;
-    for (const waiting of [...this.#waiting]) this.#answer(waiting, this.answer(waiting.query));
+    this.#polls.wakeAll();
   }
 
   /**
@@ -158,25 +151,15 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
    * answered without delay.
    */
   wait(query: FeedQuery, waiter: Waiter<FeedAnswer>): boolean {
-    if (this.#waiting.size >= thresholds.maxWaiting) {
-      for (const one of this.#waiting) if (!one.waiter.isWanted()) this.#answer(one, null);
-      if (this.#waiting.size >= thresholds.maxWaiting) return false;
-    }
-    const waitMs = query.kind === "since" && query.id === this.#id ? waiter.waitMs : 0;
-    const timer = this.#clock.after(waitMs, () => this.#answer(waiting, this.answer(query)));
-    const waiting: WaitingQuery = { query, waiter, timer };
-    this.#waiting.add(waiting);
-    return true;
+    return this.#polls.hold({
+      waitMs: query.kind === "since" && query.id === this.#id ? waiter.waitMs : 0,
+      isWanted: waiter.isWanted,
+      answer: (isClosing) => void waiter.answer(isClosing ? null : this.answer(query)),
+    });
   }
 
   /** See {@link Waiting}. */
   close(): void {
-    for (const waiting of [...this.#waiting]) this.#answer(waiting, null);
-  }
-
-  #answer(waiting: WaitingQuery, answer: FeedAnswer | null): void {
-    this.#waiting.delete(waiting);
-    waiting.timer.cancel();
-    waiting.waiter.answer(answer);
+    this.#polls.close();
   }
 }

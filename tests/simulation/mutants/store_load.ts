@@ -21,7 +21,7 @@ const mutants: readonly Mutant[] = [
     file: "kv/state/watch_registry.ts",
     find: "    const groups = this.#groups.along(key);\n",
     replace:
-      "    for (const waiter of this.#waiters) this.#affect(waiter);\n    const groups = this.#groups.along(key);\n",
+      "    for (const waiter of this.#groupOf.keys()) this.#affect(waiter);\n    const groups = this.#groups.along(key);\n",
     whyItMatters: "idle watches slow down the writes to other keys",
   },
   {
