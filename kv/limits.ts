@@ -95,6 +95,12 @@ export const maxWaitingGrants = 10_000;
  */
 export const maxAnswerChanges = 8_192;
 
+/** Maximum number of watches that one poll adds to a watch set, or removes. With the longest keys, that is 1 MiB. */
+export const maxWatchSetEdits = 256;
+
+/** Maximum number of watches in one answer to the poll of a watch set. */
+export const maxWatchSetReadings = 1_024;
+
 /** Maximum number of watches that can wait for changes on one node. */
 export const maxWaitingWatches = 10_000;
 

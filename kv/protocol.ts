@@ -115,6 +115,7 @@
  * | lease | `[5, lease]` | as for `leases`, with at most one lease |
  * | leases | `[6, after, limit]` | `[4, [[lease, ttlMs, remainingMs, keys], …]]` |
  * | watch | `[7, isPrefix, key, index, offset, maxBytes]` | `[5, [[index, key, version, value], …], index, offset, isAll]`, or `[6, firstIndex]` |
+ * | watchSet | `[17, set, sequence, [[id, shard, isPrefix, key, index], …], [[id], …]]` | `[13, isKnown, [[id, [change, …], index, offset], …], [[shard, index], …]]` |
  * | watchShards | `[16, prefix, [[shard, index, offset], …], maxBytes]`; see `shards/protocol.ts` | `[12, [[shard, [change, …], index, offset], …]]` |
  * | connect | `[8, [range, …], [[key, version], …]]` | `[7, [[[entry, …]], …]]` |
  *
@@ -137,6 +138,18 @@
  * answer `[6, firstIndex]` means that this server has discarded the changes before `firstIndex`. Other servers may
  * still have them. If only unwatched keys change, a server may answer before the long poll times out, with no changes
  * but a newer `index` and `offset`.
+ *
+ * From version 9 on, a server can keep one *watch set* for each connection, so that many watches share one long poll.
+ * Each `watchSet` poll adds up to 256 watches, removes up to 256, and ends the previous poll. The client chooses the
+ * ids, and numbers the polls of a set from 0. A new set replaces the old one. Without shards, `shard` is 0.
+ *
+ * - A watch that an answer lists has left the set; add it again for more changes. If it is listed without changes, the
+ *   set cannot serve it now. Send a `watch` query for it then, and also if its `offset` is not 0.
+ * - `[shard, index]` means that the shard's other watches, if this or an earlier poll has added them, have no changes
+ *   before `index`.
+ * - If `isKnown` is false, or an answer arrives out of order, start a new set. A server may drop a set at any time, and
+ *   does so after 5 seconds without a poll.
+ * - A server of an earlier version, or one with too many watches, refuses the poll as a bad request. Use `watch` then.
  *
  * @module
  */

@@ -29,8 +29,9 @@ import {
 import { sendRenewal } from "./renewals.ts";
 import { HeldLease } from "./renewed_lease.ts";
 import { fromNow, readWatched, type WatchSource } from "./watch.ts";
+import { type WatchPlacement, WatchPoller, WatchSet } from "./watch_set.ts";
 import { type OpenKvEntry, setMutationOf } from "../state/open_kv/table.ts";
-import { clerkWatchBytes, maxPageLeases } from "../limits.ts";
+import { maxPageLeases } from "../limits.ts";
 import type { Outcome } from "../state/store.ts";
 import type { WatchSelection } from "../state/watches.ts";
 import type { KvAnswer, LeaseState, RangeEntry, SnapshotEntry } from "../operations/answers.ts";
@@ -93,6 +94,7 @@ export class StoreCalls extends KeyCalls {
   readonly #idempotency: IdempotencyKeys;
   readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
   readonly #hasSessions: boolean;
+  readonly #watchSet: WatchSet;
 
   /** `addresses` lists servers of the store. Connects lazily, on the first call. */
   constructor(addresses: readonly string[], options: StoreCallsOptions) {
@@ -102,6 +104,8 @@ export class StoreCalls extends KeyCalls {
     this.random = random;
     this.defaultTimeoutMs = timeoutMs;
     this.#idempotency = new IdempotencyKeys(options);
+    let lastSetId = 0;
+    this.#watchSet = new WatchSet({ clock, nextId: () => ++lastSetId, isReassigned: null });
     this.#hasSessions = options.sessions ?? true;
     this.#service = new ServiceClient(addresses, kvProtocol, {
       clusterName,
@@ -230,6 +234,7 @@ export class StoreCalls extends KeyCalls {
   async close(): Promise<void> {
     const leaving = this.lockQueue.close();
     if (leaving !== null) await leaving;
+    this.#watchSet.disable();
     await this.#service[Symbol.asyncDispose]();
   }
 
@@ -280,18 +285,18 @@ export class StoreCalls extends KeyCalls {
   }
 
   /** @internal */
-  protected override watchSource(selection: WatchSelection): WatchSource {
+  protected override watchSource(
+    selection: WatchSelection,
+    placement: WatchPlacement = { shard: 0, isPart: false, setOf: () => this.#watchSet },
+  ): WatchSource {
+    const poller = new WatchPoller(selection, placement, (query, options) => this.#service.wait(query, options));
     let scope = new ClusterScope();
     let dueMs = Infinity;
     const timed = <Result>(waitMs: number, request: Promise<Result>): Promise<Result> => {
       dueMs = this.clock.monotonicMs() + waitMs;
       return request.finally(() => dueMs = Infinity);
     };
-    const ask: WatchSource["ask"] = async (from, waitMs, signal) => {
-      const query = { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes } as const;
-      const answer = await timed(waitMs, this.#service.wait(query, { waitMs, signal, scope }));
-      return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
-    };
+    const ask: WatchSource["ask"] = (from, waitMs, signal) => timed(waitMs, poller.ask(from, waitMs, signal, scope));
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
       timed(0, this.range({ ...query, timeoutMs: Infinity, scope }));
     /**
@@ -319,7 +324,7 @@ export class StoreCalls extends KeyCalls {
           };
         }),
       readAll: (signal) => inScope(() => readWatched(ask, range, selection, signal), () => source.readAll(signal)),
-      progress: () => ({ dueMs, index: null }),
+      progress: () => poller.progress ?? { dueMs, index: null },
     };
     return source;
   }

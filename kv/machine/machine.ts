@@ -14,7 +14,7 @@ import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
-import { WatchRegistry } from "../state/watch_registry.ts";
+import { WatchRegistry } from "./watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
 import type { KvAnswer, SnapshotEntry } from "../operations/answers.ts";
 import { execute, type Operation } from "../operations/mod.ts";
@@ -73,6 +73,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   readonly history: WatchHistory;
   /** The queries that are waiting for changes or for locks. */
   readonly waiting: WaitingGrants;
+  /** The watches among them. */
+  readonly watches: WatchRegistry;
   /** See {@link ServedMachine}. */
   readonly preflight: KvPreflight;
   /**
@@ -82,7 +84,6 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
   onLeases: ((expiryMs: number) => void) | null = null;
   readonly #options: MachineSettings;
   readonly #state: State;
-  readonly #watches: WatchRegistry;
   /** Unused in a shard, whose group supplies the {@link ClusterSettings}. */
   #clusterVersion = 0;
   /** The statistics from just before {@link discard}. They are reported until the restore has finished. */
@@ -101,8 +102,8 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     this.#state = new State(this.history, this.#options);
     this.#connectStore();
     const { clock = realClock } = options;
-    this.#watches = new WatchRegistry({ history: this.history, clock });
-    this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, this.#watches));
+    this.watches = new WatchRegistry({ history: this.history, clock });
+    this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, this.watches));
     this.preflight = new KvPreflight(this.#state);
   }
 
@@ -248,7 +249,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
 
   /** See {@link ServedMachine}. */
   activity(): KvActivity {
-    return activityOf(this.#state, this.#watches.size);
+    return activityOf(this.#state, this.watches.size);
   }
 
   /**

@@ -141,6 +141,18 @@ interface ShardChangesAnswer {
   readonly shards: readonly ShardReading[];
 }
 
+/** The answer to a poll of a watch set; see `kv/protocol.ts`. */
+export interface WatchSetAnswer {
+  /** The kind of answer. */
+  readonly kind: "watchSet";
+  /** False if the client must start a new set. */
+  readonly isKnown: boolean;
+  /** The watches that have left the set, with their next positions. One without changes needs a poll of its own. */
+  readonly readings: readonly (WatchPosition & { readonly id: number; readonly changes: readonly KeyChange[] })[];
+  /** The remaining watches of `shard` have no changes before `index`. */
+  readonly progress: readonly { readonly shard: number; readonly index: number }[];
+}
+
 /** This server has already discarded the requested changes. */
 interface CompactedAnswer {
   readonly kind: "compacted";
@@ -282,6 +294,27 @@ const shardChanges: Definition<ShardChangesAnswer> = {
   fields: (io, it) => ({ kind: "shardChanges", shards: io.list(it.shards, shardReading, listOf("shard", maxItems)) }),
 };
 
+const watchReading = record<WatchSetAnswer["readings"][0]>((io, it) => ({
+  id: io.integer(it.id, counter("id")),
+  changes: io.list(it.changes, change, changeList),
+  index: io.integer(it.index, index),
+  offset: io.integer(it.offset, offset),
+}));
+const shardProgress = record<WatchSetAnswer["progress"][0]>((io, it) => ({
+  shard: io.integer(it.shard, counter("shard")),
+  index: io.integer(it.index, index),
+}));
+const watchSet: Definition<WatchSetAnswer> = {
+  kind: "watchSet",
+  code: 13,
+  fields: (io, it) => ({
+    kind: "watchSet",
+    isKnown: io.boolean(it.isKnown, "isKnown"),
+    readings: io.list(it.readings, watchReading, listOf("reading", maxItems)),
+    progress: io.list(it.progress, shardProgress, listOf("shard", maxItems)),
+  }),
+};
+
 const compacted: Definition<CompactedAnswer> = {
   kind: "compacted",
   code: 6,
@@ -299,6 +332,7 @@ const all = {
   leases,
   changes,
   shardChanges,
+  watchSet,
   compacted,
   connect: connectAnswer,
 };

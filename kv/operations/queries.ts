@@ -13,6 +13,7 @@ import {
   maxPageLeases,
   maxShardCount,
   maxSizedKeys,
+  maxWatchSetEdits,
 } from "../limits.ts";
 import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
@@ -408,6 +409,46 @@ const watchShards: QueryDefinition<WatchShardsQuery> = {
   answer: () => ({ kind: "shardChanges", shards: [] }),
 };
 
+/** Edits the set of watches of a connection, and waits for changes of any of them; see `kv/protocol.ts`. */
+export interface WatchSetQuery {
+  /** The kind of query. */
+  readonly kind: "watchSet";
+  /** The id of the set, chosen by the client. */
+  readonly set: number;
+  /** The number of earlier polls of this set. */
+  readonly sequence: number;
+  /** The watches that join the set, each with the index of the first command that it has not seen. */
+  readonly added: readonly (WatchSelection & { readonly id: number; readonly shard: number; readonly index: number })[];
+  /** The watches that leave the set. */
+  readonly removed: readonly { readonly id: number }[];
+}
+
+const watchId: IntegerLimits = { name: "id", least: 0, most: maxCounter };
+const watchList: ListLimits = { name: "the list of watches", item: "watch", most: maxWatchSetEdits };
+const removedWatch = record<WatchSetQuery["removed"][0]>((io, it) => ({ id: io.integer(it.id, watchId) }));
+const addedWatch = record<WatchSetQuery["added"][0]>((io, it) => ({
+  id: io.integer(it.id, watchId),
+  shard: io.integer(it.shard, { name: "shard", least: 0, most: maxShardCount - 1 }),
+  isPrefix: io.boolean(it.isPrefix, "isPrefix"),
+  key: io.text(it.key, prefix),
+  index: io.integer(it.index, { name: "fromIndex", least: 1, most: maxCounter }),
+}));
+
+const watchSet: QueryDefinition<WatchSetQuery> = {
+  kind: "watchSet",
+  code: 17,
+  verb: "watch",
+  fields: (io, it) => ({
+    kind: "watchSet",
+    set: io.integer(it.set, { ...watchId, name: "set" }),
+    sequence: io.integer(it.sequence, { ...watchId, name: "sequence" }),
+    added: io.list(it.added, addedWatch, watchList),
+    removed: io.list(it.removed, removedWatch, watchList),
+  }),
+  // Sets belong to connections, not to the store, and only long polls reach them.
+  answer: () => ({ kind: "watchSet", isKnown: false, readings: [], progress: [] }),
+};
+
 const connect: QueryDefinition<ConnectQuery> = {
   ...connectQuery,
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
@@ -428,6 +469,7 @@ const all = {
   leases,
   watch,
   watchShards,
+  watchSet,
   connect,
 };
 

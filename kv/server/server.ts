@@ -5,6 +5,7 @@
  */
 import { realPlatform } from "../../raft/embed/open.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
+import { WatchSets } from "./watch_sets.ts";
 import { Service, type ServiceRules } from "../../raft/service/server/server.ts";
 import type { ServiceOptions } from "../../raft/service/server/serving_node.ts";
 import { KvMachine } from "../machine/machine.ts";
@@ -103,6 +104,12 @@ export async function startKvService(
   }, { ...role?.rules ?? { objection: rejectInternalOperation }, featureDelayMs: () => upgradeAfterMs ?? 0 });
   const { clock } = service;
   machine.clock = clock;
+  const sets = new WatchSets({ clock, registryOf: () => machine.watches, remainingChanges: () => null });
+  const { answerRequest } = service;
+  service.answerRequest = (access, request, respond, client, hold) =>
+    request.kind === "wait" && request.query.kind === "watchSet"
+      ? sets.handle({ query: request.query, waitMs: request.waitMs, respond, hold }, client, access)
+      : answerRequest(access, request, respond, client, hold);
   const isLeader = (): boolean => service.node.leader === service.node.id;
   const propose = (operation: Operation, onSettled: () => void): void => service.propose(operation, onSettled);
   const versions = new VersionUpgrader({

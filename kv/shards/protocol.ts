@@ -50,7 +50,8 @@
  * the move. If a client asks the new owner for those changes, it gets the answer `[6, firstIndex]` ("compacted").
  *
  * From version 8 on, the long poll `watchShards` watches a prefix in several shards of a group; the shard that the
- * request names is irrelevant. A shard that the answer omits needs a `watch` of its own.
+ * request names is irrelevant. A shard that the answer omits needs a `watch` of its own. From version 9 on, prefer
+ * `watchSet` (`kv/protocol.ts`), which also covers all shards of a group, and does not repeat their positions.
  *
  * The requests to a group's server:
  *

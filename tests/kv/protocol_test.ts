@@ -190,6 +190,16 @@ const queryTable: Table<KvQuery> = [
   [{ kind: "leases", after: 0, limit: 1000 }, [6, 0, 1000]],
   [{ kind: "watch", isPrefix: true, key: "", index: 0, offset: 0, maxBytes: 1 }, [7, true, "", 0, 0, 1]],
   [{ kind: "watch", isPrefix: false, key: "k", index: 7, offset: 3, maxBytes: 99 }, [7, false, "k", 7, 3, 99]],
+  [
+    {
+      kind: "watchSet",
+      set: 4,
+      sequence: 1,
+      added: [{ id: 6, shard: 2, isPrefix: true, key: "p", index: 7 }],
+      removed: [{ id: 5 }],
+    },
+    [17, 4, 1, [[6, 2, true, "p", 7]], [[5]]],
+  ],
   [{ kind: "watchShards", prefix: "p", positions: [{ shard: 2, index: 7, offset: 3 }], maxBytes: 99 }, [16, "p", [[
     2,
     7,
@@ -224,6 +234,15 @@ const answerTable: Table<KvAnswer> = [
     [5, [[3, "a", 0, ""]], 5, 4, false],
   ],
   [{ kind: "compacted", firstIndex: 7 }, [6, 7]],
+  [
+    {
+      kind: "watchSet",
+      isKnown: true,
+      readings: [{ id: 6, changes: [], index: 7, offset: 3 }],
+      progress: [{ shard: 2, index: 9 }],
+    },
+    [13, true, [[6, [], 7, 3]], [[2, 9]]],
+  ],
   [{ kind: "shardChanges", shards: [{ shard: 2, changes: [], index: 7, offset: 3 }] }, [12, [[2, [], 7, 3]]]],
   [
     { kind: "connect", ranges: [{ values: [{ key: "a", value: bytes, encoding: 3, version: 9 }] }] },
@@ -366,6 +385,7 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     "",
     "",
     "k",
+    "",
     "",
     "",
   ]);

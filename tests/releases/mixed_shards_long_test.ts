@@ -1,13 +1,16 @@
-/** Shards move between groups of this release and of 0.2.0, while clients of both write and watch. */
+/** Shards move between groups of this release and of an earlier one, while clients of both write and watch. */
 import { assertEquals } from "@std/assert";
 import * as current from "../../mod.ts";
 import { unpackBundle } from "./bundle.ts";
 
-Deno.test("a sharded store works with groups and clients of 0.2.0", async () => {
+Deno.test("a sharded store works with groups and clients of 0.2.0", () => mixWith("bc2362f2"));
+Deno.test("a sharded store works with groups and clients of 0.3.0", () => mixWith("70b3e3f3"));
+
+async function mixWith(release: string): Promise<void> {
   const dir = await Deno.makeTempDir({ prefix: "balsa-mixed-shards-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(dir, { recursive: true }));
-  const released: typeof current = await import(await unpackBundle("bc2362f2", dir));
+  const released: typeof current = await import(await unpackBundle(release, dir));
   const node = (name: string) => {
     return {
       id: "n1",
@@ -48,4 +51,4 @@ Deno.test("a sharded store works with groups and clients of 0.2.0", async () => 
   }
   await seen;
   for (const clerk of clerks) for (const key of keys) assertEquals(await clerk.get(key), `${total}`);
-});
+}

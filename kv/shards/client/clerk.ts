@@ -55,7 +55,7 @@ import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRoute } from "./shard_route.ts";
 import { ShardRouter } from "./router.ts";
 import { filledPage, limitPerShard, mergedPage } from "./pages.ts";
-import { SharedPolls } from "./shared_polls.ts";
+import { GroupWatchSets } from "./watch_sets.ts";
 import { SingleShardClient } from "./single_shard.ts";
 import { severalShardsError, ShardsWatch } from "./watch.ts";
 import { integerProblem, maxCounter } from "../../../raft/encoding/fields.ts";
@@ -98,6 +98,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   readonly #idempotency: IdempotencyKeys;
   readonly #configurations: ConfigurationReader;
   readonly #router: ShardRouter;
+  readonly #watchSets: GroupWatchSets;
   readonly #controllerClerk: Clerk;
   readonly #shards = new Map<number, SingleShardClient>();
   /** The leases that this Clerk holds, keyed by the lease id that callers use. */
@@ -135,6 +136,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
         notifyWaiting(options, { reason: "unavailable", server: controllers.join(), detail, attempts: 0, sinceMs }),
       onOtherStore: () => this.#resetForNewStore(),
     });
+    this.#watchSets = new GroupWatchSets(clock, (shard) => this.#router.groupOf(shard));
     this.#signal = signal;
     if (signal?.aborted) this.#onSignal();
     signal?.addEventListener("abort", this.#onSignal, { once: true });
@@ -292,6 +294,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const leaving = this.lockQueue.close();
     if (leaving !== null) await leaving;
     this.#isClosed = true;
+    this.#watchSets.clear();
     this.#signal?.removeEventListener("abort", this.#onSignal);
     const clients = [...this.#shards.values(), this.#controllerClerk].map((client) => client.close());
     // The clients need the connections to close their sessions.
@@ -352,10 +355,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     return new ShardsWatch(async (signal) => {
       const { configuration } = await this.#ready({ timeoutMs: Infinity, signal });
       const shards = isPrefix ? shardsWithPrefix(configuration, key) : [shardIn(configuration, key)];
-      const clients = shards.map((shard) => this.#shard(shard));
-      if (clients.length === 1) return clients.map((client) => client.watchSource(selection));
-      const polls = new SharedPolls(key, this.clock, (shard) => this.#router.lastGroupOf(shard));
-      return clients.map((client) => polls.sourceOf(client));
+      return shards.map((shard) => {
+        const setOf = () => this.#watchSets.of(this.#router.lastGroupOf(shard));
+        return this.#shard(shard).watchSource(selection, { shard, isPart: shards.length > 1, setOf });
+      });
     });
   }
 
@@ -413,6 +416,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   #resetForNewStore(): void {
     for (const shard of this.#shards.values()) shard.retire();
     this.#shards.clear();
+    this.#watchSets.clear();
     for (const lease of [...this.#leases.values()]) lease.lose(`The lease is lost: ${replacedText}`);
   }
 

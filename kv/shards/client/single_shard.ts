@@ -15,6 +15,7 @@ import {
 } from "../../client/options.ts";
 import { expectAnswer, type ToResult } from "../../client/results.ts";
 import type { WatchSource } from "../../client/watch.ts";
+import type { WatchPlacement } from "../../client/watch_set.ts";
 import { defaultPageKeys } from "../../limits.ts";
 import type { KvAnswer, RangeEntry, SnapshotEntry } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
@@ -55,13 +56,15 @@ export class SingleShardClient extends StoreCalls {
    * After {@link retire}, the watches of this client report that their history was compacted. A watch that requested
    * snapshots then reads one from the new store.
    */
-  override watchSource(selection: WatchSelection): WatchSource {
-    const source = super.watchSource(selection);
+  override watchSource(selection: WatchSelection, placement?: WatchPlacement): WatchSource {
+    const source = super.watchSource(selection, placement);
     const orReplaced = (error: unknown): never => {
       throw this.wasNotSent(error) ? new StoreReplacedError() : error;
     };
     return {
-      ask: (from, waitMs, signal) => source.ask(from, waitMs, signal).catch(orReplaced),
+      // A position in the former store must not get into a watch set of the new one.
+      ask: (from, waitMs, signal) =>
+        this.isRetired ? Promise.reject(new StoreReplacedError()) : source.ask(from, waitMs, signal).catch(orReplaced),
       readAll: (signal) => source.readAll(signal).catch(orReplaced),
       progress: source.progress,
     };

@@ -145,7 +145,10 @@ export class ShardsWatch implements WatchSource {
    * The combined index of the next position: 1 plus the total number of commands that precede the shards' positions.
    */
   get #index(): number {
-    return this.#cursors.reduce((sum, { position }) => sum + position.index - 1, 1);
+    return this.#cursors.reduce(
+      (sum, { source, position }) => sum + (source.progress().index ?? position.index) - 1,
+      1,
+    );
   }
 
   #start(sources: readonly WatchSource[], positions: readonly WatchPosition[]): void {

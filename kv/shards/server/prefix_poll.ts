@@ -1,5 +1,6 @@
 /**
- * Holds the long poll of a prefix watch for all the shards of a group at once; see `shards/client/shared_polls.ts`.
+ * Answers `watchShards`, with which clients of release 0.3 watch a prefix in all the shards of a group. Later clients
+ * use a watch set.
  *
  * @module
  */

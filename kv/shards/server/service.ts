@@ -8,6 +8,8 @@ import type { KvAnswer } from "../../operations/answers.ts";
 import { type Operation, operations, rejectInternalOperation } from "../../operations/mod.ts";
 import { type KvQuery, queries } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
+import { WatchSets } from "../../server/watch_sets.ts";
+import type { WatchReading } from "../../state/watches.ts";
 import { gradualMovesSince } from "../../version.ts";
 import type { Connections } from "../connections.ts";
 import { prefixPoll } from "./prefix_poll.ts";
@@ -68,6 +70,7 @@ export class GroupService {
   readonly #options: GroupServiceOptions;
   readonly #copies: CopyReaders;
   readonly #views: Views<KvQuery>;
+  readonly #watchSets: WatchSets;
   /** The access tokens of the group's configuration, cached with the number of that configuration. */
   #tokens = { number: -1, table: new TokenTable() };
 
@@ -76,6 +79,11 @@ export class GroupService {
     this.#copies = new CopyReaders(options.pieceBytes);
     const { opened: { clock, random }, replica } = options.node;
     this.#views = new Views({ clock, random, take: (query) => query === undefined ? replica.view() : null });
+    this.#watchSets = new WatchSets({
+      clock,
+      registryOf: (shard) => options.machine.state.serving.get(shard)?.store.watches,
+      remainingChanges: (shard, query) => this.#remainingChanges(shard, query),
+    });
   }
 
   /** Releases the resources held for clients. */
@@ -155,6 +163,10 @@ export class GroupService {
     const { machine } = this.#options;
     const problem = rejectInternalOperation(request) ?? misplacedIn(shard, request, machine.state.configuration);
     if (problem !== null) return respond(refusalReply({ kind: "badRequest", message: problem }));
+    if (request.kind === "wait" && request.query.kind === "watchSet") {
+      const poll = { query: request.query, waitMs: request.waitMs, respond, hold };
+      return this.#watchSets.handle(poll, client, this.#access(client.caller, this.#wholeGroup));
+    }
     if (request.kind === "wait" && request.query.kind === "watchShards") {
       const polled = { protocol: kvProtocol, waiting: prefixPoll(machine, request.query) };
       const access = this.#access(client.caller, { ...this.#wholeGroup, machine: polled });
@@ -189,7 +201,7 @@ export class GroupService {
    * move. Only this group can return them, because the watch history does not move with the shard. Returns null if the
    * watch has seen them all, or if this group no longer has the history.
    */
-  #remainingChanges(shard: number, query: KvQuery): KvAnswer | null {
+  #remainingChanges(shard: number, query: KvQuery): WatchReading | null {
     if (query.kind !== "watch" || query.index === 0) return null;
     const { state, histories } = this.#options.machine;
     const copies = [...state.frozen.values()].filter((copy) => copy.shard === shard);

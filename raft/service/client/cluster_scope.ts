@@ -33,9 +33,13 @@ export function isSameOrSuccessor({ clusterId, origin }: ServerCluster, id: stri
  * @internal
  */
 export class ClusterScope {
-  /** The cluster's id. It is empty until the first answer arrives. */
   #clusterId = "";
   #isReplaced = false;
+
+  /** The cluster's id; empty until the first answer arrives. */
+  get clusterId(): string {
+    return this.#clusterId;
+  }
 
   /** Whether the client has reached a server that belongs to an unrelated cluster. */
   get isReplaced(): boolean {

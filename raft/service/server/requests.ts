@@ -162,7 +162,8 @@ function prematureIn<Command, Result, Query, Answer>(
   return null;
 }
 
-function read<Command, Result, Query, Answer>(
+/** Runs queries, and passes their answers to `answered`. If that fails, passes the refusal to `respond`. */
+export function read<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
   queries: readonly Query[],
   consistency: Consistency,

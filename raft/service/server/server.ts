@@ -28,7 +28,7 @@ import { type RequestHandler, type ServiceOptions, ServingNode } from "./serving
 import { Sessions } from "./sessions.ts";
 import { askVoters, type ClusterStatus, type ServiceStatus } from "../status.ts";
 import { type TakenView, Views } from "../views.ts";
-import type { Caller } from "../../wire/rpc_server.ts";
+import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 
 /** Restrictions for a service whose clients may not use every feature of its machine. */
 export interface ServiceRules<Command, Query>
@@ -53,6 +53,12 @@ export interface ServiceRules<Command, Query>
   readonly objection?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
 }
 
+/** Like `answerRequest`, with the caller's access control. */
+type AnswerRequest<Command, Result, Query, Answer> = (
+  access: Access<Command, Result, Query, Answer>,
+  ...call: Parameters<RpcHandler<ServiceRequest<Command, Query>>>
+) => void;
+
 type Node<Command, Result, Query, Answer> = ServingNode<
   LogCommand<Command, Result>,
   SessionResult<Result>,
@@ -75,6 +81,12 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
    * assigned.
    */
   readonly address: string;
+  /**
+   * Answers the requests that the rules accept. A server replaces it to keep state for each connection.
+   *
+   * @internal
+   */
+  answerRequest: AnswerRequest<Command, Result, Query, Answer> = answerRequest;
   readonly #options: ServiceOptions;
   readonly #node: Node<Command, Result, Query, Answer>;
   readonly #sessions: AnySessions<Command, Result, Query, Answer>;
@@ -184,7 +196,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         const refusal = this.#rules.objection?.(request, client.version) ?? null;
         if (typeof refusal === "string") respond(refusalReply({ kind: "badRequest", message: refusal }));
         else if (refusal !== null) respond(refusalReply(refusal));
-        else answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
+        else this.answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
       },
       authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
       figures: () => ({

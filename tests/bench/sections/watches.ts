@@ -95,7 +95,7 @@ export async function idleWatches({ seconds, clerks }: Sizes): Promise<Findings>
     await delay(1_000 * seconds / 3);
     watched.push(await phase());
     await Promise.all(all.map((watch) => watch.return()));
-    // A node holds the long poll of a closed watch until it times out.
+    // A node holds a closed watch's own long poll until it times out.
     await delay(Math.min(clerkWatchWaitMs, 2_000 * seconds));
   }
   const rateOf = (phases: readonly Phase[]): number => median(phases.map(({ perSecond }) => perSecond));
@@ -111,7 +111,7 @@ export async function idleWatches({ seconds, clerks }: Sizes): Promise<Findings>
       title: "Puts beside idle watches",
       note:
         `three nodes; 1000 puts in flight; median of ${rounds} rounds; a pause is the time of a stale read at the ` +
-        "leader; the goals are a share of 0.9 and a longest pause of 50 ms",
+        "leader; the goals are a share of 0.95 and a longest pause of 50 ms",
       columns: ["watches", "puts/s", "share", "node CPU µs per put", "longest pause ms"],
       rows: [rowOf(0, alone), rowOf(count, watched)],
     }],

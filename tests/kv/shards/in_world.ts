@@ -4,15 +4,16 @@
  * @module
  */
 import type { ShardChange } from "../../../kv/shards/config.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import { type NetworkProfile, Simulation } from "../../../raft/testing/mod.ts";
 import { ShardedWorld, type ShardedWorldOptions } from "../../simulation/shards/sharded_world.ts";
 
 /** Starts all servers, and runs a test. */
 export async function inWorld(
   options: ShardedWorldOptions,
   test: (world: ShardedWorld, simulation: Simulation) => Promise<void>,
+  network: Partial<NetworkProfile> = {},
 ): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
+  using simulation = new Simulation({ seed: 1, network });
   const world = new ShardedWorld(simulation, options);
   await simulation.run(async () => {
     world.startAll();

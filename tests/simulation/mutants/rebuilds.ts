@@ -61,8 +61,8 @@ const mutants: readonly Omit<Mutant, "origin">[] = [
   {
     name: "rebuilt-and-watch-continued",
     file: "kv/client/clerk.ts",
-    find: "{ waitMs, signal, scope }",
-    replace: "{ waitMs, signal }",
+    find: "poller.ask(from, waitMs, signal, scope)",
+    replace: "poller.ask(from, waitMs, signal, new ClusterScope())",
     whyItMatters: "a watch waits for a position that the new cluster will not reach, and reports nothing",
   },
   {

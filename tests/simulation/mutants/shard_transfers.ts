@@ -70,9 +70,9 @@ export const transferMutants: readonly Omit<Mutant, "swarm">[] = [
   {
     name: "prefix-watch-polls-each-shard",
     origin: "a past failure: 100 idle watches of 256 shards took 16 % of a core",
-    file: "kv/shards/client/clerk.ts",
-    find: "if (clients.length === 1) return",
-    replace: "if (clients.length >= 1) return",
+    file: "kv/client/watch_set.ts",
+    find: "return isWorthwhile &&",
+    replace: "return !isPart && isWorthwhile &&",
     whyItMatters: "the traffic of a watch grows with the number of shards",
     focus: "transfers",
   },

@@ -18,7 +18,7 @@ const mutants: readonly Mutant[] = [
   {
     name: "write-visits-every-watch",
     origin: "the cost of a write does not depend on who is idle",
-    file: "kv/state/watch_registry.ts",
+    file: "kv/machine/watch_registry.ts",
     find: "    const groups = this.#groups.along(key);\n",
     replace:
       "    for (const waiter of this.#groupOf.keys()) this.#affect(waiter);\n    const groups = this.#groups.along(key);\n",
@@ -27,7 +27,7 @@ const mutants: readonly Mutant[] = [
   {
     name: "progress-reports-unpaced",
     origin: "the cost of a write does not depend on who is idle",
-    file: "kv/state/watch_registry.ts",
+    file: "kv/machine/watch_registry.ts",
     find: "nowMs + (due.length - 1) * thresholds.reportMs;",
     replace: "nowMs;",
     whyItMatters: "every few writes make all idle watches send a new request",

@@ -13,7 +13,7 @@ import { expiringKeys } from "./expiring_keys.ts";
 import { expiringIdempotencyKey, foreignOwner, keyedWrite } from "./idempotency.ts";
 import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
 import { clerkReads, protocolReads } from "./reads.ts";
-import { follow, mirror, watch, watchQuery, watchShardsQuery } from "./watches.ts";
+import { follow, mirror, watch, watchQuery, watchSetQuery, watchShardsQuery } from "./watches.ts";
 import { clerkWrites, protocolWrites } from "./writes.ts";
 
 const { barrier, election, expiry, freeLock, heldLease, lock, lockCalls, lockQueue } = coordination;
@@ -92,6 +92,7 @@ export const queryGenerators: Readonly<Record<KvQuery["kind"], Generator>> = {
   lease: coordination.timeToLive,
   leases: coordination.leasesQuery,
   watch: watchQuery,
+  watchSet: watchSetQuery,
   watchShards: watchShardsQuery,
   connect: connectQuery,
 };

@@ -192,6 +192,15 @@ export async function watchQuery(client: Client): Promise<void> {
   });
 }
 
+/** Watches send this query as a long poll if `kvWatchSet.ownPolls` is tiny. An ordinary read reaches no set. */
+export async function watchSetQuery(client: Client): Promise<void> {
+  await client.call(
+    () => client.service.read({ kind: "watchSet", set: 1, sequence: 0, added: [], removed: [] }),
+    (answer) =>
+      expectSame(answer, { kind: "watchSet", isKnown: false, readings: [], progress: [] }, "the answer", "watch"),
+  );
+}
+
 /** Only a shard group answers this query. An unsharded store serves none of the shards, and so omits them all. */
 export async function watchShardsQuery(client: Client): Promise<void> {
   const positions = [{ shard: client.random.integer(4), index: 1, offset: 0 }];

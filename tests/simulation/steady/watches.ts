@@ -23,6 +23,8 @@ export const idleWatches: SteadyCase = {
     "kvWatches.blockChanges": 128,
     "kvWatches.archiveBytes": 256 * 1_024,
     "kvWatchRegistry.reportMs": 20,
+    // Each watch has its own poll, as with many small clients. That is the most expensive case.
+    "kvWatchSet.ownPolls": watchCount,
   },
   // With real thresholds, a node indexes its whole history, or shrinks its archive, in a fraction of the budget.
   cost: { unitMs: 0.005, maxTurnUnits: 20_000 },

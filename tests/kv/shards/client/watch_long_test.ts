@@ -212,3 +212,46 @@ Deno.test("shards: writes are not queued behind thousands of watches", async () 
     );
   });
 });
+
+Deno.test("shards: an idle prefix watch costs as many bytes and messages with 256 shards as with 4", async () => {
+  const costOf = async (shardCount: number): Promise<{ messages: number; bytes: number }> => {
+    const cost = { messages: 0, bytes: 0 };
+    await inWorld({ groups: [1, 2], servers: 1, shardCount, maxRaftState: 2 ** 20 }, async (world, simulation) => {
+      await world.controller().join(world.groups(1, 2));
+      const watch = world.clerk().watch({ prefix: "k" });
+      const watcher = world.clientNames.at(-1);
+      const event = watch.next();
+      await watch.started;
+      await simulation.sleep(6_000);
+      simulation.network.intercept(({ from, to, bytes }) => {
+        if (from !== watcher && to !== watcher) return null;
+        cost.messages++;
+        cost.bytes += bytes.length;
+        return null;
+      });
+      await simulation.sleep(20_000);
+      simulation.network.intercept(null);
+      await world.clerk().put("k", "");
+      assertEquals((await event).value?.kind, "put");
+    });
+    return cost;
+  };
+  const [few, many] = [await costOf(4), await costOf(256)];
+  assertEquals(many.messages, few.messages);
+  assert(many.bytes < 1.25 * few.bytes, `${many.bytes} bytes against ${few.bytes}`);
+});
+
+Deno.test("shards: a prefix watch downloads a large change once, also if that outlasts its poll", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 2, maxRaftState: 2 ** 30 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1));
+    const watch = world.clerk().watch({ prefix: "" });
+    const [server = "", watcher = ""] = [...world.namesOf(1), world.clientNames.at(-1)];
+    const event = watch.next();
+    await watch.started;
+    simulation.network.setLinkBandwidth(server, watcher, 160_000);
+    await simulation.sleep(1_000);
+    await world.clerk().put("a", "x".repeat(1_000_000));
+    await event;
+    assert(simulation.network.bytesSent(server, watcher) < 1_100_000);
+  }, { framing: false });
+});

@@ -4,7 +4,7 @@
  * @module
  */
 import { maxWaitingWatches } from "../limits.ts";
-import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "./watches.ts";
+import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import { PrefixTree } from "../../raft/collections/prefix_tree.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
@@ -20,7 +20,7 @@ const thresholds = defineThresholds("kvWatchRegistry", {
 const reportsAtOnce = 32;
 
 /** The cost of a change in an answer, relative to an empty answer. */
-const changeCost = 1 / 4;
+export const changeCost = 1 / 4;
 
 /** A watch that waits for changes. */
 export interface WaitingWatch {

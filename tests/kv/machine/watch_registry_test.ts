@@ -1,5 +1,5 @@
 import { assert, assertEquals } from "@std/assert";
-import { type WaitingWatch, WatchRegistry } from "../../../kv/state/watch_registry.ts";
+import { type WaitingWatch, WatchRegistry } from "../../../kv/machine/watch_registry.ts";
 import { WatchHistory, type WatchReading, type WatchSelection } from "../../../kv/state/watches.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";

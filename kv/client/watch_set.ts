@@ -1,0 +1,293 @@
+/**
+ * Lets the watches of a client share one long poll for each Raft group. The server remembers the set of watches, so a
+ * poll carries only those that have joined or left; `kv/protocol.ts` has the rules.
+ *
+ * A watch is a member from when its consumer asks for changes until it gets some, so a slow consumer delays no other
+ * watch. A watch that the set cannot serve is *handed back*: it gets its position without changes, and then sends one
+ * poll of its own, which reports the error, tries other servers or follows a shard.
+ *
+ * @module
+ */
+import { expectAnswer } from "./results.ts";
+import type { WatchProgress } from "./watch.ts";
+import { clerkWatchBytes, clerkWatchWaitMs, maxWatchSetEdits } from "../limits.ts";
+import type { KvAnswer, WatchSetAnswer } from "../operations/answers.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
+import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+
+const thresholds = defineThresholds("kvWatchSet", {
+  /**
+   * While at most this many watches wait, each has its own poll. In a set, a change that closely follows another
+   * watch's change waits for the next poll, which takes up to a round trip.
+   */
+  ownPolls: { normal: 8, tiny: 0 },
+});
+
+/** How long watches poll alone after a set's poll has failed, as it does at earlier releases, in milliseconds. */
+const fallbackMs = 60_000;
+
+/** The interval at which a set looks for reassigned shards, in milliseconds. */
+const routeCheckMs = 1_000;
+
+/** Sends a long poll. */
+type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
+
+/** Where a watch of one store or shard waits. */
+export interface WatchPlacement {
+  /** 0 without shards. */
+  readonly shard: number;
+  /** Whether this is one of several shards of a watch. They share a poll however few they are. */
+  readonly isPart: boolean;
+  /** Returns the set of the group that has last answered for the shard. */
+  readonly setOf: () => WatchSet;
+}
+
+/** A watch that waits in a set. */
+interface Member extends WatchSelection {
+  readonly shard: number;
+  readonly scope: ClusterScope;
+  readonly wait: Wait;
+  /** The watch has no unseen change before this index. */
+  index: number;
+  /** The sequence number of the poll that has added it; Infinity before that. */
+  addedBy: number;
+}
+
+type Changes = Extract<WatchReading, { readonly kind: "changes" }>;
+
+/** Polls for one watch of one store or shard: in a set if that is possible, otherwise alone. */
+export class WatchPoller {
+  readonly #selection: WatchSelection;
+  readonly #placement: WatchPlacement;
+  readonly #wait: Wait;
+  /** Changes only after a poll of its own, because a shard's former owner has the changes from before a move. */
+  #set: WatchSet | null = null;
+  #member: Member | null = null;
+  #wasHandedBack = false;
+
+  constructor(selection: WatchSelection, placement: WatchPlacement, wait: Wait) {
+    this.#selection = selection;
+    this.#placement = placement;
+    this.#wait = wait;
+  }
+
+  /** Null unless the watch waits in a set. */
+  get progress(): WatchProgress | null {
+    return this.#member && this.#set && { dueMs: this.#set.dueMs, index: this.#member.index };
+  }
+
+  /** See `WatchSource.ask`. In a set, the watch waits for changes without a time limit. */
+  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal, scope: ClusterScope): Promise<WatchReading> {
+    const { shard, isPart, setOf } = this.#placement;
+    const set = this.#set ??= setOf();
+    if (waitMs > 0 && from.offset === 0 && !this.#wasHandedBack && !signal.aborted && set.accepts(scope, isPart)) {
+      this.#member = { ...this.#selection, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
+      const reading = await set.join(this.#member, signal);
+      this.#member = null;
+      this.#wasHandedBack = reading.changes.length === 0;
+      return reading;
+    }
+    this.#wasHandedBack = false;
+    set.ownPolls++;
+    try {
+      const query = { kind: "watch", ...this.#selection, ...from, maxBytes: clerkWatchBytes } as const;
+      const answer = await this.#wait(query, { waitMs, signal, scope });
+      this.#set = setOf();
+      return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
+    } finally {
+      set.ownPolls--;
+    }
+  }
+}
+
+interface WatchSetOptions {
+  readonly clock: Clock;
+  /** Returns an id that this client has used for no other set of any group. */
+  readonly nextId: () => number;
+  /** Whether the client now expects a shard at another group than this set's; null without shards. */
+  readonly isReassigned: ((shard: number) => boolean) | null;
+}
+
+/** The numbered polls of one set at the server. They all take the route of one member, to stay in order. */
+interface Series {
+  readonly id: number;
+  readonly shard: number;
+  readonly wait: Wait;
+  readonly stop: AbortController;
+  sent: number;
+  answered: number;
+}
+
+/** The watches of a client that wait at one Raft group. */
+export class WatchSet {
+  /** The number of watches that poll this group alone, which {@link WatchPoller} counts. */
+  ownPolls = 0;
+  readonly #options: WatchSetOptions;
+  readonly #members = new Map<number, { readonly member: Member; readonly resolve: (reading: Changes) => void }>();
+  #lastMemberId = 0;
+  /** The edits that have not been sent. */
+  readonly #added = new Map<number, Member>();
+  #removed: { readonly id: number }[] = [];
+  /** The cluster in which the members' positions are valid. */
+  #scope = new ClusterScope();
+  #series: Series | null = null;
+  #dueMs = Infinity;
+  #disabledUntilMs = -Infinity;
+  #sendTimer: Timer | null = null;
+  #routeTimer: Timer | null = null;
+
+  constructor(options: WatchSetOptions) {
+    this.#options = options;
+  }
+
+  /** See {@link WatchProgress}. */
+  get dueMs(): number {
+    return this.#dueMs;
+  }
+
+  /** Whether a watch should {@link join}. */
+  accepts({ clusterId }: ClusterScope, isPart: boolean): boolean {
+    const { size } = this.#members;
+    if (size > 0 && clusterId !== "" && clusterId !== this.#scope.clusterId) return false;
+    const isWorthwhile = isPart || size + this.ownPolls >= thresholds.ownPolls;
+    return isWorthwhile && this.#options.clock.monotonicMs() >= this.#disabledUntilMs;
+  }
+
+  /** Resolves when the member has changes, or is handed back. Aborting `signal` hands it back. */
+  join(member: Member, signal: AbortSignal): Promise<Changes> {
+    if (this.#members.size === 0) {
+      this.#scope = new ClusterScope();
+      this.#scope.enter(member.scope);
+      this.#expectAnswer();
+      this.#checkRoutes();
+    }
+    const id = ++this.#lastMemberId;
+    const { promise, resolve } = Promise.withResolvers<Changes>();
+    const cancel = (): void => this.#cancel(id);
+    signal.addEventListener("abort", cancel);
+    this.#members.set(id, { member, resolve });
+    this.#added.set(id, member);
+    this.#scheduleSending();
+    return promise.finally(() => signal.removeEventListener("abort", cancel));
+  }
+
+  /** Hands back all members, and accepts none for `forMs` milliseconds. */
+  disable(forMs = Infinity): void {
+    this.#disabledUntilMs = this.#options.clock.monotonicMs() + forMs;
+    for (const id of this.#members.keys()) this.#settle(id);
+  }
+
+  #cancel(id: number): void {
+    if (!this.#members.has(id)) return;
+    const series = this.#series;
+    if (!this.#added.has(id)) this.#removed.push({ id });
+    this.#settle(id);
+    if (this.#members.size > 0) return this.#scheduleSending();
+    // An empty set frees the server's set. It is not retried, because that would keep the process alive.
+    const stop = new AbortController();
+    const query = { kind: "watchSet", set: this.#options.nextId(), sequence: 0, added: [], removed: [] } as const;
+    series?.wait(query, { waitMs: 0, signal: stop.signal }).catch(() => {});
+    queueMicrotask(() => stop.abort());
+  }
+
+  /** Removes a member, and gives it its reading. Without changes, that hands it back. */
+  #settle(id: number, changes: readonly KeyChange[] = [], index = 0, offset = 0): void {
+    const entry = this.#members.get(id);
+    if (entry === undefined) return;
+    const { member, resolve } = entry;
+    this.#members.delete(id);
+    this.#added.delete(id);
+    member.scope.enter(this.#scope);
+    resolve({ kind: "changes", changes, index: Math.max(index, member.index), offset, isAll: false });
+    if (this.#members.size > 0) return;
+    this.#endSeries();
+    this.#routeTimer?.cancel();
+    this.#sendTimer?.cancel();
+    this.#sendTimer = null;
+  }
+
+  /** The next poll will start a new set at the server, with all members. */
+  #endSeries(): void {
+    this.#series?.stop.abort();
+    this.#series = null;
+    this.#removed = [];
+    for (const [id, { member }] of this.#members) {
+      member.addedBy = Infinity;
+      this.#added.set(id, member);
+    }
+  }
+
+  #expectAnswer(): void {
+    this.#dueMs = this.#options.clock.monotonicMs() + clerkWatchWaitMs;
+  }
+
+  /** Keeps watches from waiting for a group that is down and does not have their shard. */
+  #checkRoutes(): void {
+    const { clock, isReassigned } = this.#options;
+    if (isReassigned === null) return;
+    this.#routeTimer = clock.after(routeCheckMs, () => this.#checkRoutes());
+    // A group that works hands a watch back by itself, after the shard's last change.
+    if (clock.monotonicMs() > this.#dueMs + routeCheckMs) {
+      for (const [id, { member }] of this.#members) if (isReassigned(member.shard)) this.#settle(id);
+    }
+    if (this.#series === null || !isReassigned(this.#series.shard) || this.#stayingMember === undefined) return;
+    this.#endSeries();
+    this.#scheduleSending();
+  }
+
+  /** A member whose route leads to this set's group. */
+  get #stayingMember(): Member | undefined {
+    return this.#members.values().find(({ member }) => !this.#options.isReassigned?.(member.shard))?.member;
+  }
+
+  /** Waits for the next turn of the event loop, by when prompt consumers have joined again. */
+  #scheduleSending(): void {
+    this.#sendTimer ??= this.#options.clock.after(0, () => {
+      this.#sendTimer = null;
+      const [first] = this.#added.values();
+      const series = this.#series ??= this.#newSeries(this.#stayingMember ?? first as Member);
+      while (series.sent === series.answered || this.#added.size + this.#removed.length > 0) void this.#poll(series);
+    });
+  }
+
+  #newSeries({ shard, wait }: Member): Series {
+    return { id: this.#options.nextId(), shard, wait, stop: new AbortController(), sent: 0, answered: 0 };
+  }
+
+  async #poll(series: Series): Promise<void> {
+    const sequence = series.sent++;
+    const added = this.#added.entries().take(maxWatchSetEdits).toArray().map(([id, member]) => {
+      this.#added.delete(id);
+      member.addedBy = sequence;
+      const { shard, isPrefix, key, index } = member;
+      return { id, shard, isPrefix, key, index };
+    });
+    const removed = this.#removed.splice(0, maxWatchSetEdits);
+    const query = { kind: "watchSet", set: series.id, sequence, added, removed } as const;
+    // A signal of its own, because Node warns about a signal with many listeners.
+    const signal = AbortSignal.any([series.stop.signal]);
+    const answer = await series.wait(query, { waitMs: clerkWatchWaitMs, signal, scope: this.#scope })
+      .then((found) => expectAnswer("watchSet", found)).catch(() => null);
+    if (series !== this.#series) return;
+    // The members' own polls report the error, unless it concerns only sets.
+    if (answer === null) return this.disable(fallbackMs);
+    this.#scheduleSending();
+    // After a missing answer, this one's progress could skip the changes that were in it.
+    if (answer.isKnown && sequence === series.answered++) this.#apply(answer, sequence);
+    else this.#endSeries();
+  }
+
+  #apply({ readings, progress }: WatchSetAnswer, sequence: number): void {
+    this.#expectAnswer();
+    for (const { id, changes, index, offset } of readings) this.#settle(id, changes, index, offset);
+    if (progress.length === 0) return;
+    const indexes = new Map(progress.map(({ shard, index }) => [shard, index]));
+    for (const { member } of this.#members.values()) {
+      if (member.addedBy <= sequence) member.index = Math.max(member.index, indexes.get(member.shard) ?? 0);
+    }
+  }
+}
