@@ -28,10 +28,10 @@ export function smoothed(averageMs: number, sampleMs: number): number {
 }
 
 /**
- * How a window changes in one round trip, as a fraction of its size, by the way in which requests end. "failed" is a refusal or
- * a missed deadline. "other" is an end that says nothing about the load, such as a redirect.
+ * How a window changes in one round trip, as a fraction of its size, by the way in which requests end.
+ * "other" is an end that says nothing about the load, such as a redirect.
  */
-const growth = { prompt: 1, slow: 1 / 32, other: 0, late: -1 / 2, failed: -1 } as const;
+const growth = { prompt: 1, slow: 1 / 8, other: 0, late: -1 / 2 } as const;
 
 /** How a request has ended. */
 export type RequestEnd = keyof typeof growth;
@@ -70,8 +70,6 @@ export class Window {
   remove(cost: number, end: RequestEnd): void {
     // A limit that is not used must not grow, or it would let the next burst through.
     const isUsed = 2 * this.#inFlight >= this.#limit;
-    // A failure shows that even the used part was too large.
-    if (end === "failed") this.#limit = Math.min(this.#limit, this.#inFlight);
     this.#inFlight -= cost;
     if (!isUsed && growth[end] > 0) return;
     this.#limit = Math.min(windowThresholds.max, Math.max(windowThresholds.min, this.#limit + growth[end] * cost));

@@ -1,10 +1,10 @@
 /**
  * A client's behaviour under overload: how much it sends, and which calls it gives up early.
  *
- * The client sends less only after a request was refused or answered too late. Latency alone proves nothing, because
- * sending less shortens neither an fsync nor a route. The excess waits in the client, where failing a call costs the
- * cluster nothing, and where the outcome is certain. A waiting call is *shed* when it has less time left than a request
- * takes.
+ * The client sends less after a request was refused or answered too late, or while latency rises towards the timeout. A
+ * steady latency proves nothing, because sending less shortens neither an fsync nor a route. The excess waits in the
+ * client, where failing a call costs the cluster nothing, and where the outcome is certain. A waiting call is *shed*
+ * when it has less time left than a request takes.
  *
  * @module
  */
@@ -18,8 +18,8 @@ import { clientLimits } from "./options.ts";
 const minPauseMs = 50;
 const maxPauseMs = 400;
 
-/** Under overload, the window grows quickly only while answers take less than this fraction of their timeout. */
-const promptShare = 1 / 4;
+/** Latency is rising if it grows by this fraction of the timeout in one round trip. */
+const riseShare = 1 / 8;
 /** Under overload, a call may always wait in the client for this fraction of the time that it can spare. */
 const waitShare = 1 / 4;
 
@@ -31,6 +31,8 @@ export class FlowControl {
   readonly #pauses: Backoff;
   #pausedUntilMs = -Infinity;
   #inFlightCalls = 0;
+  /** When a batch was last sent with no call in flight. */
+  #busySinceMs = 0;
   /** The smoothed latency; 0 until the second round trip. */
   #latencyMs = 0;
   /** The latency of the latest answer. */
@@ -58,6 +60,7 @@ export class FlowControl {
     const { kind, calls, writer } = batch;
     if (kind === "wait") return;
     batch.priorLatencyMs = this.#latestMs;
+    if (this.#inFlightCalls === 0) this.#busySinceMs = batch.sentAtMs;
     this.#inFlightCalls += calls.length;
     this.#window.add(costOf(calls.length, writer.length));
   }
@@ -68,9 +71,9 @@ export class FlowControl {
     if (kind === "wait") return;
     this.#inFlightCalls -= calls.length;
     const cost = costOf(calls.length, writer.length);
-    if (end !== "done") return this.#window.remove(cost, end === "overloaded" ? "failed" : "other");
+    if (end !== "done") return this.#window.remove(cost, end === "overloaded" ? "late" : "other");
     const tookMs = nowMs - sentAtMs;
-    this.#window.remove(cost, this.#classify(calls[0], tookMs, nowMs));
+    this.#window.remove(cost, this.#classify(batch, tookMs, nowMs));
     // One stall delays all requests in flight, but none after them. So a latency counts only if two round trips in a row
     // have shown it.
     this.#latencyMs = smoothed(this.#latencyMs, Math.min(tookMs, priorLatencyMs));
@@ -94,13 +97,15 @@ export class FlowControl {
     this.#sheddingUntilMs = nowMs + this.#shedTimeoutMs;
   }
 
-  /** Rates an answer for the window. A high latency counts only if failures show that the cluster is overloaded. */
-  #classify(call: Call | undefined, tookMs: number, nowMs: number): RequestEnd {
+  /** Rates an answer for the window. */
+  #classify({ calls: [call], sentAtMs, priorLatencyMs }: Batch, tookMs: number, nowMs: number): RequestEnd {
     if (call === undefined) return "other";
     const { deadlineMs, timeoutMs } = call;
-    // Without a backlog, the cause may be a stall, or one call with a very short timeout.
-    if (nowMs > deadlineMs) return this.isBacklogged ? "failed" : "late";
-    return tookMs > promptShare * timeoutMs && this.#isShedding(timeoutMs, nowMs) ? "slow" : "prompt";
+    if (nowMs > deadlineMs) return "late";
+    // This also detects a queue that the server cannot see. The first burst after a pause has nothing to compare with.
+    const riseMs = sentAtMs > this.#busySinceMs ? tookMs - priorLatencyMs : 0;
+    if (riseMs > riseShare * timeoutMs) return this.isBacklogged && tookMs + riseMs > timeoutMs ? "late" : "other";
+    return this.#isShedding(timeoutMs, nowMs) ? "slow" : "prompt";
   }
 
   /** While calls are being shed anyway, prefer those that are sure to complete: they have this much time to spare. */

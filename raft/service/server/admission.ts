@@ -1,7 +1,7 @@
 /**
  * Admission control: limits the requests that a node works on, and refuses those that have waited too long.
  *
- * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 100 ms of work
+ * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 200 ms of work
  * in progress. Other requests wait here, where refusing them is cheap and certain. Connections take turns, so one
  * client's import delays another client's call by one batch at most. A request waits as long as its timeout allows: if it
  * were refused earlier, its client would upload it again, and later requests would overtake it.
@@ -31,7 +31,7 @@ const maxSilentWaitMs = 1_000;
 const maxQueueShare = 0.9;
 
 /** A request is late if it takes this many milliseconds longer than twice the latency of an idle node. */
-const toleranceMs = 100;
+const toleranceMs = 200;
 
 /**
  * Returns the highest idle latency that a burst may show, in milliseconds. Its first request is replicated together with
@@ -39,7 +39,7 @@ const toleranceMs = 100;
  * burst itself.
  */
 function maxBurstLatencyMs(idleLatencyMs: number): number {
-  return Math.max(150, 10 * idleLatencyMs);
+  return Math.max(100, 10 * idleLatencyMs);
 }
 
 /** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
