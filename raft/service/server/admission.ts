@@ -44,6 +44,8 @@ function maxBurstLatencyMs(idleLatencyMs: number): number {
 
 /** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
 const noticeMs = 500;
+/** A lane is stuck if its queue has not advanced for this many milliseconds. */
+const stuckMs = 5_000;
 
 /** Interval between checks for requests that have waited too long, in milliseconds. */
 const sweepMs = 20;
@@ -111,6 +113,7 @@ export class Admission {
 }
 
 const overloaded: Refusal = { kind: "overloaded", message: "too many calls are waiting" };
+const stuck: Refusal = { kind: "unavailable", message: "this server has started no call for several seconds" };
 const stopping: Refusal = { kind: "unavailable", message: "this server has stopped" };
 
 class Lane {
@@ -188,7 +191,13 @@ class Lane {
     }
     this.#sweep ??= this.#clock.after(sweepMs, () => {
       this.#sweep = null;
-      this.refuse(this.#clock.monotonicMs(), overloaded);
+      const nowMs = this.#clock.monotonicMs();
+      // A client stays with an overloaded server. If this node is stuck, the client must try another one.
+      const isStuck = nowMs - this.#fullAtMs >= stuckMs;
+      this.refuse(nowMs, isStuck ? stuck : overloaded);
+      if (isStuck || nowMs - this.#notifiedMs < noticeMs) return;
+      this.#notifiedMs = nowMs;
+      for (const client of this.#queues.keys()) client.notifyProgress?.();
     });
   }
 
@@ -240,10 +249,6 @@ class Lane {
   #startWaiting(): void {
     this.#isStartDue = false;
     const nowMs = this.#clock.monotonicMs();
-    if (nowMs - this.#notifiedMs >= noticeMs) {
-      this.#notifiedMs = nowMs;
-      for (const client of this.#queues.keys()) client.notifyProgress?.();
-    }
     // A connection that is set again goes to the end of the map, where this loop reaches it again.
     for (const [client, queue] of this.#queues) {
       if (!this.#window.isOpen) break;

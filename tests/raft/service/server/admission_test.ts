@@ -6,7 +6,7 @@ import { Admission, type Demand, demandOf } from "../../../../raft/service/serve
 import { windowThresholds } from "../../../../raft/service/window.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
-const overloaded = 6;
+const [unavailable, overloaded] = [3, 6];
 
 class Client {
   isOpen = true;
@@ -75,18 +75,18 @@ Deno.test("admission: a request waits until shortly before its own timeout, or u
   assertEquals([node.refused.patient, node.started], [undefined, ["running"]]);
   client.isOpen = false;
   node.clock.advanceNow(20);
-  assertEquals([node.refused.patient, node.clock.pendingTimers], [overloaded, 0]);
+  assertEquals([node.refused.patient, node.clock.pendingTimers], [unavailable, 0]);
 });
 
-Deno.test("admission: a waiting client gets progress notices, but only while the queue advances", async () => {
+Deno.test("admission: a waiting client gets progress notices, but a node that is stuck sends it elsewhere", () => {
   const node = new Node();
   const client = new Client();
-  for (let n = 0; n < 5; n++) node.request("", client);
-  node.clock.advanceNow(1_000);
-  assertEquals(client.notices, 0);
-  await node.endAll();
-  await node.endAll();
-  assertEquals(client.notices, 1);
+  for (const name of ["running", "waiting"]) node.request(name, client, { timeoutMs: 10_000 });
+  node.clock.advanceNow(5_000);
+  const { notices } = client;
+  assertLess(8, notices);
+  node.clock.advanceNow(5_000);
+  assertEquals([client.notices, node.refused], [notices, { waiting: unavailable }]);
 });
 
 Deno.test("admission: the queue has a size limit, and is emptied when the node stops", () => {
