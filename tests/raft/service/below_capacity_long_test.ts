@@ -69,11 +69,12 @@ test("the failures of a worker pool end soon after a stall", async (cluster, sim
 });
 
 test("clients that wait for their turn for many seconds upload their puts once", async (cluster, simulation) => {
-  setBandwidth(simulation, 500_000);
+  // Only queued requests get progress notices, so the first window must take less than the 2 s of silence allowed.
+  setBandwidth(simulation, 1_000_000);
   const clerks = Array.from({ length: 200 }, () => cluster.client());
   await Promise.all(clerks.map((clerk) => clerk.put("k", "")));
   const before = simulation.network.counters.bytes;
-  await Promise.all(clerks.map((clerk) => clerk.put("k", large.subarray(0, 16_000))));
+  await Promise.all(clerks.map((clerk) => clerk.put("k", large.subarray(0, 32_000))));
   // Two copies go to the followers.
-  assertLess((simulation.network.counters.bytes - before) / (200 * 16_000) - 2, 1.5);
+  assertLess((simulation.network.counters.bytes - before) / (200 * 32_000) - 2, 1.3);
 });
