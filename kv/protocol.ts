@@ -141,7 +141,8 @@
  *
  * From version 9 on, a server can keep one *watch set* for each connection, so that many watches share one long poll.
  * Each `watchSet` poll adds up to 256 watches, removes up to 256, and ends the previous poll. The client chooses the
- * ids, and numbers the polls of a set from 0. A new set replaces the old one. Without shards, `shard` is 0.
+ * ids, and numbers the polls of a set from 0. A new set replaces the old one. Without shards, `shard` is 0. A `key` of
+ * null repeats the previous key in the list.
  *
  * - A watch that an answer lists has left the set; add it again for more changes. If it is listed without changes, the
  *   set cannot serve it now. Send a `watch` query for it then, and also if its `offset` is not 0.

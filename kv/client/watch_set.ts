@@ -260,11 +260,11 @@ export class WatchSet {
 
   async #poll(series: Series): Promise<void> {
     const sequence = series.sent++;
-    const added = this.#added.entries().take(maxWatchSetEdits).toArray().map(([id, member]) => {
+    const added = this.#added.entries().take(maxWatchSetEdits).toArray().map(([id, member], at, all) => {
       this.#added.delete(id);
       member.addedBy = sequence;
       const { shard, isPrefix, key, index } = member;
-      return { id, shard, isPrefix, key, index };
+      return { id, shard, isPrefix, key: key === all[at - 1]?.[1].key ? null : key, index };
     });
     const removed = this.#removed.splice(0, maxWatchSetEdits);
     const query = { kind: "watchSet", set: series.id, sequence, added, removed } as const;

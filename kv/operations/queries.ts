@@ -418,7 +418,14 @@ export interface WatchSetQuery {
   /** The number of earlier polls of this set. */
   readonly sequence: number;
   /** The watches that join the set, each with the index of the first command that it has not seen. */
-  readonly added: readonly (WatchSelection & { readonly id: number; readonly shard: number; readonly index: number })[];
+  readonly added: readonly {
+    readonly id: number;
+    readonly shard: number;
+    readonly isPrefix: boolean;
+    /** Null repeats the key of the previous watch in this list, or is "" in the first. */
+    readonly key: string | null;
+    readonly index: number;
+  }[];
   /** The watches that leave the set. */
   readonly removed: readonly { readonly id: number }[];
 }
@@ -430,7 +437,7 @@ const addedWatch = record<WatchSetQuery["added"][0]>((io, it) => ({
   id: io.integer(it.id, watchId),
   shard: io.integer(it.shard, { name: "shard", least: 0, most: maxShardCount - 1 }),
   isPrefix: io.boolean(it.isPrefix, "isPrefix"),
-  key: io.text(it.key, prefix),
+  key: io.textOrNull(it.key, prefix),
   index: io.integer(it.index, { name: "fromIndex", least: 1, most: maxCounter }),
 }));
 

@@ -127,7 +127,8 @@ class ServedSet {
     this.nextSequence++;
     countWork(added.length + removed.length);
     for (const { id } of removed) this.#remove(id);
-    for (const watch of added) this.#add(watch);
+    let key = "";
+    for (const watch of added) this.#add(watch, key = watch.key ?? key);
     this.#polls.push(poll);
     this.#answerPolls();
     read(this.#access, [], "linearizable", (refusal) => this.close(refusal), () => {
@@ -144,7 +145,7 @@ class ServedSet {
     for (const { respond } of this.#polls.splice(0)) respond(reply);
   }
 
-  #add({ id, shard, isPrefix, key, index }: WatchSetQuery["added"][0]): void {
+  #add({ id, shard, isPrefix, index }: WatchSetQuery["added"][0], key: string): void {
     const query = { kind: "watch", isPrefix, key, index, offset: 0, maxBytes: clerkWatchBytes } as const;
     const member = { id, shard, query, isAuthorized: this.#mayRead(query), mayWait: true, unsubscribe: null };
     this.#remove(id);
