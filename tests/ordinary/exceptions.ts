@@ -31,6 +31,7 @@ export const exceptions: readonly Exception[] = [
     factor: 2.4,
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
   },
+  { cells: /^ttls\//, checks: /^twin bytes$/, factor: 1.15, reason: "Opening those sessions takes log entries." },
   {
     cells: /^keyed\//,
     checks: /^twin bytes$/,

@@ -61,7 +61,8 @@ function watchedWrites(load: Load, watcher: Client, key: string): Promise<void> 
   async function delivery(value: number): Promise<void> {
     while (seen < value) await change.promise;
   }
-  return load.loop(500, async (n) => {
+  // A follower may learn of a commit only with the next heartbeat. This period meets every phase of the heartbeats.
+  return load.loop(507, async (n) => {
     if (n < 2) return; // The watch starts meanwhile.
     const isDone = await load.succeeds("put", load.client.put(key, `${n}`));
     if (isDone) await load.measure("event", delivery(n));
