@@ -25,6 +25,12 @@ export interface Clock {
    * behind the cluster time, this method advances the wall-clock time (see `members/clocks.ts`).
    */
   follow?(wallMs: number): void;
+  /**
+   * Whether time passes while the caller waits. It is absent in a clock that a test advances by hand.
+   *
+   * @internal
+   */
+  readonly isRunning?: boolean;
   /** Calls `callback` once, `delayMs` from now or later. */
   after(delayMs: number, callback: () => void): Timer;
 }
@@ -50,6 +56,7 @@ const longestTimerMs = 2 ** 31 - 1;
 
 /** The clock of this machine. */
 export const realClock: Clock = {
+  isRunning: true,
   monotonicMs: () => performance.now(),
   wallMs: () => Date.now(),
   after(delayMs, callback) {

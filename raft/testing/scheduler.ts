@@ -74,6 +74,15 @@ export class Scheduler {
     return this.#eventsRun;
   }
 
+  /**
+   * Whether a {@link run} is in progress.
+   *
+   * @internal
+   */
+  get isRunning(): boolean {
+    return this.#activeRun !== null;
+  }
+
   /** Number of scheduled events. */
   get pendingEvents(): number {
     return this.#queue.size;

@@ -83,6 +83,11 @@ export class SimulatedClock implements Clock {
     this.#incarnation = incarnation;
   }
 
+  /** @internal */
+  get isRunning(): boolean {
+    return this.#scheduler.isRunning && this.#incarnation.state === "running";
+  }
+
   /** Returns the monotonic time of the machine, in milliseconds. */
   monotonicMs(): number {
     return this.#time.monotonicMs(this.#incarnation.aheadMs);

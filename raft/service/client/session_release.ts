@@ -8,7 +8,7 @@
  * @module
  */
 import { ShapeError } from "../../encoding/fields.ts";
-import { type Clock, realClock, type Timer } from "../../ports/clock.ts";
+import type { Clock, Timer } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
 import { executeRequest } from "../protocol.ts";
 import { type ReplyItem, replyReader } from "../replies.ts";
@@ -83,8 +83,8 @@ export class SessionRelease<Result> {
       timer.cancel();
       return disconnect();
     });
-    // A process may exit as soon as its client is closed, so wait. But a test's clock may have stopped for good.
-    return this.#clock === realClock ? closed : Promise.resolve();
+    // A process may exit as soon as its client is closed, so wait. On a stopped clock, that might never end.
+    return this.#clock.isRunning ? closed : Promise.resolve();
   }
 
   #releaseWhenIdle(): void {

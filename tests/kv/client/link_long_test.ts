@@ -157,3 +157,20 @@ testBoth("a distant leader keeps its connection", "leader", async (store) => {
   for (let round = 0; round < 4; round++) assertLess(await appendToAll(store), 700);
   assertEquals(dials.filter((name) => name === leader), [leader]);
 });
+
+testBoth("close() returns once the sessions are freed", "leader", async (store) => {
+  const before = store.sessions();
+  await appendToAll(store);
+  assertLess(before, store.sessions());
+  await store.clerk.close();
+  assertEquals(store.sessions(), before);
+});
+
+testBoth("close() waits only briefly for a silent leader", "leader", async (store) => {
+  const { simulation, clerk, leader } = store;
+  await appendToAll(store);
+  silence(simulation, leader);
+  const startedMs = simulation.nowMs;
+  await clerk.close();
+  assertLess(simulation.nowMs - startedMs, 300);
+});
