@@ -46,7 +46,7 @@ import { type Clock, type Random, realClock, realRandom } from "../../raft/ports
 import type { Network } from "../../raft/ports/network.ts";
 import { slowLookupMs } from "../../raft/ports/resolver.ts";
 import { networkWith } from "../../raft/ports/tls_network.ts";
-import { ServiceClient } from "../../raft/service/client/client.ts";
+import { type Routing, ServiceClient } from "../../raft/service/client/client.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { excerptRequest } from "../../raft/service/protocol.ts";
@@ -116,10 +116,10 @@ export class StoreCalls extends KeyCalls {
       timeoutMs,
       attemptTimeoutMs,
       connect,
-      routes: options.routes,
       onWaiting,
       sessions: this.#hasSessions,
       explain: callFailure,
+      ...{ routes: options.routes } satisfies Routing,
     });
   }
 

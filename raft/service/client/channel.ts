@@ -238,8 +238,7 @@ export class Channel {
     // Servers may reach each other at other addresses than clients use.
     const hint = isComplete && !given.includes(this.#hint ?? "") ? null : this.#hint;
     this.#hint = null;
-    // Polls spread over all servers.
-    const isLeaderUsable = leader !== null && this.purpose !== "polls" && !this.#dials.has(leader);
+    const isLeaderUsable = leader !== null && this.#prefersLeader && !this.#dials.has(leader);
     const address = hint ?? (isLeaderUsable ? leader : this.#nextServer());
     const parked = this.#parked.get(address);
     this.#parked.delete(address);
@@ -299,7 +298,7 @@ export class Channel {
   leave(link: Link, hint: string | null): void {
     if (link !== this.#current) return;
     this.#current = null;
-    if (this.purpose !== "polls" && this.group.leader === link.address) this.group.leader = null;
+    if (this.#prefersLeader && this.group.leader === link.address) this.group.leader = null;
     if (link.inFlight.oldest !== null) this.#draining.add(link);
     else this.#park(link);
     if (hint !== null && hint !== link.address) this.#hint = hint;
@@ -400,6 +399,11 @@ export class Channel {
 
   get #isClosed(): boolean {
     return this.#closing.signal.aborted;
+  }
+
+  /** The leader has each change first. But polls spread over all servers, unless shards already spread them. */
+  get #prefersLeader(): boolean {
+    return this.purpose !== "polls" || this.group.members.isComplete;
   }
 
   get #isWanted(): boolean {

@@ -69,11 +69,7 @@ const callsPerScanMs = 500;
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/**
- * The options of a client that shares its links with other clients.
- *
- * @internal
- */
+/** The unpublished options of a client that shares its links with other clients. */
 export interface Routing {
   /** Replaces the addresses. */
   readonly routes?: Routes | undefined;
@@ -124,15 +120,16 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   constructor(
     addresses: readonly string[],
     protocol: Protocol<Command, Result, Query, Answer>,
-    options: ServiceClientOptions & Routing,
+    options: ServiceClientOptions,
   ) {
-    if (options.routes === undefined) expectAddresses(addresses);
+    const { routes, purpose = "calls" } = options as Routing;
+    if (routes === undefined) expectAddresses(addresses);
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
     this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
-    this.#routes = options.routes ?? directRoutes(new GroupLink(new KnownMembers(addresses), this.#options));
-    this.#route = this.#routes(options.purpose ?? "calls", {
+    this.#routes = routes ?? directRoutes(new GroupLink(new KnownMembers(addresses), this.#options));
+    this.#route = this.#routes(purpose, {
       isWaiting: () => this.#pendingCount > 0,
       onReady: () => this.#connected(),
       onWrongAddresses: (reasons) => this.#pendingCalls().forEach((call) => call.fail("invalid", reasons)),
@@ -236,7 +233,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Creates a sub-client. It uses another channel of the same link. */
   #newPart(purpose: Purpose): ServiceClient<Command, Result, Query, Answer> {
-    return new ServiceClient([], this.#protocol, { ...this.#options, routes: this.#routes, purpose });
+    const options: ClientSettings & Routing = { ...this.#options, routes: this.#routes, purpose };
+    return new ServiceClient([], this.#protocol, options);
   }
 
   #call<Item, Out>(
