@@ -160,7 +160,11 @@ export const workloads: Record<string, Workload> = {
         });
       }),
   },
-  watches: { count: 4, run: (load) => keys.map((key, n) => watchedWrites(load, load.clients[1 + n % 3]!, key)) },
+  watches: {
+    count: 4,
+    run: (load) =>
+      keys.map((key, n) => load.sleep(127 * n).then(() => watchedWrites(load, load.clients[1 + n % 3]!, key))),
+  },
   ttls: {
     clients: storeClients,
     run: (load) => [load.every(500, async (n) => {
