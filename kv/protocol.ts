@@ -166,7 +166,7 @@ import {
 } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
 import { lockQueuesSince, pollingTurnsSince } from "./version.ts";
-import type { Protocol } from "../raft/service/served_machine.ts";
+import { noKeys, type Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
 import type { Token } from "../raft/service/tokens.ts";
 
@@ -207,6 +207,8 @@ export function isRenewal({ kind }: Operation): boolean {
 function scopeOf(item: Operation | KvQuery): readonly string[] {
   if (!isQuery(item)) return scopeOfOperation(item);
   if ("prefix" in item) return [item.prefix];
+  // A set authorizes each of its watches separately.
+  if (item.kind === "watchSet") return noKeys;
   return item.kind === "watch" ? [item.key] : queries.keysOf(item);
 }
 
