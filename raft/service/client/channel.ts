@@ -363,6 +363,7 @@ export class Channel {
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
       this.setWaitReason("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
       this.#timeout.recordDisconnect();
+      link.isConfirmed = false;
       link.client.close(`no answer for ${Math.round(limitMs)} ms`);
     }
   }
@@ -437,6 +438,7 @@ export class Channel {
     }
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
+    this.group.leader = null;
     for (const channel of this.group.channels.values()) channel.#replace(link.client.server.nodeId, leader);
   }
 
@@ -580,7 +582,11 @@ export class Channel {
     this.#current = null;
     if (this.#isClosed) return;
     this.setWaitReason("unreachable", link.address, reason);
+    // A connection that breaks soon after an answer may only have been reset, so its server gets one more dial.
+    const isRecent = this.#settings.clock.monotonicMs() - link.lastProgressMs < this.#settings.attemptTimeoutMs;
+    const mayStillLead = link.isConfirmed && isRecent && this.group.leader === link.address && this.#isWanted;
     this.#failed(link.address, 0);
+    if (mayStillLead) this.group.leader = link.address;
     this.#tryNext();
   }
 

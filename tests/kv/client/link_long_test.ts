@@ -174,3 +174,12 @@ testBoth("close() waits only briefly for a silent leader", "leader", async (stor
   await clerk.close();
   assertLess(simulation.nowMs - startedMs, 300);
 });
+
+testBoth("after a reset, the leader is dialled first", "leader", async (store) => {
+  await appendToAll(store);
+  store.dials.length = 0;
+  const appending = appendToAll(store);
+  store.simulation.network.resetConnections("client");
+  await appending;
+  assertEquals(store.dials, [store.leader]);
+});
