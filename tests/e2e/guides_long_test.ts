@@ -1,6 +1,6 @@
 /**
- * Pastes each guide, block by block and in order, into a shell in a fresh clone. A block may depend only on earlier
- * blocks and on the clone.
+ * Pastes each guide, block by block and in order, into a shell. All guides share one fresh clone, in the order of the
+ * README, so each meets the files and data that the earlier ones left.
  *
  * - The line before a program gives the program's file name in backticks. If no later block runs the program, the test
  *   runs it immediately.
@@ -41,14 +41,16 @@ function blocksOf(guide: string): Block[] {
     }));
 }
 
+/** A port keeps its replacement in all guides, because data directories record addresses. */
+const ports = new Map<string, number>();
+
 /** Replaces each port in a guide with an unused port. */
 function withFreePorts(guide: string): string {
-  const ports = new Map<string, number>();
   const pattern = /(?<![\d.])(?:70|80|45)\d\d(?!\d)/g;
-  const named = [...new Set(guide.match(pattern) ?? [])].sort();
+  const named = [...new Set(guide.match(pattern) ?? [])].filter((port) => !ports.has(port)).sort();
   for (const [at, port] of freePorts(named.length).entries()) ports.set(named[at] ?? "", port);
   // 7001 is the default port of `deno task start` and of the commands that connect to a cluster.
-  const port = ports.get("7001");
+  const port = guide.includes("7001") ? ports.get("7001") : undefined;
   const moved = guide.replace(pattern, (port) => String(ports.get(port)));
   return port === undefined ? moved : moved
     .replace(/^deno task start/gm, `$& --port ${port}`)
@@ -110,67 +112,67 @@ function promisedBy(program: string): string {
   return [...program.matchAll(/console\.log\(.*; \/\/ (.*)/g)].map(([, line]) => `${line}\n`).join("");
 }
 
+const clone = await makeClone();
+addEventListener("unload", () => Deno.removeSync(clone, { recursive: true }));
+
 async function paste(name: string, checksOutput: boolean): Promise<void> {
-  const clone = await makeClone();
-  try {
-    const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`)));
-    assert(blocks.length > 0, "there is nothing to paste");
-    const shown: string[] = [];
-    const promised = new Map<string, string>();
-    const script = [
-      "set -eo pipefail",
-      `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 no_proxy="127.0.0.1,$no_proxy" HOME='${clone}' DENO_DIR='${denoDir}'`,
-      // Kill all background processes when the script exits.
-      "trap 'trap - TERM; kill 0' EXIT",
-    ];
-    for (const [at, { language, file, text }] of blocks.entries()) {
-      script.push(`echo '--- block ${at + 1}'`);
-      if (language === "sh") script.push(commandsOf(text));
-      else if (language === "console") {
-        const typed = consoleOf(text);
-        script.push(commandsOf(typed.commands));
-        shown.push(...typed.shown);
-      } else if (/^([jt]s|python)$/.test(language)) {
-        assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
-        await Deno.writeTextFile(`${clone}/${file}`, text);
-        const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
-        if (!isRunLater) script.push(`deno run -A ${file}${checksOutput ? ` > ${file}.out` : ""}`);
-        if (checksOutput) promised.set(file, promisedBy(text));
-      }
+  const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`)));
+  assert(blocks.length > 0, "there is nothing to paste");
+  const shown: string[] = [];
+  const promised = new Map<string, string>();
+  const script = [
+    "set -eo pipefail",
+    `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 no_proxy="127.0.0.1,$no_proxy" HOME='${clone}' DENO_DIR='${denoDir}'`,
+    // Kill all background processes when the script exits.
+    "trap 'trap - TERM; kill 0' EXIT",
+  ];
+  for (const [at, { language, file, text }] of blocks.entries()) {
+    script.push(`echo '--- block ${at + 1}'`);
+    if (language === "sh") script.push(commandsOf(text));
+    else if (language === "console") {
+      const typed = consoleOf(text);
+      script.push(commandsOf(typed.commands));
+      shown.push(...typed.shown);
+    } else if (/^([jt]s|python)$/.test(language)) {
+      assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
+      await Deno.writeTextFile(`${clone}/${file}`, text);
+      const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
+      if (!isRunLater) script.push(`deno run -A ${file}${checksOutput ? ` > ${file}.out` : ""}`);
+      if (checksOutput) promised.set(file, promisedBy(text));
     }
-    await Deno.writeTextFile(`${clone}/guide.sh`, `${script.join("\n")}\necho '--- done'\n`);
-    // Use a separate process group, so that `kill 0` affects no other process.
-    const { text } = await run("setsid", ["--wait", "bash", "guide.sh"], clone);
-    assert(text.includes("--- done"), `${name} exited early:\n${text.slice(-3_000)}`);
-    for (const [file, output] of promised) {
-      assertEquals(await Deno.readTextFile(`${clone}/${file}.out`), output, `${file} of ${name}`);
-    }
-    for (const line of shown) {
-      assert(
-        normalize(text).includes(normalize(line)),
-        `${name} shows "${line}", which is missing from the output:\n${text}`,
-      );
-    }
-  } finally {
-    await Deno.remove(clone, { recursive: true });
+  }
+  await Deno.writeTextFile(`${clone}/guide.sh`, `${script.join("\n")}\necho '--- done'\n`);
+  // Use a separate process group, so that `kill 0` affects no other process.
+  const { text } = await run("setsid", ["--wait", "bash", "guide.sh"], clone);
+  assert(text.includes("--- done"), `${name} exited early:\n${text.slice(-3_000)}`);
+  for (const [file, output] of promised) {
+    assertEquals(await Deno.readTextFile(`${clone}/${file}.out`), output, `${file} of ${name}`);
+  }
+  for (const line of shown) {
+    assert(
+      normalize(text).includes(normalize(line)),
+      `${name} shows "${line}", which is missing from the output:\n${text}`,
+    );
   }
 }
 
 const guidesWithOutput = ["store", "locks", "state_machine"];
 const guides = [
-  ...guidesWithOutput,
-  "embedding",
-  "http",
-  "node",
-  "mapreduce",
-  "shards",
-  "shell",
-  "members",
-  "deno_kv",
-  "access",
-  "backups",
-  "tls",
   "install",
+  "node",
+  "shell",
+  "store",
+  "locks",
+  "http",
+  "deno_kv",
+  "embedding",
+  "state_machine",
+  "mapreduce",
+  "members",
+  "backups",
+  "shards",
+  "tls",
+  "access",
 ];
 for (const guide of guides) {
   Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () =>

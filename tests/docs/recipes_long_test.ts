@@ -1,0 +1,100 @@
+/** Runs the recipes of the store's guides, taken from their pages, in three instances at once across a failover. */
+import { assertEquals } from "@std/assert";
+import { Clerk } from "../../mod.ts";
+import { Simulation } from "../../raft/testing/mod.ts";
+import { configFlags } from "../support/deno_config.ts";
+import { ProcessCluster } from "../support/process_cluster.ts";
+import { KvCluster } from "../support/simulated_cluster.ts";
+
+/** Returns the first code block after the mention of a file. */
+function blockOf(page: string, file: string): string {
+  const text = Deno.readTextFileSync(new URL(`../../docs/${page}.md`, import.meta.url));
+  return /^```\w.*\n([^]*?)^```/m.exec(text.slice(text.indexOf(`\`${file}\``)))![1]!;
+}
+
+/** Turns a program into a function of its Clerk and its console, which returns `result`. */
+async function programOf(page: string, file: string, result = "") {
+  const body = blockOf(page, file).replace(/^(?:import |await using (?:clerk|server) ).*/gm, "");
+  const module = `export default async (clerk, console) => { ${body}; return ${result}; }`;
+  return (await import(`data:application/typescript,${encodeURIComponent(module)}`)).default;
+}
+
+/** `inAll` runs a function with each of three Clerks, and restarts the leader meanwhile. */
+async function withInstances(
+  run: (inAll: <T>(instance: (clerk: Clerk) => Promise<T>) => Promise<T[]>, cluster: KvCluster) => Promise<void>,
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { onEvent() {} });
+    await cluster.startAll();
+    const clerks = ["a", "b", "c"].map((name) => cluster.client(name));
+    await run(async (instance) => {
+      await Promise.all(clerks.map((clerk) => clerk.put("connected", "")));
+      const leader = cluster.leader()!;
+      const { commitIndex } = cluster.server(leader).status();
+      const results = Promise.all(clerks.map(instance));
+      while (cluster.server(leader).status().commitIndex === commitIndex) await simulation.sleep(0.1);
+      cluster.kill(leader);
+      await cluster.start(leader);
+      return await results;
+    }, cluster);
+  }, { timeoutMs: 1e7 });
+}
+
+Deno.test("recipe: the rate limit is exact in each minute, and a session lasts half an hour after its last use", async () => {
+  const program = await programOf("store", "recipes.ts", "{ isAllowed, resume }");
+  await withInstances(async (inAll, cluster) => {
+    const clerk = cluster.client();
+    await clerk.putJson("sessions/1", "ada", { ttlMs: 10_000 });
+    for (let minute = 0; minute < 3; minute++) {
+      const answers = await inAll(async (clerk) => {
+        const { isAllowed, resume } = await program(clerk, { log() {} });
+        assertEquals(await resume("sessions/1"), "ada");
+        return await Promise.all(Array.from({ length: 50 }, () => isAllowed("bob")));
+      });
+      assertEquals(answers.flat().filter(Boolean).length, 100);
+      await cluster.simulation.sleep(61_000);
+    }
+    assertEquals(Math.round((await clerk.ttl("sessions/1"))! / 60_000), 29);
+  });
+});
+
+Deno.test("recipe: each job of a queue is claimed once", async () => {
+  const program = await programOf("store", "claim.ts");
+  await withInstances(async (inAll, cluster) => {
+    const [clerk, jobs, done] = [cluster.client(), [..."abcdefghij"], [] as string[]];
+    for (const job of jobs) await clerk.put(`queue/${job}`, job);
+    await inAll((clerk) => program(clerk, { log: (job: string) => done.push(job) }));
+    assertEquals(done.sort(), [...jobs, "resize"]);
+  });
+});
+
+for (const [file, line] of [["lock.ts", "true"], ["election.ts", "10.0.0.1:3000 false"]] as const) {
+  Deno.test(`recipe: each instance of ${file} gets its turn`, async () => {
+    const program = await programOf("locks", file);
+    await withInstances(async (inAll) => {
+      const lines: string[] = [];
+      await inAll((clerk) => program(clerk, { log: (...words: unknown[]) => lines.push(words.join(" ")) }));
+      assertEquals(lines.filter((one) => one === line).length, 3);
+    });
+  });
+}
+
+Deno.test("recipe: a job that cron starts on every machine runs once a day", async () => {
+  await using nodes = new ProcessCluster();
+  for (const id of nodes.ids) nodes.start(id);
+  await using clerk = new Clerk(nodes.addresses, { timeoutMs: 60_000 });
+  await clerk.put("connected", "");
+  const script = `balsa() { "$0" run -qA ${(await configFlags("shell")).join(" ")} shell/main.ts "$@"; }
+    date() { echo "$DAY"; }
+    send_report() { echo "ran on $DAY"; }
+    ${blockOf("locks", "nightly.sh")}`;
+  const night = async (DAY: string, machines: number): Promise<string[]> => {
+    const options = { args: ["-c", script, Deno.execPath()], env: { DAY, BALSA_SERVERS: nodes.addresses.join() } };
+    const outputs = await Promise.all(Array.from({ length: machines }, () => new Deno.Command("sh", options).output()));
+    return outputs.flatMap(({ stdout }) => new TextDecoder().decode(stdout).match(/ran on .*/g) ?? []);
+  };
+  assertEquals(await night("Monday", 3), ["ran on Monday"]);
+  await nodes.kill((await nodes.status("n1"))!.leader!);
+  assertEquals(await Promise.all([night("Monday", 1), night("Tuesday", 3)]), [[], ["ran on Tuesday"]]);
+});
