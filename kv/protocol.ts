@@ -154,6 +154,7 @@
  *
  * @module
  */
+import { electionPrefix } from "./operations/locks.ts";
 import { type Outcome, outcomeShape } from "./state/store.ts";
 import { answerShape, type KvAnswer } from "./operations/answers.ts";
 import {
@@ -187,6 +188,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
       ? { ...operation, kind: "pollLock" }
       : operation,
   scopeOf,
+  namespace: electionPrefix,
   denialOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   hasFallback,

@@ -71,6 +71,7 @@ const writeKinds: Kinds<WriteOptions> = {
   idempotencyPart: "number",
   attemptOf: "string",
 };
+const ttlKinds: Kinds<TtlOptions> = { ttlMs: "unchecked", keepTtl: "unchecked", ...writeKinds };
 const getKinds: Kinds<GetOptions> = { ...callKinds, consistency: consistencies };
 const keyRangeKinds: Kinds<KeyRange> = { prefix: "string", from: "string", to: "string" };
 
@@ -100,7 +101,7 @@ export const checks = {
   call: checkOf<CallOptions>(callKinds),
   /** Any write that has no options of its own, and writes no value. */
   keyed: checkOf<WriteOptions>(writeKinds),
-  put: checkOf<PutOptions>({ ttlMs: "unchecked", lease: "number", ...writeKinds }, {
+  put: checkOf<PutOptions>({ lease: "number", ...ttlKinds }, {
     rejected: conditions,
     tolerates: isLockOption,
   }),
@@ -108,14 +109,14 @@ export const checks = {
    * `putIfVersion` and `compareAndSet`. These calls do not support `lease`, and they detach the key from any lease that
    * it has. Passing `lease` is an error, because ignoring the option would leave a key that never expires.
    */
-  replace: checkOf<TtlOptions>({ ttlMs: "unchecked", ...writeKinds }, {
+  replace: checkOf<TtlOptions>(ttlKinds, {
     rejected: { ...conditions, lease: leasing },
     tolerates: isLockOption,
   }),
   /** The other calls that write a value. */
   write: checkOf<WriteOptions>(writeKinds, valueRules),
   txn: checkOf<TxnOptions>({ ...writeKinds, fallback: "unchecked" }, valueRules),
-  increment: checkOf<TtlOptions>({ ttlMs: "unchecked", ...writeKinds }, {
+  increment: checkOf<TtlOptions>(ttlKinds, {
     ...valueRules,
     rejected: { ...conditions, lease: "to make a key expire, give ttlMs" },
   }),

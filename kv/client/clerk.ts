@@ -10,6 +10,7 @@ import { hasKey, IdempotencyKeys, withoutKey } from "./idempotency.ts";
 import { KeyCalls } from "./key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "./lock.ts";
 import { done, expectAnswer, numberOf, type ToResult } from "./results.ts";
+import { wholeMs } from "./ttl.ts";
 import {
   anyOf,
   type CallOptions,
@@ -131,7 +132,7 @@ export class StoreCalls extends KeyCalls {
    */
   grantLease(ttlMs: number, options: WriteOptions = {}): Promise<number> {
     return checks.keyed.rejection("grantLease()", options) ??
-      this.execute({ kind: "grantLease", ttlMs }, options, numberOf);
+      this.execute({ kind: "grantLease", ttlMs: wholeMs(ttlMs) }, options, numberOf);
   }
 
   /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */

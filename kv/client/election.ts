@@ -14,12 +14,13 @@ import type { KeyCalls } from "./key_calls.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
+import { electionPrefix } from "../operations/locks.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
 /** Returns the name of an election's lock, which is also its key. */
-export const electionKey = (name: string): string => `election/${name}`;
+export const electionKey = (name: string): string => electionPrefix + name;
 
 /** Returns the value of an election's key under this leader. */
 export const proclamation = ({ token, value }: ElectionLeader): string => `${token} ${value}`;

@@ -48,6 +48,8 @@ import {
   transactionResult,
 } from "./results.ts";
 import { branchesOf, hasOlderSteps, stepOf, transactionOf } from "./transaction.ts";
+import { keepsTtl, wholeMs } from "./ttl.ts";
+import { Turns } from "./turns.ts";
 import { update } from "./update.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "./watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand } from "../limits.ts";
@@ -81,6 +83,7 @@ export abstract class KeyCalls {
    */
   protected abstract readonly defaultTimeoutMs: number;
   #fallbackUntilMs = -Infinity;
+  readonly #updateTurns = new Turns();
 
   /**
    * Lets a `Lock` wait in the lock's queue.
@@ -171,6 +174,7 @@ export abstract class KeyCalls {
   put(key: string, value: string | Uint8Array, options: PutOptions = {}): Promise<void> {
     const rejection = checks.put.rejection("put()", options);
     if (rejection !== null) return rejection;
+    if (keepsTtl(options)) return this.execute({ kind: "putKeepingTtl", key, value }, options, done);
     const { lease, ttlMs } = options;
     if (lease !== undefined) {
       // Passing `ttlMs` as well is not an error, because a program may reuse the options object that it passed to
@@ -178,7 +182,9 @@ export abstract class KeyCalls {
       if (ttlMs !== undefined) warnAbout("ttlMs and lease", 'put() ignores "ttlMs" beside "lease"; give one of them');
       return this.execute({ kind: "putWithLease", key, value, lease }, options, done);
     }
-    if (ttlMs !== undefined) return this.execute({ kind: "putWithTtl", key, value, ttlMs }, options, done);
+    if (ttlMs !== undefined) {
+      return this.execute({ kind: "putWithTtl", key, value, ttlMs: wholeMs(ttlMs) }, options, done);
+    }
     return this.execute({ kind: "put", key, value }, options, done);
   }
 
@@ -229,7 +235,7 @@ export abstract class KeyCalls {
     options: UpdateOptions = {},
   ): Promise<string | null> {
     checks.replace.assert("update()", options, { change: [change, "function"] });
-    const written = await update(this, key, async (current) => {
+    const written = await update(this, this.#updateTurns, key, async (current) => {
       const value = await change(current.version === 0 ? null : textOf(key, current));
       if (typeof value === "string" || value === null) return value;
       const problem = `the function returned ${describeType(value)}; return a string, or null to delete the key`;
@@ -259,7 +265,7 @@ export abstract class KeyCalls {
     options: UpdateOptions = {},
   ): Promise<Type | null> {
     checks.replace.assert("updateJson()", options, { change: [change, "function"] });
-    const written = await update(this, key, async (current) => {
+    const written = await update(this, this.#updateTurns, key, async (current) => {
       const value = await change(fromJson(key, current));
       if (value !== undefined) return value === null ? null : toJson(key, value);
       const problem = "the function returned undefined; return the new value, or null to delete the key";
@@ -274,7 +280,11 @@ export abstract class KeyCalls {
    */
   expire(key: string, ttlMs: number | null, options: WriteOptions = {}): Promise<boolean> {
     return checks.keyed.rejection("expire()", options) ??
-      this.execute(ttlMs === null ? { kind: "persist", key } : { kind: "expire", key, ttlMs }, options, isOne);
+      this.execute(
+        ttlMs === null ? { kind: "persist", key } : { kind: "expire", key, ttlMs: wholeMs(ttlMs) },
+        options,
+        isOne,
+      );
   }
 
   /**
@@ -323,11 +333,30 @@ export abstract class KeyCalls {
     const { ttlMs } = options;
     const operation: Operation = ttlMs === undefined
       ? { kind: "putIfVersion", key, value, version }
-      : { kind: "putIfVersionWithTtl", key, value, version, ttlMs };
-    return this.execute(operation, options, putIfVersionResult).catch((error) => {
+      : { kind: "putIfVersionWithTtl", key, value, version, ttlMs: wholeMs(ttlMs) };
+    const result = keepsTtl(options)
+      ? this.#putIfVersionKeepingTtl(key, value, version, options)
+      : this.execute(operation, options, putIfVersionResult);
+    return result.catch((error) => {
       if (error instanceof ClerkError && error.code === "unknown") return { kind: "maybe" };
       throw error;
     });
+  }
+
+  async #putIfVersionKeepingTtl(
+    key: string,
+    value: string | Uint8Array,
+    version: number,
+    { keepTtl, ttlMs: _, ...options }: TtlOptions,
+  ): Promise<PutIfVersionResult> {
+    const { succeeded, results: [result] } = await this.txn({
+      compare: [{ key, version }],
+      then: [{ kind: "put", key, value, keepTtl }],
+      else: [{ kind: "get", key }],
+    }, options);
+    const found = result !== undefined && "version" in result ? result.version : 0;
+    if (succeeded) return { kind: "ok", version: found };
+    return found === 0 ? { kind: "noKey" } : { kind: "versionMismatch", version: found };
   }
 
   /**
@@ -380,12 +409,14 @@ export abstract class KeyCalls {
     const plain = { kind: "increment", key, by } as const;
     if (ttlMs === null || (options as PutOptions).lease !== undefined) return this.execute(plain, options, numberOf);
     const limits = { ...options, sinceMs: options.sinceMs ?? this.clock.monotonicMs() };
-    return this.execute({ kind: "incrementWithTtl", key, by, ttlMs }, limits, numberOf).catch((error) => {
-      if (!needsNewerCluster(error) || hasKey(options)) throw error;
-      // Release 0.2.0 ignored the option, and its programs must keep working during an upgrade.
-      warnAbout("increment with ttlMs", `increment() ignores "ttlMs" below cluster version 8. ${error.message}`);
-      return this.execute(plain, limits, numberOf);
-    });
+    return this.execute({ kind: "incrementWithTtl", key, by, ttlMs: wholeMs(ttlMs) }, limits, numberOf).catch(
+      (error) => {
+        if (!needsNewerCluster(error) || hasKey(options)) throw error;
+        // Release 0.2.0 ignored the option, and its programs must keep working during an upgrade.
+        warnAbout("increment with ttlMs", `increment() ignores "ttlMs" below cluster version 8. ${error.message}`);
+        return this.execute(plain, limits, numberOf);
+      },
+    );
   }
 
   /**
@@ -401,9 +432,10 @@ export abstract class KeyCalls {
   ): Promise<boolean> {
     const rejection = checks.replace.rejection("compareAndSet()", options);
     if (rejection !== null) return rejection;
-    const { ttlMs, ...limits } = options;
+    const { ttlMs, keepTtl: _, ...limits } = options;
     const comparison = expected === null ? { key, absent: true as const } : { key, value: expected };
-    return this.transaction({ compare: [comparison], then: [{ kind: "put", key, value, ttlMs }] }, limits);
+    const put = { kind: "put", key, value, ttlMs, keepTtl: keepsTtl(options) } as const;
+    return this.transaction({ compare: [comparison], then: [put] }, limits);
   }
 
   /**

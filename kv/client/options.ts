@@ -150,15 +150,22 @@ export interface IncrementOptions extends WriteOptions {
 export interface UpdateOptions extends WriteOptions {
   /** Deletes the key after this many milliseconds. Without this option, the key keeps its TTL or lease. */
   readonly ttlMs?: number | undefined;
+  /** If false, the key loses its TTL or lease. */
+  readonly keepTtl?: boolean | undefined;
 }
 
 /** Settings of a write that replaces a key's value. */
 export interface TtlOptions extends WriteOptions {
   /**
    * Deletes the key after this many milliseconds: at least 1, and at most 10 years. Without this option, the key loses
-   * any previous TTL. Needs cluster version 7.
+   * any previous TTL. A fraction is rounded up. Needs cluster version 7.
    */
   readonly ttlMs?: number | undefined;
+  /**
+   * Keeps the key's TTL or lease. Needs cluster version 8. With it, `putIfVersion` is a transaction that reads, so it
+   * needs a session and the right `read`.
+   */
+  readonly keepTtl?: boolean | undefined;
 }
 
 /** Settings of one put. If both `lease` and `ttlMs` are set, `ttlMs` is ignored with a warning. */

@@ -7,6 +7,7 @@ import { Buffer } from "node:buffer";
 import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { selectionOf, type Transaction, type TransactionComparison, type TransactionStep } from "./options.ts";
+import { wholeMs } from "./ttl.ts";
 import { operations } from "../operations/mod.ts";
 import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
@@ -137,6 +138,7 @@ export function stepOf(call: string, step: TransactionStep): Step {
     throw invalid("only a put without a lease, or an increment, can have a ttlMs");
   }
   stepChecks[step.kind].assert(call, step);
+  if ("ttlMs" in step && typeof step.ttlMs === "number") step = { ...step, ttlMs: wholeMs(step.ttlMs) };
   switch (step.kind) {
     case "put":
       return putOf(step);

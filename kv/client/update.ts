@@ -13,7 +13,9 @@
 import { ClerkError } from "./errors.ts";
 import { hasKey } from "./idempotency.ts";
 import type { CallOptions, GetOptions, Transaction, TransactionStep, TtlOptions, WriteOptions } from "./options.ts";
-import { poll } from "./shared_time.ts";
+import { poll, sharedDeadline } from "./shared_time.ts";
+import { keepsTtl } from "./ttl.ts";
+import type { Turns } from "./turns.ts";
 import type { TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { Value } from "../values.ts";
@@ -32,12 +34,34 @@ interface UpdateClerk {
 /** Computes a key's new value from its current value and version. Null deletes the key. */
 type Change = (current: ReadResult) => Promise<Value | null>;
 
+/**
+ * How long a caller's function may hold up the Clerk's other updates of the key, in milliseconds. The function may
+ * hang, or wait for one of those updates.
+ */
+const maxChangeMs = 100;
+
 /** Updates a key, and returns the value that was written, or null if the key was deleted. */
 export async function update(
   clerk: UpdateClerk,
+  turns: Turns,
   key: string,
   change: Change,
-  { ttlMs, idempotencyKey, onReplay, ...options }: TtlOptions,
+  options: TtlOptions,
+): Promise<Value | null> {
+  const limits = sharedDeadline(options, clerk.clock);
+  const endTurn = await turns.take(key, clerk.clock, limits);
+  const timedChange: Change = (current) => {
+    const timer = clerk.clock.after(maxChangeMs, endTurn);
+    return change(current).finally(() => timer.cancel());
+  };
+  return await retryUntilWritten(clerk, key, timedChange, limits).finally(endTurn);
+}
+
+async function retryUntilWritten(
+  clerk: UpdateClerk,
+  key: string,
+  change: Change,
+  { ttlMs, keepTtl = ttlMs === undefined, idempotencyKey, onReplay, ...options }: TtlOptions,
 ): Promise<Value | null> {
   const isKeyed = hasKey({ idempotencyKey });
   const keyed = { idempotencyKey, onReplay, attemptOf: JSON.stringify(["update", key, ttlMs]) };
@@ -59,7 +83,7 @@ export async function update(
       ? await clerk.getValue(key, { ...limits, consistency: "linearizable" })
       : lastRead(probe);
     const value = await change(current);
-    const lifetime = ttlMs === undefined ? { keepTtl: true } : { ttlMs };
+    const lifetime = { ttlMs, keepTtl: keepsTtl({ ttlMs, keepTtl }) };
     const write: TransactionStep = value === null ? { kind: "delete", key } : { kind: "put", key, value, ...lifetime };
     const result = await attempt(current.version, [write], limits);
     if (!result.succeeded) return undefined;

@@ -8,6 +8,9 @@ import { lockQueuesSince, pollingTurnsSince } from "../version.ts";
 import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/encoding/fields.ts";
 
+/** Precedes the name of an election in the names of its lock and its key. */
+export const electionPrefix = "election/";
+
 const leaseMs: IntegerLimits = { name: "leaseMs", least: minLeaseMs, most: maxLeaseMs };
 
 /** Acquires a lock that has no holder or waiter. Returns a fencing token that is greater than all earlier tokens. */

@@ -52,6 +52,12 @@ export interface Protocol<Command, Result, Query, Answer> {
    * with the token's prefix. Every prefix allows {@link noKeys}.
    */
   readonly scopeOf?: (item: Command | Query) => readonly string[];
+  /**
+   * A prefix that clients put before names that the user chose. A token's prefix also counts after it.
+   *
+   * @internal
+   */
+  readonly namespace?: string;
   /** Returns why an access token does not allow a command although it has the right and the prefix; otherwise null. */
   readonly denialOf?: (command: Command, token: Token) => string | null;
   /**

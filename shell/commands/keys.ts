@@ -21,6 +21,7 @@ import {
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
 
+const keepTtlOption = ["--keep-ttl", "Keep the TTL or lease that the key has"] as const;
 const ttlOption = ["--ttl <time:string>", "Delete the key after this time, such as 10s or 7d"] as const;
 
 /** The option that makes a write safe to repeat. */
@@ -60,6 +61,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     description: 'Replace the value of a key; if the value is "-" or omitted, read standard input',
     options: [
       ttlOption,
+      keepTtlOption,
       ["--lease <id:integer>", "Delete the key when this lease expires; see: lease grant"],
       idempotencyOption,
       jsonOption,
@@ -72,7 +74,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
         throw new UsageError("Cannot use --lease: a sharded store does not support this option");
       }
       if (lease !== null && flags.has("ttl")) throw new UsageError("Cannot use --ttl and --lease together: choose one");
-      const more = lease === null ? ttlOf(flags) : { lease };
+      const more = { ...ttlOf(flags), ...(lease === null ? {} : { lease }) };
       return write(
         context,
         flags,
@@ -103,6 +105,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
       ["--absent", "Expect a missing key: cas --absent KEY VALUE"],
       ["--version <version:integer>", "Expect this version, 0 for a missing key: cas --version N KEY VALUE"],
       ttlOption,
+      keepTtlOption,
       idempotencyOption,
       jsonOption,
     ],
@@ -181,8 +184,12 @@ async function expireKey(context: ShellContext, flags: Flags, [key = "", time = 
   if (!flags.isSet("json")) printDone(context);
 }
 
-/** Returns the call option for `--ttl`. */
-function ttlOf(flags: Flags): { readonly ttlMs?: number } {
+/** Returns the call option for `--ttl` or `--keep-ttl`. */
+function ttlOf(flags: Flags): { readonly ttlMs?: number; readonly keepTtl?: true } {
+  if (flags.isSet("keepTtl")) {
+    if (!flags.has("ttl") && !flags.has("lease")) return { keepTtl: true };
+    throw new UsageError("Cannot use --keep-ttl together with --ttl or --lease: choose one");
+  }
   const ttlMs = flags.amount("ttl", milliseconds, 1, maxKeyTtlMs);
   return ttlMs === null ? {} : { ttlMs };
 }

@@ -32,6 +32,7 @@ import {
   type WriteOptions,
 } from "../../client/options.ts";
 import { sharedDeadline } from "../../client/shared_time.ts";
+import { wholeMs } from "../../client/ttl.ts";
 import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
 import { defaultPageKeys, deletedKeysPerCommand, maxManyKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
 import type { Outcome, ReadResult } from "../../state/store.ts";
@@ -54,7 +55,7 @@ import { tagOf } from "../hash_tags.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRoute } from "./shard_route.ts";
 import { ShardRouter } from "./router.ts";
-import { filledPage, limitPerShard, mergedPage } from "./pages.ts";
+import { filledPage, limitPerShard } from "./pages.ts";
 import { GroupWatchSets } from "./watch_sets.ts";
 import { SingleShardClient } from "./single_shard.ts";
 import { severalShardsError, ShardsWatch } from "./watch.ts";
@@ -230,10 +231,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   }
 
   /** @internal */
-  protected override async listPage(options: ListOptions): Promise<Page<RangeEntry>> {
-    // Every shard may have every folder, so each is asked for a whole page.
-    const pages = await this.#callShards(options.prefix, options, (shard, rest) => shard.listPage(rest));
-    return mergedPage(pages, options.limit ?? defaultPageKeys, false);
+  protected override listPage(options: ListOptions): Promise<Page<RangeEntry>> {
+    return this.#page(options, (shard, rest) => shard.listPage(rest));
   }
 
   /**
@@ -264,7 +263,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     const rejection = checks.lease.rejection("lease()", options);
     if (rejection !== null) return rejection;
     const { ttlMs = defaultTtlMs } = options;
-    const problem = integerProblem(ttlMs, { name: "ttlMs", least: minTtlMs, most: maxTtlMs });
+    const problem = integerProblem(wholeMs(ttlMs), { name: "ttlMs", least: minTtlMs, most: maxTtlMs });
     if (problem !== null) return Promise.reject(new ClerkError("invalid", `Cannot grant a lease: ${problem}`));
     // The id is random, so that another client's lease id is not mistaken for a lease of this client.
     const id = 1 + Math.floor(this.random.next() * maxCounter);

@@ -42,15 +42,22 @@ export async function filledPage<Entry extends KeyAndVersion>(
   for (;;) {
     const merged = mergedPage(pages, limit, reverse);
     const at = pages.findIndex(({ cursor }) => cursor === merged.cursor);
-    const { entries = [], index = 0 } = pages[at] ?? {};
+    const { entries = [] } = pages[at] ?? {};
     const missing = limit - merged.entries.length;
     if (merged.cursor === null || missing === 0 || entries.length !== expected[at]) return merged;
     if (bytesOf(merged.entries) >= maxPageBytes) return merged;
-    const count = Math.min(missing, 4 * entries.length);
-    const more = await readOn(at, merged.cursor, count);
-    // Keep the earlier index: if the next page has the same sum, nothing has changed since either read.
-    pages[at] = { entries: [...entries, ...more.entries], cursor: more.cursor, index };
-    expected[at] = entries.length + count;
+    // A folder (version 0) can be in every shard. Then all pages are too short, and reading on one by one would take a
+    // round trip for each shard.
+    const hasFolders = merged.entries.some(({ version }) => version === 0);
+    await Promise.all(pages.map(async ({ entries, cursor, index }, shard) => {
+      if (cursor === null || entries.length !== expected[shard] || (shard !== at && !hasFolders)) return;
+      const count = Math.min(missing, 4 * entries.length, limit - entries.length);
+      if (count === 0) return;
+      const more = await readOn(shard, cursor, count);
+      // Keep the earlier index: if the next page has the same sum, nothing has changed since either read.
+      pages[shard] = { entries: [...entries, ...more.entries], cursor: more.cursor, index };
+      expected[shard] = entries.length + count;
+    }));
   }
 }
 

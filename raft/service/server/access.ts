@@ -209,9 +209,11 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     if (!token[right]) return `the token ${token.name} lacks the right ${right}`;
     const { prefix } = token;
     if (prefix === null || items === null) return null;
+    const { namespace = "" } = this.machine.protocol;
+    const isCovered = (key: string): boolean => key.startsWith(prefix) || key.startsWith(namespace + prefix);
     const isInScope = items.every((item) => {
       const scope = item === null ? noKeys : this.#scopeOf(item);
-      return scope === noKeys || scope.length > 0 && scope.every((text) => text.startsWith(prefix));
+      return scope === noKeys || scope.length > 0 && scope.every(isCovered);
     });
     return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
   }

@@ -88,6 +88,9 @@ Deno.test("access: a token that is restricted to a prefix allows no calls on oth
   await using clerk = await secured.clerk({ name: "app", read: true, write: true, prefix: "app/" });
   await clerk.put("app/a", "1");
   assertEquals(await clerk.count({ prefix: "app/" }), 1);
+  assertEquals(await clerk.election("app/cron").lead(() => "led"), "led");
+  await clerk.delete("election/app/cron");
+  assertEquals(await clerk.election("cron").lead(() => "led").catch(({ code }) => code), "forbidden");
   assertEquals((await clerk.range({ prefix: "app/a" })).entries.length, 1);
   await using watch = clerk.watch({ key: "app/a" }, { snapshot: "first" });
   await watch.started;

@@ -140,6 +140,24 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   });
 });
 
+Deno.test("put and cas keep a TTL with --keep-ttl", async () => {
+  await withLines(false, async (run) => {
+    const codes = [];
+    for (
+      const line of [
+        "put k a --ttl 1h",
+        "put k b --keep-ttl",
+        "cas k b c --keep-ttl",
+        "ttl k",
+        "put k d --keep-ttl --ttl 1h",
+      ]
+    ) {
+      codes.push((await run(line)).code);
+    }
+    assertEquals(codes, [0, 0, 0, 0, 2]);
+  });
+});
+
 Deno.test("txn prints the keys that it reads; mget, ls, expire and incr --ttl", async () => {
   await withLines(false, async (run) => {
     const then = [{ kind: "put", key: "d/x/1", bytes: "ff" }, { kind: "get", key: "color" }, {

@@ -68,3 +68,21 @@ Deno.test("pages of several shards: a shard that cuts the page short is asked ag
     assertEquals(requests, expected === 70 ? 4 : 8);
   }
 });
+
+Deno.test("pages of several shards: folders that are in every shard fill a page in two more round trips", async () => {
+  const folders = Array.from({ length: 300 }, (_, at) => ({ key: `${1000 + at}/`, version: 0 }));
+  const pageAfter = (cursor: string, limit: number) => {
+    const entries = folders.filter(({ key }) => key > cursor).slice(0, limit);
+    return { entries, cursor: entries.at(-1)!.key, index: 1 };
+  };
+  const asked = limitPerShard(100, 64);
+  let [inFlight, roundTrips] = [0, 0];
+  const first = Array.from({ length: 64 }, () => pageAfter("", asked));
+  const page = await filledPage(first, { limit: 100, asked, reverse: false }, async (_shard, cursor, limit) => {
+    if (inFlight++ === 0) roundTrips++;
+    await Promise.resolve();
+    inFlight--;
+    return pageAfter(cursor, limit);
+  });
+  assertEquals([page.entries, roundTrips], [folders.slice(0, 100), 2]);
+});

@@ -93,6 +93,9 @@ Deno.test("shards: a token grants access to its keys in all groups, even after m
     await refusal(() => anonymous.put(key, "2"));
   }
   assertEquals(await app.count({ prefix: "app/" }), keys.length);
+  assertEquals(await app.election("app/cron").lead(() => "led"), "led");
+  await app.delete("election/app/cron");
+  assertEquals(await app.election("cron").lead(() => "led").catch(({ code }) => code), "forbidden");
   assertStringIncludes(await refusal(() => app.put("color", "blue")), 'only for keys that begin with "app/"');
   await refusal(() => anonymous.watch({ key: "app/1" }, { snapshot: "first" }).started);
 

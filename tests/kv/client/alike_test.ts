@@ -1,0 +1,94 @@
+/** Calls that must behave alike, for a `Clerk` and a `ShardClerk`, in virtual time. */
+import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
+import type { KeyCalls } from "../../../kv/client/key_calls.ts";
+import { sleep } from "../../../raft/ports/clock.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { inWorld } from "../shards/in_world.ts";
+
+type AnyClerk = KeyCalls & { lease(options: { ttlMs: number }): Promise<{ id: number } & AsyncDisposable> };
+
+function test(name: string, run: (clerk: AnyClerk) => Promise<void>): void {
+  Deno.test(`Clerk: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    await simulation.run(async () => {
+      const cluster = new KvCluster(simulation, { size: 1 });
+      await cluster.startAll();
+      await using clerk = cluster.client();
+      await run(clerk);
+    });
+  });
+  Deno.test(`ShardClerk: ${name}`, () =>
+    inWorld({ groups: [1], servers: 1 }, async (world) => {
+      await world.controller().join(world.groups(1));
+      await run(world.clerk());
+    }));
+}
+
+test("updates of one key take turns, in order, and one that fails does not disturb them", async (clerk) => {
+  let attempts = 0;
+  const add = (text: string, options = {}) =>
+    clerk.update("k", async (old) => {
+      attempts++;
+      await sleep(clerk.clock, 20);
+      if (text === "!") throw { code: "thrown" };
+      return (old ?? "") + text;
+    }, options).catch(({ code }) => `${code} after ${attempts}`);
+  await clerk.put("k", "");
+  const abort = new AbortController();
+  const calls = [
+    add("a"),
+    add("!"),
+    add("b"),
+    add("x", { timeoutMs: 15 }),
+    add("y", { signal: abort.signal }),
+    add("c"),
+  ];
+  abort.abort();
+  assertEquals(await Promise.all(calls), ["a", "thrown after 2", "ab", "timeout after 1", "aborted after 0", "abc"]);
+  assertEquals(attempts, 4);
+});
+
+test("an update's function may wait for another update of the key", async (clerk) => {
+  const result = await clerk.update("k", async (old) => `${old ?? await clerk.update("k", () => "inner")} outer`);
+  assertEquals(result, "inner outer");
+});
+
+test("keepTtl keeps the TTL, and a fractional TTL is accepted, in every write", async (clerk) => {
+  const writes: ((options: { ttlMs?: number; keepTtl?: boolean }) => Promise<unknown>)[] = [
+    (options) => clerk.put("k", "2", options),
+    (options) => clerk.putJson("k", 2, options),
+    (options) => clerk.compareAndSet("k", "1", "2", options),
+    async (options) => clerk.putIfVersion("k", "2", (await clerk.getWithVersion("k")).version, options),
+    (options) => clerk.update("k", () => "2", options),
+    (options) => clerk.txn({ then: [{ kind: "put", key: "k", value: "2", ...options }] }),
+  ];
+  for (const write of writes) {
+    for (
+      const [options, ttlMs] of [[{ keepTtl: true }, 9e3], [{ keepTtl: false }, 0], [
+        { ttlMs: 5e3 + 0.1 },
+        5e3,
+      ]] as const
+    ) {
+      await clerk.put("k", "1", { ttlMs: 9e3 });
+      await write(options);
+      assertEquals(await clerk.get("k"), "2");
+      assertAlmostEquals(await clerk.ttl("k") ?? 0, ttlMs, 200, `${write} with ${JSON.stringify(options)}`);
+    }
+  }
+  assertEquals(await clerk.increment("n", 1, { ttlMs: 1.1 * 3600e3 }), 1);
+  assert(await clerk.expire("n", 5000.5));
+  await using lease = await clerk.lease({ ttlMs: 5000.5 });
+  await clerk.put("n", "", { lease: lease.id });
+});
+
+test("putIfVersion has the same results with keepTtl", async (clerk) => {
+  const created = await clerk.putIfVersion("k", "", 0, { keepTtl: true });
+  assertEquals(created, { kind: "ok", version: (await clerk.getWithVersion("k")).version });
+  for (const [key, version] of [["k", 0], ["k", 77], ["missing", 1]] as const) {
+    assertEquals(
+      await clerk.putIfVersion(key, "", version, { keepTtl: true }),
+      await clerk.putIfVersion(key, "", version),
+    );
+  }
+});
