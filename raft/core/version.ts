@@ -95,3 +95,6 @@ export const compactChangesSince = 7;
  * `replicate/job_record.ts`.
  */
 export const jobHistorySince = 8;
+
+/** A job of `replicate()` whose attempts do not finish is no longer parked; see `replicate/jobs/schedule.ts`. */
+export const jobBackoffSince = 9;

@@ -25,6 +25,7 @@ export const nodeEvents = {
   roomAgain: ["info", "The disk has free space again, and the node continues."],
   backupSaved: ["info", "A scheduled backup was saved."],
   timersOverdue: ["info", "A new leader runs the replicate() timers that were due before its term."],
+  migrationTrial: ["info", "A newer replicate() program tries its migration on a copy of the state."],
   stateUpgrading: ["info", "The leader fills in new fields of a replicate() state, or migrates it."],
   stopping: ["info", "The node was asked to stop."],
 

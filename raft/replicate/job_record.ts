@@ -47,6 +47,8 @@ export const migrationIndex: string = tables.migration;
 /** Two counters of the system area: the slots ever taken, and the jobs for which {@link isRetrying} holds. */
 export const serialCounter = "jobs";
 export const retryingCounter = "failing";
+/** A counter that is 1 from the start of a migration until the backoff of all jobs has been ended. */
+export const resumingCounter = "resuming";
 
 /** The tables of jobs, in the order in which they are listed. */
 export const jobTables = [tables.failed, tables.effects, tables.timers] as const;
@@ -89,7 +91,7 @@ export function findJob(system: SystemArea, origin: string): Job | null {
   return jobAt(system, system.get(tables.moved + origin) ?? origin);
 }
 
-/** Whether a job runs again only at an operator's request. */
+/** Whether a job is parked, and so has no next attempt. */
 export function isFailed({ slot }: Job): boolean {
   return slot.startsWith(tables.failed);
 }

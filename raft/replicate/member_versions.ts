@@ -19,6 +19,11 @@ export function hasMajority(cluster: ClusterStatus, version: number): boolean {
   return runningVoters(cluster).filter((voter) => versionOf(voter) >= version).length > cluster.voters.length / 2;
 }
 
+/** Whether the leader runs a version of the program before `version`. */
+export function hasOlderLeader(cluster: ClusterStatus, version: number): boolean {
+  return runningVoters(cluster).some((voter) => voter.role === "leader" && versionOf(voter) < version);
+}
+
 /**
  * Returns the member id of another voter that can run commands on a state that requires the version `required`. It
  * prefers a voter whose program has that version, so that no migration is needed, and then the voter that has applied

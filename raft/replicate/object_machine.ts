@@ -65,6 +65,8 @@ export class ObjectMachine<State extends object>
   onSystemChange: () => void = () => {};
   /** Whether every node gives a new field the same initial value; see `new_fields.ts`. */
   isConstant: (field: string) => boolean = () => true;
+  /** Why the trial of the migration has not passed; see `migration_trial.ts`. */
+  trialProblem: string | null = null;
   readonly #clock: Clock;
   readonly #random: Random;
   #system = new SystemArea();
@@ -89,6 +91,11 @@ export class ObjectMachine<State extends object>
   /** Whether the initial state is set. */
   get isInitialized(): boolean {
     return this.#isInitialized;
+  }
+
+  /** Whether there is a stored state, and its migration to this program's version has not begun. */
+  get needsMigration(): boolean {
+    return this.#isInitialized && requiredVersion(this.#system) < this.program.version;
   }
 
   /**
@@ -161,7 +168,8 @@ export class ObjectMachine<State extends object>
    */
   whyNotReady(): string | null {
     const problem = this.unavailableReason(currentVersion);
-    if (problem !== null || !isStepBlocking(this.#system)) return problem;
+    if (problem !== null) return problem;
+    if (!isStepBlocking(this.#system)) return this.needsMigration ? this.trialProblem : null;
     return `calls wait until the migration to version ${requiredVersion(this.#system)} has ended`;
   }
 

@@ -59,6 +59,10 @@ export type ObjectCommand =
   | { readonly kind: "fire"; readonly job: Job }
   /** Records the outcome of an effect's attempt; `error` is null for a success. The result is the slot of its retry. */
   | { readonly kind: "settle"; readonly job: Job; readonly error: string | null }
+  /** Gives back the attempt of a job, which is passed as it was before its claim. */
+  | { readonly kind: "release"; readonly job: Job }
+  /** Ends the backoff of some jobs. The result is the next cursor, if there is one. */
+  | { readonly kind: "resume"; readonly cursor: string | undefined }
   /** Removes some expired idempotency keys. */
   | { readonly kind: "forget" };
 

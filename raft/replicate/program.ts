@@ -68,7 +68,7 @@ export type NotAPromise = object & { readonly then?: never };
 export interface EffectContext {
   /** The same in every attempt, on every node. Pass it as an idempotency key to the service that you call. */
   readonly id: string;
-  /** Counts from 1. An attempt is counted before it starts, so one that crashes its node counts too. */
+  /** Counts from 1. An attempt is counted before it starts, so a crash counts too, but an orderly stop does not. */
   readonly attempt: number;
   /** Aborted when the attempt times out, or when this node is no longer the leader. */
   readonly signal: AbortSignal;
@@ -182,6 +182,8 @@ export class Program<State extends object> {
   failure: string | null = null;
   /** Whether a majority of the voters run this version. Only a leader finds that out; see `scheduler.ts`. */
   majority: "present" | "absent" | "unknown" = "present";
+  /** Stands in for `resumingCounter` before cluster version 9, on the leader that has begun the migration. */
+  isResumeDue = false;
   readonly #migrate: ProgramOptions<State>["migrate"];
   /** In ascending order. */
   readonly #steps: readonly Step<State>[];

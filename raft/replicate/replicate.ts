@@ -40,12 +40,13 @@ import { ContactMonitor } from "./feed/contact_monitor.ts";
 import { StateError, withPrototypes } from "./state/copy.ts";
 import { Follow, type FollowOptions } from "./feed/follow.ts";
 import { claimProcess, closeWithServer } from "./host_process.ts";
-import type { CheckedCommands, CheckedEffect } from "./jobs/job_types.ts";
+import type { CheckedEffect } from "./jobs/job_types.ts";
 import { type Jobs, jobsOf } from "./jobs/listing.ts";
+import { tryMigration } from "./migration_trial.ts";
 import { constantFields } from "./new_fields.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
-import type { ProgramOptions, ReplicatedCommand } from "./program.ts";
+import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program.ts";
 import { Readiness } from "./readiness.ts";
 import { type ObjectService, Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
@@ -185,8 +186,11 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
  */
 export async function replicate<
   State extends object,
-  Commands extends CheckedCommands<CommandState<State>, CommandName, CommandName | EffectName>,
-  // TypeScript knows the names before it checks the functions, unlike the types of the functions themselves.
+  // Both records are needed for a compile error to point at the faulty command.
+  Commands extends
+    & Record<string, ReplicatedCommand<CommandState<State>>>
+    & { readonly [Name in CommandName]?: ReplicatedCommand<CommandState<State>> },
+  // The names let `every` have an interface as its type, which a record would reject.
   CommandName extends string = string,
   EffectName extends string = never,
 >(
@@ -198,9 +202,18 @@ export async function replicate<
      */
     readonly commands: ThisType<Commands> & { readonly [Name in CommandName]?: unknown };
     /** See {@link ProgramOptions.effects}. */
-    readonly effects?: (Record<string, CheckedEffect> & { readonly [Name in EffectName]?: unknown }) | undefined;
+    readonly effects?:
+      | (
+        & Record<string, CheckedEffect>
+        & { readonly [Name in EffectName]?: unknown }
+        & ThisType<Readonly<Record<string, ReplicatedEffect>>>
+      )
+      | undefined;
     /** See {@link ProgramOptions.every}. */
-    readonly every?: NoInfer<{ readonly [Name in CommandName | EffectName]?: number }> | undefined;
+    readonly every?:
+      | Readonly<Record<string, number>>
+      | NoInfer<string extends CommandName ? never : { readonly [Name in CommandName | EffectName]?: number }>
+      | undefined;
   },
 ): Promise<Replicated<State, Commands>> {
   replicateCheck.assert("replicate()", options);
@@ -278,6 +291,7 @@ export async function serveObject<State extends object, Commands>(
   scheduler = new Scheduler(machine, service, jobs);
   measureJobs(service);
   const closing = new AbortController();
+  tryMigration(machine, service, closing.signal).catch((error) => service.node.fail(error));
   const clusterStatus = (): Promise<ClusterStatus> => service.clusterStatus(closing.signal);
   if (options.state) machine.isConstant = constantFields(machine.program, options.state, clusterStatus);
   const programs = new MemberPrograms({

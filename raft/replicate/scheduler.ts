@@ -18,7 +18,7 @@ import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import { EffectRunner } from "./jobs/effects.ts";
-import { type Job, jobAt } from "./job_record.ts";
+import { type Job, jobAt, resumingCounter } from "./job_record.ts";
 import type { Jobs } from "./jobs/listing.ts";
 import { TimerRunner } from "./jobs/timers.ts";
 import { hasMajority, successorIn } from "./member_versions.ts";
@@ -92,9 +92,11 @@ export class Scheduler<State extends object> implements Disposable {
     if (this.#leading !== null) this.#lead(this.#leading.controller.signal).catch((error) => node.fail(error));
   }
 
-  /** Stops the task, and aborts the running effects. */
+  /** Stops the task, aborts the running effects, and gives their attempts back. */
   [Symbol.dispose](): void {
-    if (this.#leading !== null) this.#effects.reportShutdown();
+    if (this.#leading !== null) {
+      for (const job of this.#effects.running) void this.#service.executeOwn({ kind: "release", job });
+    }
     this.#isClosed = true;
     this.onStatus();
   }
@@ -150,12 +152,23 @@ export class Scheduler<State extends object> implements Disposable {
     if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
     if (!machine.isPrepared) return await this.#prepare(signal);
     const { system } = machine;
+    if (system.number(resumingCounter) > 0 || machine.program.isResumeDue) return await this.#resumeWaiting(signal);
     const nowMs = service.clock.wallMs();
-    // Claimed timers go first. Otherwise an effect that crashes this node would get them parked.
+    // Claimed timers go first. Otherwise an effect that crashes this node would delay them too.
     const effectMs = timers.isClaiming(system, nowMs) ? nowMs : this.#effects.start(system, nowMs);
     const hasExpired = system.due(tables.expiries, nowMs - sweepDelayMs, 1).length > 0;
     const [timerMs] = await Promise.all([timers.run(system, nowMs), hasExpired && this.#execute({ kind: "forget" })]);
     return hasExpired ? 0 : Math.min(maxSleepMs, effectMs - nowMs, timerMs - nowMs);
+  }
+
+  /** Ends the backoff of all jobs, because a new version of the program may have corrected them. */
+  async #resumeWaiting(signal: AbortSignal): Promise<number> {
+    this.#machine.program.isResumeDue = false;
+    let cursor: string | undefined;
+    do {
+      cursor = slotIn(await this.#execute({ kind: "resume", cursor }));
+    } while (cursor !== undefined && !signal.aborted);
+    return 0;
   }
 
   /** Executes a command and reports its failure. Pauses if the command was refused, so that no caller spins. */
@@ -233,7 +246,7 @@ export class Scheduler<State extends object> implements Disposable {
   }
 }
 
-/** Returns the slot to which a claim or an outcome has moved its job, if it has. */
+/** Returns the slot to which a claim or an outcome has moved its job, or the next cursor, if there is one. */
 function slotIn(result: ObjectResult | null): string | undefined {
   return result?.kind === "done" ? decodePlain(result.value) as string | null ?? undefined : undefined;
 }

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { jobHistorySince, systemAreaSince } from "../core/version.ts";
+import { currentVersion, jobBackoffSince, systemAreaSince } from "../core/version.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
 import { defineThresholds } from "../ports/thresholds.ts";
@@ -42,11 +42,11 @@ import {
   type Stored,
   versionCounter,
 } from "./program.ts";
-import { findJob, type Job, jobAt, migrationIndex, serialCounter } from "./job_record.ts";
+import { findJob, type Job, jobAt, migrationIndex, resumingCounter, serialCounter } from "./job_record.ts";
 import type { JobChange } from "./jobs/listing.ts";
 import { hasRecurring, Schedule } from "./jobs/schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
-import { type SystemArea } from "./system_area.ts";
+import { type SystemArea, tables } from "./system_area.ts";
 import { timeOf } from "../service/records.ts";
 
 const thresholds = defineThresholds("idempotency", {
@@ -133,7 +133,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     if (command === null) {
       const { version } = this.#program;
       const isDue = this.#prepared === undefined && requiredVersion(this.system) < version;
-      return isDue ? { name: "migrate", id: `migration ${version}` } : null;
+      if (!isDue) return null;
+      // Each batch has its own id. Before a step has begun, an older leader's calls may still change the digest.
+      const progress = isStepBlocking(this.system) ? this.digest() : this.system.number(versionCounter);
+      return { name: "migrate", id: `migration ${version} ${progress}` };
     }
     if (command.kind === "fire") return { name: command.job.name, id: `timer ${command.job.origin}` };
     return command.kind === "call" ? command : null;
@@ -144,8 +147,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
    */
   prepare({ clusterTimeMs, clusterVersion, refusal }: EntryContext, changes: CborWriter): string | null {
     if (clusterVersion === this.#clusterVersion && this.#prepared !== undefined) return this.#prepared;
-    this.#clusterVersion = this.#recorder.clusterVersion = clusterVersion;
-    this.#schedule.hasHistory = clusterVersion >= jobHistorySince;
+    this.#clusterVersion = this.#recorder.clusterVersion = this.#schedule.clusterVersion = clusterVersion;
     this.#refusal = refusal;
     this.#prepared = undefined;
     const [program, system] = [this.#program, this.system];
@@ -165,6 +167,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     }
     this.finish(changes);
     return null;
+  }
+
+  /** Runs the next batch of the migration, and returns its error or null. Drop this copy afterwards. */
+  tryMigration(nowMs: number): string | null {
+    this.#clusterVersion = this.#recorder.clusterVersion = this.#schedule.clusterVersion = currentVersion;
+    const from = this.system.number(versionCounter);
+    const step = this.#program.stepAfter(from);
+    const result = this.#migrate(this.#program.newFields(this, currentVersion), step, nowMs);
+    return result.kind === "done" ? null : `cannot migrate from version ${from} to ${step.version}: ${result.message}`;
   }
 
   /**
@@ -196,6 +207,9 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#recordIn(changes);
     const result = this.#migrate(fields, step, nowMs);
     if (result.kind !== "done") return `cannot ${work}: ${result.message}`;
+    if (step === null || system.count(tables.moved) === 0) return null;
+    if (this.#clusterVersion >= jobBackoffSince) system.setNumber(resumingCounter, 1);
+    else program.isResumeDue = true;
     return null;
   }
 
@@ -257,6 +271,11 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
         return this.#start(command, clusterTimeMs);
       case "settle":
         return this.#settle(command.job, command.error, clusterTimeMs);
+      case "release":
+        this.#schedule.release(command.job, clusterTimeMs);
+        return done;
+      case "resume":
+        return { kind: "done", value: encodeResult(this.#schedule.resumeWaiting(command.cursor, clusterTimeMs)) };
       case "cancel":
       case "retry":
         return { kind: "done", value: encodeResult(this.#change(command, clusterTimeMs)) };

@@ -70,10 +70,10 @@ export const replicateCommands: readonly Command<Output>[] = [
   },
   {
     name: "jobs retry",
-    arguments: "<id:string>",
+    arguments: "[id:string]",
     description: "Run a job now, also one that has failed.",
-    options: targetOptions,
-    run: (output, flags, [id = ""]) => changeJob(output, flags, "retry", id),
+    options: [...targetOptions, ["--all", "Every job that has failed or waits for another attempt"]],
+    run: retryJobs,
   },
 ];
 
@@ -138,6 +138,21 @@ function jobRow({ id, kind, name, state, timeMs, attempts, argument, error }: Jo
   const time = new Date(timeMs).toISOString().replace(/\.\d+Z$/, "Z");
   const shown = argument === undefined ? "" : cut(cell(compactJson(argument)), 30);
   return [id, kind, cell(name), state, time, String(attempts), shown, cell(error ?? "")];
+}
+
+async function retryJobs(output: Output, flags: Flags, [id]: readonly string[]): Promise<void> {
+  if (flags.isSet("all") === (id !== undefined)) throw new UsageError("Cannot retry: give either a job's id or --all");
+  if (id !== undefined) return await changeJob(output, flags, "retry", id);
+  await withProgram(output, flags, "retry the jobs", async ({ jobs }) => {
+    // List them first, because a retried job moves within the list. A first attempt is most likely still running.
+    const ids = new Set<string>();
+    for await (const { id, state, attempts } of jobs.list()) {
+      if (state === "running" ? attempts > 1 : state !== "pending") ids.add(id);
+    }
+    let count = 0;
+    for (const id of ids) if (await jobs.retry(id)) count++;
+    output.note(`Retried ${counted(count, "job")}.`);
+  });
 }
 
 async function changeJob(output: Output, flags: Flags, verb: "cancel" | "retry", id: string): Promise<void> {

@@ -14,23 +14,31 @@ import { comparedReleases } from "./releases.ts";
 const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
 
 /**
- * `replicate()` checks the names in `after` and `every`, with mapped types that the comparison cannot evaluate. The
- * compiler compares these instead: `signature` in `tests/raft/replicate/types_test.ts` passes the released parameter
- * on. Beyond that, they reject only a literal name that the types of `commands` and `effects` lack.
+ * The signatures of `replicate()` differ in mapped types and `ThisType`, which the comparison cannot evaluate. The
+ * compiler judges these: `tests/raft/replicate/types_test.ts` passes the parameter of each release on.
  */
-const notComparable = [
-  "typeof replicate<1>: no longer includes Record",
-  "typeof replicate(parameter 1).every: no longer includes Readonly",
-  "typeof replicate(parameter 1).effects: no longer includes Readonly",
-  "typeof replicate(parameter 1).commands: no longer includes ThisType",
-];
+const judgedByCompiler: Record<string, string[]> = {
+  "bc2362f2": [
+    "typeof replicate<1>: no longer includes Record",
+    "typeof replicate(parameter 1).effects: no longer includes Readonly",
+    "typeof replicate(parameter 1).commands: no longer includes ThisType",
+  ],
+  "70b3e3f3": [
+    "typeof replicate<1>.(Record)<1><0>.command(parameter 3).after",
+    "typeof replicate<1>.(mapped)<1><0>.command(parameter 3).after",
+    "typeof replicate(parameter 1).effects.(ThisType): is now required",
+    "typeof replicate(parameter 1).every<0>: no longer includes mapped",
+  ],
+};
 
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
   Deno.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
     const packed = await Deno.readFile(new URL(`${name}_api.json.gz`, import.meta.url));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");
-    const changes = breakingChanges(released, current).filter((change) => !notComparable.includes(change));
+    const changes = breakingChanges(released, current).filter((change) =>
+      !judgedByCompiler[name]?.some((start) => change.startsWith(start))
+    );
     if (changes.length === 0) return;
     const shortest = changes.toSorted((left, right) => left.length - right.length).slice(0, 20);
     throw new Error(`Programs for ${name} can break in ${changes.length} places:\n${shortest.join("\n")}`);

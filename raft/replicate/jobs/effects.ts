@@ -13,7 +13,7 @@
 import { truncatedMessageOf } from "../../encoding/truncate.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { defineThresholds } from "../../ports/thresholds.ts";
-import type { Program } from "../program.ts";
+import type { EffectContext, Program } from "../program.ts";
 import { decodePlain } from "../state/codec.ts";
 import { withPrototypes } from "../state/copy.ts";
 import { type SystemArea, tables } from "../system_area.ts";
@@ -24,12 +24,6 @@ const thresholds = defineThresholds("effects", {
   /** Maximum number of attempts in flight. An attempt that has timed out does not count. */
   maxInFlight: { normal: 64, tiny: 1 },
 });
-
-/**
- * Effects with this many unfinished attempts run one at a time. So one that crashes its node does not get its
- * neighbours parked.
- */
-const suspectAttempts = 3;
 
 /** Maximum length of an error message, in characters. */
 const maxMessageLength = 500;
@@ -50,8 +44,8 @@ export interface EffectRunnerOptions {
 export class EffectRunner {
   readonly #options: EffectRunnerOptions;
   readonly #inFlight = new Map<AbortController, Job>();
-  /** The jobs whose claim, attempt or outcome is in flight, by slot. */
-  readonly #busy = new Map<string, Job>();
+  /** The slots of the jobs whose claim, attempt or outcome is in flight. */
+  readonly #busy = new Set<string>();
 
   constructor(options: EffectRunnerOptions) {
     this.#options = options;
@@ -66,8 +60,7 @@ export class EffectRunner {
       if (this.#inFlight.size >= thresholds.maxInFlight) break;
       if (this.#busy.has(slot)) continue;
       if (timeOf(slot) > nowMs) return timeOf(slot);
-      const job = decodeJob(slot, record);
-      if (!isSuspect(job) || ![...this.#inFlight.values()].some(isSuspect)) void this.#run(job);
+      void this.#run(decodeJob(slot, record));
     }
     return Infinity;
   }
@@ -78,9 +71,9 @@ export class EffectRunner {
     for (const attempt of this.#inFlight.keys()) attempt.abort(reason);
   }
 
-  /** Records the running attempts as failed, so that an orderly shutdown does not count as a crash. */
-  reportShutdown(): void {
-    for (const job of this.#busy.values()) void this.#options.settle(job, "its node was shut down");
+  /** The jobs whose claim or attempt is in flight, as they were before the claim. */
+  get running(): Iterable<Job> {
+    return this.#inFlight.values();
   }
 
   async #run(due: Job): Promise<void> {
@@ -100,7 +93,15 @@ export class EffectRunner {
     const aborted = new Promise<string>((resolve) =>
       signal.addEventListener("abort", () => resolve(signal.reason.message))
     );
-    const outcome = this.#call(job, signal);
+    let hasReadSignal = false;
+    const outcome = this.#call(job, {
+      id: job.id,
+      attempt: job.attempts,
+      get signal(): AbortSignal {
+        hasReadSignal = true;
+        return signal;
+      },
+    });
     const error = await Promise.race([aborted, outcome]);
     timer.cancel();
     this.#release(attempt);
@@ -108,14 +109,14 @@ export class EffectRunner {
     if (signal.reason?.name === "AbortError") return;
     if (error !== null) program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${error}`);
     const moved = await settle(job, error);
-    // Otherwise an effect that always outlasts its timeout would be repeated forever.
-    if (signal.aborted) void outcome.then((lateError) => lateError === null ? settle(moved, null) : undefined);
+    if (!signal.aborted) return;
+    // An effect that never saw its signal has not given up. If it always outlasts its timeout, it must still end.
+    void outcome.then((lateError) => lateError === null && !hasReadSignal ? settle(moved, null) : undefined);
   }
 
   /** Resolves to null if the effect has succeeded, and otherwise to the error. */
-  async #call({ name, argument, id, attempts }: Job, signal: AbortSignal): Promise<string | null> {
+  async #call({ name, argument }: Job, context: EffectContext): Promise<string | null> {
     try {
-      const context = { id, attempt: attempts, signal };
       await this.#options.program.effects[name]?.(withPrototypes(decodePlain(argument)), context);
       return null;
     } catch (error) {
@@ -124,7 +125,7 @@ export class EffectRunner {
   }
 
   async #whileBusy<Result>(job: Job, work: Promise<Result>): Promise<Result> {
-    this.#busy.set(job.slot, job);
+    this.#busy.add(job.slot);
     const result = await work;
     this.#busy.delete(job.slot);
     this.#options.onCapacity();
@@ -135,8 +136,4 @@ export class EffectRunner {
     this.#inFlight.delete(attempt);
     this.#options.onCapacity();
   }
-}
-
-function isSuspect({ unfinished }: Job): boolean {
-  return unfinished >= suspectAttempts;
 }

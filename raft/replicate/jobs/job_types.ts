@@ -29,9 +29,9 @@ export type JobName<Name extends string, Known> =
     ];
 
 /**
- * A {@link ReplicatedContext} whose `after` accepts only the program's commands and effects. Commands that are written
- * inside `replicate()` get one that checks the names. To check the arguments too, declare `commands` and `effects` as
- * constants, and give the parameter the type `CheckedContext<typeof commands, typeof effects>`.
+ * A {@link ReplicatedContext} whose `after` accepts only the program's commands and effects. To check names and
+ * arguments, declare `commands` and `effects` as constants, and give the parameter the type
+ * `CheckedContext<typeof commands, typeof effects>`.
  */
 export interface CheckedContext<Commands, Effects = Record<never, never>> extends Omit<ReplicatedContext, "after"> {
   /** See {@link ReplicatedContext.after}. */
@@ -74,7 +74,7 @@ export type CheckedEffect = { effect(argument: unknown, context: EffectContext):
 
 /**
  * Checks that recurring work needs no argument: `every: { … } satisfies CheckedEvery<typeof commands, typeof effects>`.
- * `replicate()` checks only the names, because a function may do without an argument that its type requires.
+ * It also checks the names.
  */
 export type CheckedEvery<Commands, Effects = Record<never, never>> = {
   readonly [Name in keyof Commands | keyof Effects]?: [] extends JobArgument<Name, Commands, Effects> ? number

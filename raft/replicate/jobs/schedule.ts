@@ -8,15 +8,20 @@
  *   entry both removes the job and carries the command's changes.
  * - An effect stays in the schedule until an entry records its success, or until it is cancelled or replaced. Its id is
  *   random, so that no id is reused after the cluster is restored from a backup.
- * - A timer that throws is *parked* as failed, and so is a job whose attempts keep ending without an outcome.
+ * - A timer that throws is *parked* as failed. An attempt without an outcome proves nothing about its job, which only
+ *   backs off, for up to hours. An orderly stop gives its attempt back, and a new program version ends all backoff.
+ * - Such retries are spread over a few instants for each function. So a healthy job soon parts from one that crashes
+ *   its node, while many jobs of a crashing function share their failovers.
  * - If the leader's program has no command or effect with a job's name, the job is postponed, never dropped.
  * - Recurring work is due at whole periods after its first run, however late a run was. If several periods were missed,
- *   the work runs only once. A restart keeps the due time unless the period has changed.
+ *   the work runs only once. A restart keeps the due time, and a changed period counts from the last run.
  *
  * These guarantees do not extend across a restore from a backup: the jobs that were pending in the backup run again.
  *
  * @module
  */
+import { jobBackoffSince, jobHistorySince } from "../../core/version.ts";
+import { digestOf } from "../../node/value_digest.ts";
 import { OptionsCheck } from "../../encoding/arguments.ts";
 import { describeNumber } from "../../encoding/fields.ts";
 import { truncate } from "../../encoding/truncate.ts";
@@ -32,10 +37,13 @@ import { type SystemArea, type Table, tables } from "../system_area.ts";
 import {
   decodeJob,
   encodeJob,
+  findJob,
+  isFailed,
   isRetrying,
   type Job,
   jobAt,
   migrationIndex,
+  resumingCounter,
   retryingCounter,
   serialCounter,
 } from "../job_record.ts";
@@ -43,6 +51,8 @@ import {
 const thresholds = defineThresholds("schedule", {
   /** Memory for failed jobs, in bytes. Beyond it, the oldest timers are dropped. */
   maxFailedBytes: { normal: 32 * 1024 * 1024, tiny: 2048 },
+  /** Size of the jobs that one command visits to end their backoff, in bytes. */
+  resumeBytes: { normal: 64 * 1024, tiny: 1 },
 });
 
 /** Limits of the schedule: the number of jobs, their memory in bytes, and the size of one argument in bytes. */
@@ -59,11 +69,13 @@ const maxBackoffMs = 600_000;
 /** The longest pause of a migration that has thrown. It is short, so that a corrected program resumes it soon. */
 const migrationBackoffMs = 10_000;
 
-/**
- * A job is parked after this many unfinished attempts in a row. An effect gets more of them, because it takes longer,
- * so that unrelated failovers interrupt it more often.
- */
-const maxUnfinished = { timer: 3, effect: 8 } as const;
+/** The longest pause after unfinished attempts, in milliseconds. */
+const maxUnfinishedBackoffMs = 4 * 3600_000;
+/** The number of instants within such a pause at which the jobs of one function can be due. */
+const instantsPerPause = 16;
+
+/** In cluster version 8, a job is parked after this many unfinished attempts in a row. */
+const version8Limits = { timer: 3, effect: 8 } as const;
 
 /** Maximum length of a stored error, in characters. */
 const maxErrorLength = 500;
@@ -114,8 +126,7 @@ interface Request {
 
 /** Changes the schedule in the leader's speculative copy. */
 export class Schedule {
-  /** Whether the cluster version allows failed jobs, and the last four fields of a record. */
-  hasHistory = false;
+  clusterVersion = 0;
   readonly #system: SystemArea;
   readonly #program: Names;
   readonly #random: Random;
@@ -128,6 +139,11 @@ export class Schedule {
     this.#system = system;
     this.#program = program;
     this.#random = random;
+  }
+
+  /** Whether the cluster version allows failed jobs, and the last four fields of a record. */
+  get hasHistory(): boolean {
+    return this.clusterVersion >= jobHistorySince;
   }
 
   /** An upper bound on the bytes that the running command's requests add to the log; 0 if there are no requests. */
@@ -198,12 +214,28 @@ export class Schedule {
 
   /**
    * Counts an attempt before it begins, and moves the job to the time of its retry. Returns the new slot, or null if
-   * the job has had too many unfinished attempts.
+   * cluster version 8 parks the job instead.
    */
   claim(job: Job, nowMs: number): string | null {
-    if (job.unfinished >= maxUnfinished[job.id === "" ? "timer" : "effect"]) return null;
     const { failures, attempts, unfinished } = job;
-    return this.#backOff({ ...job, failures: failures + 1, attempts: attempts + 1, unfinished: unfinished + 1 }, nowMs);
+    const claimed = { ...job, failures: failures + 1, attempts: attempts + 1, unfinished: unfinished + 1 };
+    if (unfinished === 0) return this.#backOff(claimed, nowMs);
+    if (this.clusterVersion < jobBackoffSince) {
+      return unfinished < version8Limits[job.id === "" ? "timer" : "effect"] ? this.#backOff(claimed, nowMs) : null;
+    }
+    const pauseMs = Math.min(minBackoffMs * 2 ** unfinished, maxUnfinishedBackoffMs);
+    const dueMs = nowMs + pauseMs * (1 - this.#random.next() / 2);
+    const sinceInstantMs = (dueMs + (digestOf(job.name) >>> 0)) % (pauseMs / instantsPerPause);
+    return this.#move({ ...claimed, error: `attempt ${attempts} did not finish` }, Math.round(dueMs - sinceInstantMs));
+  }
+
+  /** Gives back the attempt that was claimed for `unclaimed`, unless something else has happened to the job since. */
+  release(unclaimed: Job, nowMs: number): void {
+    const stored = findJob(this.#system, unclaimed.origin);
+    if (stored?.attempts !== unclaimed.attempts + 1 || stored.unfinished === 0) return;
+    // The pause still grows, because the job may cause the stop, as through a handler of uncaught errors.
+    const job = { ...unclaimed, slot: stored.slot, failures: stored.failures, error: "its node was shut down" };
+    this.#move(job, Math.max(nowMs, Math.min(timeOf(stored.slot), nowMs + backoffMs(job))));
   }
 
   /**
@@ -236,9 +268,28 @@ export class Schedule {
   }
 
   /**
-   * Keeps a job as failed. If there are too many, drops the oldest timers that have thrown. Any other job has never had
-   * an outcome, and such jobs are few, because each has cost several failovers.
+   * Resumes a page of the jobs that back off, or were parked without an outcome. Returns the cursor of the next page.
+   * After the last page, clears {@link resumingCounter} and returns null.
    */
+  resumeWaiting(cursor: string | undefined, nowMs: number): string | null {
+    const system = this.#system;
+    const waiting: Job[] = [];
+    let bytes = 0;
+    let next: string | null = null;
+    for (const [key, slot] of system.records(tables.moved, cursor)) {
+      const job = jobAt(system, slot);
+      if (job !== null && (isFailed(job) ? job.unfinished > 0 : timeOf(slot) > nowMs)) waiting.push(job);
+      bytes += jobOverhead + (system.get(slot)?.length ?? 0);
+      if (bytes < thresholds.resumeBytes) continue;
+      next = key;
+      break;
+    }
+    for (const job of waiting) this.resume(job, nowMs);
+    if (next === null) system.setNumber(resumingCounter, 0);
+    return next;
+  }
+
+  /** Keeps a job as failed. If there are too many, drops the oldest timers that have thrown, but no other job. */
   park(job: Job, error: string, nowMs: number): void {
     const system = this.#system;
     this.#move({ ...job, error }, nowMs, tables.failed);
@@ -278,14 +329,18 @@ export class Schedule {
   /** Adds and removes recurring jobs so that they match the `every` option. */
   declareRecurring(nowMs: number): void {
     const { every } = this.#program;
+    const lastRunsMs = new Map<string, number>();
     for (const [, slot] of [...this.#system.records(tables.recurring)]) {
       const job = jobAt(this.#system, slot);
-      if (job !== null && every.get(job.name) !== job.periodMs) this.remove(job);
+      if (job === null || every.get(job.name) === job.periodMs) continue;
+      lastRunsMs.set(job.name, timeOf(job.origin) - job.periodMs);
+      this.remove(job);
     }
     for (const [name, periodMs] of every) {
       const index = recurringIndex(name);
       if (this.#system.get(index) === undefined) {
-        this.#put(newJob(name, encodedUndefined, index, periodMs), nowMs + periodMs);
+        const dueMs = Math.max(nowMs, (lastRunsMs.get(name) ?? nowMs) + periodMs);
+        this.#put(newJob(name, encodedUndefined, index, periodMs), dueMs);
       }
     }
   }

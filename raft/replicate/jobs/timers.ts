@@ -3,8 +3,8 @@
  *
  * A timer normally needs one log entry, which both removes it and carries its changes. If it crashes or hangs its node,
  * that entry never exists, and the next leader finds the timer overdue. So a new leader *claims* the first overdue
- * timers before it runs them (`Schedule.claim`). A timer whose claim has no outcome runs alone from then on, so that
- * only the culprit is parked.
+ * timers before it runs them (`Schedule.claim`). A timer whose claim has no outcome runs alone next, so that the
+ * healthy ones get through. If that does not finish either, it runs with the like timers of its command.
  *
  * Timers wait in the same queue as calls. A round submits twice as many as the previous round's calls have scheduled,
  * so a backlog shrinks, and callers that schedule much wait longer.
@@ -94,14 +94,19 @@ export class TimerRunner {
   }
 }
 
-/** Returns the due timers that follow the slot `after`. A timer with an unfinished attempt is a batch of its own. */
+/** Returns the due timers that follow the slot `after`. */
 function dueBatch(system: SystemArea, nowMs: number, after?: string): Job[] {
   const batch: Job[] = [];
   for (const [slot, record] of system.records(tables.timers, after)) {
     if (batch.length >= thresholds.batchTimers || timeOf(slot) > nowMs) break;
     const job = decodeJob(slot, record);
-    if (job.unfinished > 0) return batch.length === 0 ? [job] : batch;
+    if (batch[0] !== undefined && !canShareBatch(batch[0], job)) break;
     batch.push(job);
   }
   return batch;
+}
+
+function canShareBatch(one: Job, other: Job): boolean {
+  if (one.unfinished === 0) return other.unfinished === 0;
+  return one.name === other.name && one.unfinished > 1 && other.unfinished > 1;
 }

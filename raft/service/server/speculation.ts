@@ -17,6 +17,7 @@
  */
 import {
   deduplicationSince,
+  jobBackoffSince,
   jobHistorySince,
   sessionLimitsSince,
   speculativeEntriesSince,
@@ -215,6 +216,7 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
     if (node.clusterVersion < speculativeEntriesSince) return this.#handleOldCluster();
     if (node.clusterVersion < deduplicationSince) this.#requestVersion(deduplicationSince);
     else if (node.clusterVersion < jobHistorySince) this.#requestVersion(jobHistorySince);
+    else if (node.clusterVersion < jobBackoffSince) this.#requestVersion(jobBackoffSince);
     const speculative = this.#speculative;
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();

@@ -296,17 +296,21 @@ test("a first batch that crashes its node is named, and the old program takes ov
   await shops.stop("n3");
   await shops.server("n1").call.sell();
   const named: boolean[] = [];
-  const crash = (): void => {
-    const id = shops.leader() ?? "";
-    named.push(shops.hasEvent("stateUpgrading"));
+  const crash = (id: string): void => {
+    named.push(shops.hasEvent(id === shops.leader() ? "stateUpgrading" : "migrationTrial"));
     shops.kill(id);
-    shops.simulation.clock.after(100, () => void shops.deploy(faulty, [id]));
+    shops.simulation.clock.after(100, () => void deployFaulty(id));
   };
-  const faulty: Program = { ...first, version: 1, migrations: { 1: crash } };
-  await shops.deploy(faulty, ["n1", "n2"]);
+  const deployFaulty = (id: string): Promise<void> =>
+    shops.deploy({ ...first, version: 1, migrations: { 1: () => crash(id) } }, [id]);
+  for (const id of ["n1", "n2"]) await shops.stop(id);
+  await Promise.all(["n1", "n2"].map(deployFaulty));
   await shops.until("the crash", () => named.length > 0);
   await shops.deploy(first, ["n3"]);
   assertEquals([await shops.server("n3").call.sell(), shops.leader(), named[0]], [4, "n3", true]);
+  const crashes = named.length;
+  await shops.until("a trial", () => named.length > crashes);
+  assert(named.every(Boolean));
 });
 
 test("migrate covers the versions before the first step, and warns if it leaves work to timers", async (shops) => {

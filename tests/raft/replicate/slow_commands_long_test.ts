@@ -133,6 +133,17 @@ test("a migration runs at most twice", async (world) => {
   assert(world.runs.length <= 2, `${world.runs}`);
 });
 
+test("one slow batch does not stop a migration", async (world) => {
+  await (await world.start("n1")).call.quick();
+  await world.cluster.stopAll();
+  const step = (state: State): string | undefined => {
+    if (state.count === 3) world.block("n1", 1500);
+    return ++state.count < 6 ? "more" : undefined;
+  };
+  const node = await world.start("n1", { version: 2, migrations: { 1: step, 2() {} } });
+  assertEquals(await node.call.quick(), 7);
+}, { size: 1 });
+
 test("a single node finishes a slow call", async (world) => {
   const [node] = await world.startAll();
   assertEquals([await node?.call.slow(1500), await node?.call.quick(), world.runs.length], [1, 2, 1]);

@@ -1,7 +1,9 @@
 /** Programs with `replicate()` that TypeScript must reject, and programs that it must accept. */
 import { assertEquals } from "@std/assert";
 import {
+  type CheckedCommands,
   type CheckedContext,
+  type CheckedEffect,
   type CheckedEvery,
   type CommandState,
   type EffectContext,
@@ -60,6 +62,29 @@ const effects = { mail: (text: string, { id }: EffectContext) => Promise.resolve
 const programs = {
   declared: () => replicate({ ...node, state, commands, effects, every: { sweep: 1000 } }),
 
+  unchecked(shared: Record<string, ReplicatedCommand<Todos>>, mailers: Record<string, ReplicatedEffect>) {
+    interface Periods {
+      sweep: number;
+    }
+    const every: Periods = { sweep: 1000 };
+    return [
+      replicate({ ...node, state, commands, every }),
+      replicate({ ...node, state, commands: { ...shared, go: (_, __, { after }) => after(1, "expire") } }),
+      replicate({ ...node, state, commands, effects: { ...mailers, sms() {} }, every: { mail: 5 } }),
+      replicate({
+        ...node,
+        state,
+        commands,
+        effects: {
+          mail() {},
+          both(to, context) {
+            this.mail?.(to, context);
+          },
+        },
+      }),
+    ];
+  },
+
   async scheduled() {
     const app = await replicate({
       ...node,
@@ -73,8 +98,6 @@ const programs = {
         later(state, name: string, context) {
           context.after(0, "count", 1);
           context.after(0, "charge", 1, { key: name });
-          // @ts-expect-error: there is no such name.
-          context.after(0, "cuont", 1);
           // A name that is computed cannot be checked, and a helper may take any context.
           context.after(0, name);
           context.after(0, `step${state.count}`);
@@ -84,11 +107,9 @@ const programs = {
       },
       every: { clear: 1000, report: 1000 },
     });
-    // @ts-expect-error: there is no such name.
-    await replicate({ ...node, state, commands: { clear: (state) => state.count = 0 }, every: { claer: 1000 } });
-    // @ts-expect-error: nor does a valid name hide it.
-    await replicate({ ...node, state, commands, effects, every: { sweep: 1000, male: 1000 } });
     type Every = CheckedEvery<typeof commands, typeof effects>;
+    // @ts-expect-error: there is no such name.
+    await replicate({ ...node, state, commands, effects, every: { sweep: 1000, male: 1000 } satisfies Every });
     await replicate({ ...node, state, commands, effects, every: { sweep: 1000 } satisfies Every });
     // @ts-expect-error: recurring work gets no argument.
     await replicate({ ...node, state, commands, effects, every: { mail: 1000 } satisfies Every });
@@ -183,6 +204,19 @@ const programs = {
       readonly commands: ThisType<Commands>;
     },
   ): Promise<Replicated<State, Commands>> => replicate<State, Commands>(options),
+
+  /** The signature of release 0.3. */
+  checkedSignature: <
+    State extends object,
+    Commands extends CheckedCommands<CommandState<State>, "go", "go" | "mail">,
+  >(
+    options: Omit<ReplicateOptions<State, Commands>, "effects" | "every"> & {
+      readonly state: () => StorableState<State>;
+      readonly commands: ThisType<Commands> & { readonly go?: unknown };
+      readonly effects?: (Record<string, CheckedEffect> & { readonly mail?: unknown }) | undefined;
+      readonly every?: { readonly go?: number; readonly mail?: number } | undefined;
+    },
+  ): Promise<Replicated<State, Commands>> => replicate<State, Commands, "go", "mail">(options),
 
   /** Also of release 0.2: generic names, and recurring work that does without the argument that its type requires. */
   generic: <Known extends "trim" | "mail", Free extends string>(known: Known, free: Free) =>

@@ -114,6 +114,18 @@ Deno.test("balsa jobs lists pending and failed jobs, and cancels or retries one"
   assertEquals(await host.balsa(`jobs retry ${failed?.id}`), [0, "", ""]);
   await until("the retry", () => app.read(({ stock }) => stock === 0));
   assertEquals(await host.balsa("jobs"), [0, "", ""]);
+
+  await Promise.all([app.call.plan(), app.call.plan()]);
+  await until("two failures", () => app.status().figures.failedJobs === 2);
+  await Promise.all([app.call.add(), app.call.add()]);
+  await host.assertFails("jobs retry", 2, "either a job's id or --all");
+  await host.assertFails(`jobs retry ${failed?.id} --all`, 2, "either a job's id or --all");
+  assertEquals(await host.balsa("jobs retry --all"), [0, "", ""]);
+  await until("both retries", () => app.read(({ stock }) => stock === 0));
+  assertEquals((await listed("--limit 9")).map(({ name, state }) => `${name} ${state}`), [
+    "add pending",
+    "add pending",
+  ]);
 });
 
 Deno.test("a node whose migration fails is not ready, and its metrics count the jobs", async () => {

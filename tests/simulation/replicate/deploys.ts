@@ -185,6 +185,8 @@ class DeploysScenario implements Scenario {
       },
       onBadTimer: (misdeed) => void this.#badJobs?.misbehave(misdeed, id),
       onMigrate: () => {
+        // A follower only tries the migration on a copy.
+        if (this.#cluster.servers.get(id)?.status().role !== "leader") return;
         const count = [...this.#highest.values()].filter((highest) => highest >= version).length;
         if (count < this.names.length / 2) this.#fail("members", `only ${id} has run version ${version}, and migrates`);
       },
@@ -221,8 +223,10 @@ class DeploysScenario implements Scenario {
   }
 
   async #deploy(id: string, edition: number, brokenBatch: number | null = null): Promise<void> {
-    if (this.#random.chance(0.5)) await this.#cluster.stop(id);
-    else this.#cluster.kill(id, this.#random.pick(["power", "process"] as const));
+    if (this.#random.chance(0.5)) {
+      this.#attempts.allowRepeats(this.#cluster.servers.get(id)?.status());
+      await this.#cluster.stop(id);
+    } else this.#cluster.kill(id, this.#random.pick(["power", "process"] as const));
     await this.#start(id, edition, { brokenBatch });
   }
 

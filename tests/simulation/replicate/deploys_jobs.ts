@@ -13,11 +13,20 @@ import { type App, type Misdeed, reportMs } from "./deploys_program.ts";
 export class Attempts {
   /** The term in which each attempt started, by its number. */
   readonly #terms = new Map<string, Map<number, number>>();
+  readonly #stoppedTerms = new Set<number | undefined>();
+
+  /** Call it before an orderly stop, in which a leader gives its attempts back. */
+  allowRepeats(status: { readonly role: string; readonly term: number } | undefined): void {
+    if (status?.role === "leader") this.#stoppedTerms.add(status.term);
+  }
 
   /** Records that an attempt starts. Calls `fail` if its number was used before. */
   add({ id, attempt }: EffectContext, term: number, fail: (violation: Violation) => void): void {
     const terms = this.#terms.get(id) ?? new Map<number, number>();
-    if (terms.has(attempt)) fail(new Violation("mutual-exclusion", `attempt ${attempt} of ${id} has started twice`));
+    const isGivenBack = terms.get(attempt) !== term && this.#stoppedTerms.has(terms.get(attempt));
+    if (terms.has(attempt) && !isGivenBack) {
+      fail(new Violation("mutual-exclusion", `attempt ${attempt} of ${id} has started twice`));
+    }
     this.#terms.set(id, terms.set(attempt, term));
   }
 
@@ -50,7 +59,7 @@ const callMs = 15_000;
 const limitMs = 60_000;
 
 /**
- * How often each kind may run. A crashing timer runs once without a claim, and an operator cancels a crashing effect.
+ * How often each kind may run. A crashing timer runs once without a claim, and an operator steps in after two attempts.
  */
 const maxRuns: Readonly<Record<Misdeed, number>> = {
   "timer crashes": 4,
@@ -97,7 +106,7 @@ export class BadJobs {
       const job = await this.#find(misdeed).catch(fail);
       if (simulation.nowMs > endMs) fail(`it is ${job?.state ?? "gone"}`);
       if (job === undefined && this.#isOver(misdeed)) return;
-      if (job?.state === "failed") {
+      if (misdeed === "timer crashes" && job !== undefined && job.attempts >= 2) {
         this.#isFixed = true;
         await client.jobs.retry(job.id, limits).catch(fail);
       } else if (misdeed === "effect crashes" && job !== undefined && job.attempts >= 2) {

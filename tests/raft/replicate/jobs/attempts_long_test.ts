@@ -5,9 +5,15 @@ import { setThresholds } from "../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
 
 /** Starts all nodes. `program` gets a function that kills its node, which is then restarted. */
-function supervise(cluster: Diaries, program: (crash: () => void) => object, restartMs = 100): Promise<unknown> {
+function supervise(
+  cluster: Diaries,
+  program: (crash: () => void) => object,
+  restartMs = 100,
+  version?: number,
+): Promise<unknown> {
   const start = (id: string): Promise<unknown> =>
     cluster.start(id, {
+      version,
       program: program(() => {
         cluster.kill(id);
         cluster.simulation.clock.after(restartMs, () => void start(id));
@@ -16,45 +22,61 @@ function supervise(cluster: Diaries, program: (crash: () => void) => object, res
   return Promise.all(cluster.ids.map(start));
 }
 
-test("a timer that crashes its node is named and parked, and its neighbours run", {}, async (cluster) => {
+test("a timer that crashes its node is named and parked in version 8, and survives an upgrade", {}, async (cluster) => {
   const crashesMs: number[] = [];
-  await supervise(cluster, (crash) => ({
-    commands: { ...commands, bomb: () => (crashesMs.push(cluster.simulation.nowMs), crash()) },
-  }));
+  await supervise(
+    cluster,
+    (crash) => ({
+      version: 1,
+      commands: { ...commands, bomb: () => (crashesMs.push(cluster.simulation.nowMs), crash()) },
+    }),
+    100,
+    8,
+  );
   await cluster.run(({ after }) => [after(500, "note", "before"), after(500, "bomb"), after(500, "note", "after")]);
   await cluster.simulation.sleep(30_000);
   assertEquals([crashesMs.length, await cluster.notes()], [4, ["before", "after"]]);
   assert((crashesMs[3] ?? 0) - (crashesMs[2] ?? 0) >= 1900, `no backoff: ${crashesMs}`);
   const named = cluster.events.filter((event) => event.includes("bomb")).map((event) => event.split(":")[0]);
   assertEquals(named, ["timersOverdue", "jobInterrupted", "jobInterrupted", "timerFailed"]);
-  await cluster.restart();
-  await cluster.simulation.sleep(5000);
+  const roll = async (program: object): Promise<void> => {
+    for (const id of cluster.ids) {
+      await cluster.stop(id);
+      await cluster.start(id, { program, upgradeAfterMs: 2000 });
+      await cluster.notes(id);
+    }
+  };
+  await roll({ version: 1 });
+  await cluster.until("version 9", async () => {
+    await cluster.run(() => {});
+    return cluster.server("n1").status().clusterVersion === 9;
+  });
   const [job, ...others] = await cluster.jobs();
   assertEquals([job?.name, job?.state, job?.attempts, others, crashesMs.length], ["bomb", "failed", 3, [], 4]);
   assertMatch(job?.error ?? "", /3 attempts in a row did not finish/);
-  await cluster.stopAll();
-  await cluster.startAll({ commands: { ...commands, bomb: commands.note } as typeof commands });
-  await cluster.server("n1").jobs.retry(job?.id ?? "");
-  await cluster.simulation.sleep(500);
+  using _tiny = setThresholds({ "schedule.resumeBytes": 1 });
+  await roll({ version: 2, commands: { ...commands, bomb: commands.note } });
+  await cluster.simulation.sleep(1000);
   assertEquals([await cluster.notes(), await cluster.jobs()], [["before", "after", "tick"], []]);
 });
 
-test("an effect that crashes its node is parked, but not a long effect beside it", {
+test("an effect that crashes its node backs off, and a long effect beside it ends", {
   effectTimeoutMs: 600_000,
 }, async (cluster) => {
   const attempts: number[] = [];
-  let exports = 0;
   await supervise(cluster, (crash) => ({
     effects: {
       bomb: (_: unknown, { attempt }: EffectContext) => (attempts.push(attempt), crash()),
-      export: () => (exports++, cluster.simulation.sleep(150_000)),
+      export: () => cluster.simulation.sleep(20_000),
     },
   }));
   await cluster.run(({ after }) => [after(0, "export"), after(500, "bomb")]);
   await cluster.simulation.sleep(420_000);
-  // From its fourth attempt on, each of the two runs alone.
-  assertEquals([attempts, exports], [[1, 2, 3, 4, 5, 6, 7, 8], 4]);
-  assertEquals((await cluster.jobs()).map(({ name, state }) => [name, state]), [["bomb", "failed"]]);
+  assert(attempts.length > 8 && attempts.length < 12, `${attempts}`);
+  assertEquals((await cluster.jobs()).map(({ name, state }) => [name, state]), [["bomb", "running"]]);
+  await cluster.stopAll();
+  await cluster.startAll({ program: { version: 1, effects: { bomb() {} } } });
+  await cluster.until("the corrected effect", async () => (await cluster.jobs()).length === 0, 3000);
 });
 
 test("an effect that crashes its node gets no overdue timer parked", { size: 1 }, async (cluster) => {
@@ -70,16 +92,27 @@ test("a parked recurring job outlasts any number of failed timers, and so does a
   every: { beat: 1000 },
 }, async (cluster) => {
   using _tiny = setThresholds({ "schedule.maxFailedBytes": 2048 });
-  await supervise(cluster, (crash) => ({ commands: { ...commands, beat: crash }, effects: { bomb: crash } }));
+  await supervise(cluster, (crash) => ({ commands: { ...commands, beat: crash }, effects: { bomb: crash } }), 100, 8);
   await cluster.run(({ after }) => after(500, "bomb"));
   await cluster.simulation.sleep(270_000);
   await cluster.run(({ after }) => Array.from({ length: 40 }, () => after(0, "fail")));
   await cluster.simulation.sleep(500);
   const jobs = (await cluster.jobs()).map(({ name, state }) => `${name} ${state}`);
   assertEquals([jobs.slice(0, 3), jobs.length < 20], [["beat failed", "bomb failed", "fail failed"], true]);
+  await cluster.stopAll();
+  await supervise(
+    cluster,
+    () => ({ version: 1, commands: { ...commands, beat() {} }, effects: { bomb() {} } }),
+    100,
+    8,
+  );
+  await cluster.until(
+    "the correction",
+    async () => (await cluster.jobs()).every(({ name, state }) => (name === "fail") === (state === "failed")),
+  );
 });
 
-test("orderly restarts get no long effect parked", {}, async (cluster) => {
+test("orderly restarts cost no attempt", {}, async (cluster) => {
   const attempts: number[] = [];
   const options = {
     effects: { export: (_: unknown, { attempt }: EffectContext) => new Promise(() => attempts.push(attempt)) },
@@ -95,6 +128,7 @@ test("orderly restarts get no long effect parked", {}, async (cluster) => {
     assertEquals((await cluster.jobs()).map(({ error }) => error), ["its node was shut down"]);
     if (restarts > 0) await cluster.server("n1").jobs.retry(id); // skips the backoff
   }
+  assertEquals(new Set(attempts), new Set([1]));
   assertEquals(cluster.events.filter((event) => event.startsWith("jobInterrupted")), []);
 });
 
@@ -155,4 +189,47 @@ test("timers keep pace with callers that schedule many of them", {}, async (clus
   isBusy = false;
   await Promise.all(callers);
   assert(backlog < 3000 && longestMs > 0 && longestMs < 200, `${backlog} timers, overdue for up to ${longestMs} ms`);
+});
+
+test("an effect that returns at its timeout is retried", { size: 1, effectTimeoutMs: 100 }, async (cluster) => {
+  let runs = 0;
+  const send = (_: unknown, { signal }: EffectContext) => ++runs > 1 || new Promise((end) => signal.onabort = end);
+  await cluster.startAll({ effects: { send } });
+  await cluster.run(({ after }) => after(0, "send"));
+  await cluster.until("the retry", () => runs === 2);
+});
+
+test("a changed period counts from the last run", { size: 1, every: { note: 12_000 } }, async (cluster) => {
+  await cluster.startAll();
+  await cluster.simulation.sleep(20_000);
+  const [before] = await cluster.jobs();
+  await cluster.stopAll();
+  await cluster.startAll({ every: { note: 11_000 } });
+  await cluster.run(() => {});
+  assertEquals((await cluster.jobs())[0]?.timeMs, (before?.timeMs ?? 0) - 1000);
+});
+
+test("a newer node is unready while its migration fails on a copy", {}, async (cluster) => {
+  await cluster.startAll();
+  await cluster.server("n1").call.note();
+  await cluster.stop("n3");
+  const migrate = ({ notes }: Diary): void => assert(notes.push("migrated") > 2, "too few notes");
+  const newer = await cluster.start("n3", { program: { version: 1, migrate } });
+  await cluster.until("the failure", () => /too few notes/.test(newer.status().notReady ?? ""));
+  await newer.call.note();
+  await cluster.until("readiness", () => newer.status().notReady === "", 15_000);
+  assertEquals(await cluster.notes("n3"), ["tick", "tick"]);
+});
+
+test("an effect that makes its node stop in order backs off", { size: 1 }, async (cluster) => {
+  let stops = 0;
+  const quit = async (): Promise<void> => {
+    stops++;
+    await cluster.stop("n1");
+    await cluster.start("n1", { effects: { quit } });
+  };
+  await cluster.startAll({ effects: { quit } });
+  await cluster.run(({ after }) => after(500, "quit"));
+  await cluster.simulation.sleep(50_000);
+  assertEquals(stops, 6);
 });
