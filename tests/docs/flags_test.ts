@@ -23,7 +23,7 @@ function rowsOf(name: string): string {
 
 Deno.test("docs/flags.md shows defaults and shared flags, and marks a flag that is no setting", () => {
   assertMatch(rowsOf("node"), /`--cluster <name>` \| .* Default: balsa\. \|$/m);
-  assertMatch(rowsOf("cas"), /`--json`.*; `--ttl` as in `put`/);
+  assertMatch(rowsOf("cas"), /`--json`.*; `--ttl`, `--keep-ttl` as in `put`/);
   assertMatch(rowsOf("del"), /`--prefix <prefix>`† \|/);
   assertMatch(rowsOf("member add"), /^member add <name> <host:port>`/);
   assertMatch(rowsOf("put"), /^put <key> \[value\]`/);
