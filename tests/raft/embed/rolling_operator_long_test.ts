@@ -75,12 +75,7 @@ async function operate(simulation: Simulation, kinds: readonly Kind[]): Promise<
   const { clock, network, random } = simulation.process("client1").start();
   const options = { clock, network, random, timeoutMs: 120_000 };
   const isSharded = kinds.includes("group");
-  // The default timeout of `join` is shorter than a handshake with a distant server.
-  await using controller = new ShardController(addressesOf("controller"), {
-    ...options,
-    shardCount: 2,
-    attemptTimeoutMs: 2_000,
-  });
+  await using controller = new ShardController(addressesOf("controller"), { ...options, shardCount: 2 });
   if (isSharded) assertEquals((await controller.join({ 1: addressesOf("group") })).kind, "changed");
   const connect = () =>
     isSharded ? new ShardClerk(addressesOf("controller"), options) : new Clerk(addressesOf("store"), options);
