@@ -79,7 +79,7 @@
  * 11. Before the new cluster serves, it *registers*: it writes a configuration with its cluster id. The former cluster
  *    refuses that configuration, so by rule 6 it never serves again.
  * 12. The lost entries may have installed a copy, changed the shard, and had the copy dropped. So at its registration,
- *    the group turns every copy that it still awaits into a replacement.
+ *    the group turns every copy that it still awaits into a replacement. If that is gone, it uses its own older copy.
  *
  * The rules leave one case open. An operator may give up or recover a group that is only partitioned and still has a
  * leader. Until that leader reaches the controller, it keeps serving the clients that can reach it.

@@ -358,14 +358,15 @@ export class ConfigurationWatch {
 
   /** Returns why this group must not apply the configuration after its own, or an empty string if it may. */
   #mismatch(configuration: ShardConfiguration | null, { store, known }: ShardConfiguration): string {
-    const { machine: { group }, members: { clusterId, options } } = this.#options;
+    const { machine: { group }, members: { clusterId, isContinuation, options } } = this.#options;
     if (configuration !== null && configuration.store !== store) return otherStore;
     const expected = known[group]?.clusterId ?? "";
     if (isSameOrSuccessor({ clusterId, origin: options.meta.meta.origin ?? undefined }, expected)) return "";
-    const before = configuration?.known[group]?.clusterId ?? "";
-    if (before === clusterId) return superseded;
+    const before = configuration?.known[group]?.clusterId;
+    // The id is empty if the group joined with `asksServers: false`.
+    if (before === clusterId || (before === "" && !isContinuation)) return superseded;
     // This cluster has the group's log, and has yet to register. It replaces earlier recoveries from that log.
-    if (before !== "") return "";
+    if (before !== undefined) return "";
     return `another group had number ${group}: start this group with a number that was never used`;
   }
 }

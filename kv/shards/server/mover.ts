@@ -20,7 +20,7 @@ import { ClerkError } from "../../client/errors.ts";
 import { keepVersionsSince, keyTtlsSince } from "../../version.ts";
 import type { Connections, RequestFor } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configurations.ts";
-import { type CopyChunk, type GroupCommand, isReplacement } from "../commands.ts";
+import { type CopyChunk, type CopySource, type GroupCommand, isReplacement } from "../commands.ts";
 import { Attempts, type StepOutcome } from "./attempts.ts";
 import type { GroupReplica } from "./service.ts";
 import {
@@ -238,12 +238,13 @@ export class Mover {
       if (isComplete && isReplacement(source) && !await this.#isConfirmed()) return "later";
       if (isComplete && !await this.#prepareVersions(incoming, answer)) return "later";
       if (!isWanted()) break;
+      const step = this.#stepAfter(answer, shard, incoming);
       // A chunk may take any time to reach the followers.
-      const result = await leader.execute(this.#stepAfter(answer, shard, incoming), Infinity);
+      const result = await leader.execute(step, Infinity);
       // A damaged copy concerns only its shard. After any other failure, pause instead of freezing the next shard.
       if (result?.kind === "refused" && result.reason === "damaged") return "later";
       if (result?.kind !== "accepted") return "silent";
-      if (answer === "gone") {
+      if (step.kind === "replace" && step.source === null) {
         this.#options.tell?.("shardLost", `The copy of shard ${shard} is lost; import missing keys from a backup`);
       }
     }
@@ -273,11 +274,19 @@ export class Mover {
   #stepAfter(answer: CopyChunk | "gone" | "givenUp", shard: number, { source }: GainingShard): GroupCommand {
     if (typeof answer !== "string") return { kind: "install", chunk: answer };
     const { frozenAt } = source;
-    if (answer === "gone") return { kind: "replace", shard, frozenAt, source: null };
+    if (answer === "gone") return { kind: "replace", shard, frozenAt, source: this.#ownCopyBefore(shard, frozenAt) };
     // After this replacement was chosen, a newer configuration gave up another group. The copy's holder now sends the
     // copy only to groups that have applied that configuration. So ask again, and report this group's current
     // configuration number in `since`.
     return { kind: "replace", shard, frozenAt, source: { ...source, since: this.#options.machine.number } };
+  }
+
+  /** A recovered group still has an older copy if the shard left and returned in the lost entries. */
+  #ownCopyBefore(shard: number, missingAt: number): CopySource | null {
+    const { machine: { group, number, state }, members } = this.#options;
+    const older = [...state.frozen.values()].filter((copy) => copy.shard === shard && copy.frozenAt < missingAt);
+    if (!members.isContinuation || older.length === 0) return null;
+    return { group, frozenAt: Math.max(...older.map(({ frozenAt }) => frozenAt)), since: number };
   }
 
   /**

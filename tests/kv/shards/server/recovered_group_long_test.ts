@@ -1,5 +1,6 @@
 /** A group is recovered from a server that has missed part of a move, and its former majority may return. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { recoveredMovesSince } from "../../../../kv/version.ts";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/admin/disk.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
@@ -128,3 +129,66 @@ Deno.test("a second recovery, from another server of the former cluster, takes o
     await until(simulation, () => world.server("g1-1")?.groupStatus().isServing === false);
     assertEquals(await world.clerk().get("key"), "a");
   }));
+
+for (const trips of [1, 2]) {
+  Deno.test(`a survivor keeps its data of a shard that left and returned without it (round trips: ${trips})`, () =>
+    inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
+      const [controller, clerk] = [world.controller(), world.clerk()];
+      await controller.join(world.groups(1, 2));
+      await clerk.put("key", "old");
+      await until(simulation, () => world.isWhole(1));
+      world.kill("g1-1");
+      for (let move = 0; move < 2 * trips; move++) {
+        const number = numberOf(await controller.move(0, 2 - move % 2));
+        await until(simulation, () => world.servers.every(({ id }) => world.isAtRest(id, number)));
+      }
+      const lost = await clerk.acquireLock("lost", 60_000);
+      for (const name of world.namesOf(1)) world.kill(name);
+      await world.runOffline("g1-1", recoverDataDirectory);
+      assertEquals(await world.clerk().get("key"), "old");
+      const next = await world.clerk().acquireLock("next", 60_000);
+      assert(lost.kind === "acquired" && next.kind === "acquired" && next.token > lost.token);
+    }));
+}
+
+for (const asksServers of [true, false]) {
+  Deno.test(`a former leader that was never stopped closes after a recovery (asksServers: ${asksServers})`, () =>
+    inWorld({ groups: [1], shardCount: 1 }, async (world, simulation) => {
+      await world.controller().join(world.groups(1), { asksServers });
+      await world.clerk().put("key", "a");
+      await until(simulation, () => world.isWhole(1));
+      const leader = world.leaderOf(1) ?? "";
+      const [survivor = "", other = ""] = world.namesOf(1).filter((name) => name !== leader);
+      const statusOf = (name: string) => world.server(name)?.groupStatus();
+      world.cutOff([survivor], [leader, other]);
+      await world.runOffline(survivor, recoverDataDirectory);
+      await until(simulation, () => statusOf(survivor)?.isServing === true && statusOf(leader)?.problem !== "");
+      assertEquals(statusOf(leader)?.isServing, false);
+
+      // The operator goes back to the former cluster's data.
+      world.kill(other);
+      await world.runOffline(leader, recoverDataDirectory);
+      await until(simulation, () => statusOf(leader)?.isServing === true && !statusOf(survivor)?.isServing);
+    }));
+}
+
+Deno.test("below cluster version 9, a shard whose copy is gone waits for the upgrade and another recovery", () => {
+  let version = recoveredMovesSince - 1;
+  const options = { groups: [1, 2], shardCount: 1, versionOf: () => version, upgradeAfterMs: 0 };
+  return inWorld(options, async (world, simulation) => {
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
+    world.kill("g2-1");
+    const number = numberOf(await controller.move(0, 2));
+    await until(simulation, () => world.servers.every(({ id }) => world.isAtRest(id, number)));
+    for (const name of world.namesOf(2)) world.kill(name);
+    await world.runOffline("g2-1", recoverDataDirectory);
+    await assertRejects(() => controller.settled(0, { timeoutMs: 6_000 }));
+    version++;
+    world.kill("g2-1");
+    world.start("g2-1");
+    await until(simulation, () => world.server("g2-1")?.status().clusterVersion === version);
+    await world.runOffline("g2-1", recoverDataDirectory);
+    await world.clerk().put("key", "new");
+  });
+});
