@@ -512,7 +512,7 @@ export class ShardController implements AsyncDisposable {
       for (;;) {
         const refusal = await receiverRefusal(before, outcome.configuration, this.#connections, asking);
         if (refusal?.kind !== "silentReceiver") return refusal ?? outcome;
-        // A joining group serves only when it has applied all earlier configurations, which may take long.
+        // A joining group may have just started.
         const isJoining = !Object.hasOwn(before.groups, refusal.group);
         if (await sleepBetweenPolls(isJoining ? limits : waiting, clock)) return refusal;
       }

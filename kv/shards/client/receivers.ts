@@ -44,7 +44,10 @@ export async function receiverRefusal(
     const formerOwners = new Set(moves.filter(({ to }) => to === group).map(({ from }) => from));
     const sources = reports.filter((other) => formerOwners.has(other.group));
     if (sources.length === 0) continue;
-    if (status === null || !latest?.isServing) {
+    // A joining group serves only when it has applied all earlier configurations, which may outlast any timeout.
+    const isCatchingUp = !Object.hasOwn(before.groups, group) && latest?.role === "leader" && latest.problem === "" &&
+      latest.store === before.store;
+    if (status === null || !(latest?.isServing || isCatchingUp)) {
       const problem = silenceOf(report) || latest?.problem || "it has no leader that is serving requests";
       return { kind: "silentReceiver", group, problem };
     }

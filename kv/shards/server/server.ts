@@ -116,6 +116,7 @@ export class ShardServer implements AsyncDisposable {
   readonly node: RaftNode;
   readonly #serving: ServingNode<GroupCommand, GroupResult, GroupQuery, GroupAnswer>;
   readonly #machine: ShardGroupMachine;
+  readonly #wantedQuotaBytes: number;
   readonly #service: GroupService;
   readonly #controller: ConfigurationWriter;
   readonly #connections: Connections;
@@ -140,6 +141,7 @@ export class ShardServer implements AsyncDisposable {
     this.node = replica.node;
     this.#serving = serving;
     this.#machine = machine;
+    this.#wantedQuotaBytes = wantedQuota(options).bytes;
     const { platform = realPlatform, controllers, pollMs = defaultPollMs, askTimeoutMs = defaultAskTimeoutMs } =
       options;
     const { clock, random } = platform;
@@ -238,7 +240,9 @@ export class ShardServer implements AsyncDisposable {
       authorizeOperator: (caller) => service.authorizeOperator(caller),
       figures: () => {
         const { sessions, figures } = service.figures();
-        return { sessions, figures: { ...figures, moveProblem: this.#mover.blockage } };
+        // `join` checks the capacity of a new group, whose state has no quota until it first serves.
+        const quotaBytes = figures.quotaBytes || this.#wantedQuotaBytes;
+        return { sessions, figures: { ...figures, quotaBytes, moveProblem: this.#mover.blockage } };
       },
       onStatus: () => this.wake(),
       whyNotReady: () => this.#whyClosed(),

@@ -87,3 +87,24 @@ Deno.test("no change of shards switches the version of a group whose upgrade is 
     assertEquals(await clerk.get("a"), "value");
   });
 });
+
+Deno.test("a join checks a new group's capacity without waiting until it has applied all configurations", async () => {
+  const heapLimitOf = (group: number): number => group === 3 ? 1 : 2 ** 32;
+  const options = { groups: [1, 2, 3], servers: 1, shardCount: 3, maxRaftState: 2 ** 24, heapLimitOf };
+  await inWorld(options, async (world, simulation) => {
+    const [controller, clerk] = [world.controller(), world.clerk()];
+    world.turnOff(3);
+    await controller.join(world.groups(1, 2));
+    for (let move = 0; move < 30; move++) await controller.move(0, 2 - move % 2, { force: true });
+    const keys = [..."abcdefghijklmnopqrstuvwxyz"].filter((key) => shardOf(key, 3) === 1).slice(0, 3);
+    for (const key of keys) await clerk.put(key, "x".repeat(400_000));
+    for (const name of world.controllerNames) {
+      simulation.network.setLinkLatency("g3-1", name, { minMs: 300, maxMs: 301 });
+    }
+    world.turnOn(3);
+    assertEquals((await controller.join(world.groups(3))).kind, "fullReceiver");
+    for (const key of keys) await clerk.delete(key);
+    assertEquals((await controller.join(world.groups(3))).kind, "changed");
+    assertEquals(world.server("g3-1")?.groupStatus().isServing, false);
+  });
+});
