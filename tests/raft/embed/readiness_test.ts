@@ -1,7 +1,7 @@
 /** Tests that readiness and warnings follow what a node is doing now, on simulated machines. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { countMemorySince } from "../../../kv/version.ts";
-import type { NodeEvent } from "../../../mod.ts";
+import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import type { NodeContext } from "../../../raft/node/context.ts";
 import { LeaderContact } from "../../../raft/node/leader_contact.ts";
 import { defaultTiming } from "../../../raft/node/timing.ts";
@@ -181,4 +181,23 @@ Deno.test("log: a node with a replaced disk does not advise adding the members t
     await untilReady(cluster);
     await cluster.simulation.sleep(2_000);
     assertEquals([events.includes("leaderChanged"), events.includes("peersNotMembers")], [true, false]);
+  }));
+
+Deno.test("readiness: a new member that answers gets no vote until its disk keeps up", () =>
+  inCluster({}, async (cluster) => {
+    const [[replaced = ""], leader] = [followersOf(cluster), cluster.leader() ?? ""];
+    const members = new MembersClient([cluster.address(leader)], cluster.platform());
+    const hasLearner = async () => (await members.list()).members.some(({ role }) => role === "learner");
+    const clerk = cluster.client("client", {}, [cluster.address(leader)]);
+    cluster.kill(replaced);
+    await cluster.start(replaced, { dataDir: "/empty" });
+    await cluster.until("a learner", hasLearner);
+    syncIn(cluster, replaced, 4_000);
+    for (let write = 0; write < 100; write++) {
+      await clerk.put("k", "v");
+      await cluster.simulation.sleep(100);
+      assertEquals(await hasLearner(), true);
+    }
+    syncIn(cluster, replaced, 1);
+    await untilReady(cluster);
   }));

@@ -2,8 +2,11 @@
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { MembersClient } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
+import { ReplicatedStateMachine } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { until } from "../../support/until.ts";
+import { Journal } from "../node/support/journal.ts";
 
 const hourMs = 3_600_000;
 
@@ -82,3 +85,46 @@ for (const [name, silentMs] of [["waits for the other clocks", 3_000], ["does no
     });
   });
 }
+
+Deno.test("boot clock: if the third member is down, two that disagree use the earlier clock without a delay", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { onEvent() {} });
+    await cluster.startAll();
+    await cluster.client().put("key", "x", { ttlMs: hourMs });
+    for (const id of cluster.ids) cluster.kill(id);
+    simulation.process("n1").time.jumpWall(2 * hourMs);
+    await Promise.all([cluster.start("n1"), cluster.start("n2")]);
+    await cluster.until("a leader", () => cluster.leader() !== null);
+    await using clerk = cluster.client();
+    await clerk.put("other", "x", { timeoutMs: 2_000 });
+    assertAlmostEquals(await clerk.ttl("key") ?? 0, hourMs, 10_000);
+  });
+});
+
+Deno.test("boot clock: two that disagree wait for a third that boots before the election", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const peers = { n1: "n1:7001", n2: "n2:7001", n3: "n3:7001" };
+    const start = (id: string) => {
+      const options = { id, listen: `${id}:7001`, peers, dataDir: "data", insecure: true, onEvent() {} };
+      return ReplicatedStateMachine.start({
+        ...options,
+        machine: new Journal(),
+        platform: simulation.process(id).start(),
+      });
+    };
+    const limits = { clock: simulation.clock, timeoutMs: 5_000 };
+    const replicas = await Promise.all(Object.keys(peers).map(start));
+    await until("the cluster", () => replicas.every(({ node }) => node.hasCaughtUp), limits);
+    for (const id of Object.keys(peers)) simulation.process(id).kill();
+    simulation.process("n1").time.jumpWall(-2 * hourMs);
+    await start("n1");
+    const { node } = await start("n2");
+    // This is long enough to ask both members, and too short for an election.
+    await simulation.sleep(50);
+    assertEquals([node.leader, node.isClockChecked], [null, false]);
+    await start("n3");
+    await until("the check", () => node.isClockChecked, limits);
+  });
+});
