@@ -1,5 +1,5 @@
 /** A group is recovered from a server that has missed part of a move, and its former majority may return. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { recoveredMovesSince } from "../../../../kv/version.ts";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/admin/disk.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
@@ -148,6 +148,7 @@ for (const trips of [1, 2]) {
       assertEquals(await world.clerk().get("key"), "old");
       const next = await world.clerk().acquireLock("next", 60_000);
       assert(lost.kind === "acquired" && next.kind === "acquired" && next.token > lost.token);
+      assertEquals(world.server("g1-1")?.groupStatus().shards.map(({ state }) => state), ["serving"]);
     }));
 }
 
@@ -183,7 +184,9 @@ Deno.test("below cluster version 9, a shard whose copy is gone waits for the upg
     await until(simulation, () => world.servers.every(({ id }) => world.isAtRest(id, number)));
     for (const name of world.namesOf(2)) world.kill(name);
     await world.runOffline("g2-1", recoverDataDirectory);
-    await assertRejects(() => controller.settled(0, { timeoutMs: 6_000 }));
+    const stateOf = () => world.server("g2-1")?.groupStatus().shards[0]?.state;
+    await until(simulation, () => stateOf() === "serving" || world.server("g2-1")?.status().degraded !== undefined);
+    assertEquals(stateOf(), "gaining");
     version++;
     world.kill("g2-1");
     world.start("g2-1");
