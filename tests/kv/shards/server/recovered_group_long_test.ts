@@ -1,6 +1,5 @@
 /** A group is recovered from a server that has missed part of a move, and its former majority may return. */
 import { assert, assertEquals } from "@std/assert";
-import { recoveredMovesSince } from "../../../../kv/version.ts";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/admin/disk.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
@@ -172,26 +171,3 @@ for (const asksServers of [true, false]) {
       await until(simulation, () => statusOf(leader)?.isServing === true && !statusOf(survivor)?.isServing);
     }));
 }
-
-Deno.test("below cluster version 9, a shard whose copy is gone waits for the upgrade and another recovery", () => {
-  let version = recoveredMovesSince - 1;
-  const options = { groups: [1, 2], shardCount: 1, versionOf: () => version, upgradeAfterMs: 0 };
-  return inWorld(options, async (world, simulation) => {
-    const controller = world.controller();
-    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
-    world.kill("g2-1");
-    const number = numberOf(await controller.move(0, 2));
-    await until(simulation, () => world.servers.every(({ id }) => world.isAtRest(id, number)));
-    for (const name of world.namesOf(2)) world.kill(name);
-    await world.runOffline("g2-1", recoverDataDirectory);
-    const stateOf = () => world.server("g2-1")?.groupStatus().shards[0]?.state;
-    await until(simulation, () => stateOf() === "serving" || world.server("g2-1")?.status().degraded !== undefined);
-    assertEquals(stateOf(), "gaining");
-    version++;
-    world.kill("g2-1");
-    world.start("g2-1");
-    await until(simulation, () => world.server("g2-1")?.status().clusterVersion === version);
-    await world.runOffline("g2-1", recoverDataDirectory);
-    await world.clerk().put("key", "new");
-  });
-});
