@@ -228,6 +228,8 @@ export interface KvStatus extends Omit<ServiceStatus, "figures"> {
   readonly keys: number;
   /** The memory used by all keys and values, in bytes. */
   readonly storeBytes: number;
+  /** The part of `storeBytes` that is idempotency records. Absent if there are none. */
+  readonly idempotencyBytes?: number;
   /** The quota in bytes, or 0 if the server does not report it. Writes that would exceed the quota fail. */
   readonly quotaBytes: number;
   /** A hash of all keys and values. Servers with the same `lastApplied` have the same hash. */
@@ -270,6 +272,7 @@ export function kvStatusOf({ figures, ...status }: ServiceStatus): KvStatus {
     storeBytes: Number(storeBytes),
     quotaBytes: Number(quotaBytes),
     hash: String(hash),
+    ...Number(figures.idempotencyBytes) > 0 && { idempotencyBytes: Number(figures.idempotencyBytes) },
     ...degraded !== "" && { degraded },
     ...figures.commands !== undefined && { program: programOf(figures) },
   };

@@ -55,3 +55,9 @@ export const pollingTurnsSince = 8;
 
 /** A recovered group repairs the moves whose entries it has lost; see rule 12 of `kv/shards/machine/machine.ts`. */
 export const recoveredMovesSince = 9;
+
+/** Reads and writes treat an expired key as missing, even before it is deleted; see `kv/state/expiries.ts`. */
+export const exactExpirySince = 9;
+
+/** Idempotency records leave space for other writes, and renewals have none; see `kv/operations/idempotent.ts`. */
+export const recordLimitsSince = 9;

@@ -17,7 +17,7 @@ import { quote } from "../../raft/encoding/truncate.ts";
 import { fingerprintOf, keyProblem, resultIn } from "../../raft/service/idempotency.ts";
 
 /** An operation that has an idempotency key. */
-export type KeyedOperation = Idempotent<BareOperation>;
+type KeyedOperation = Idempotent<BareOperation>;
 
 /** Executes a {@link KeyedOperation}. */
 type Send = <Result>(keyed: KeyedOperation, options: WriteOptions, toResult: ToResult<Result>) => Promise<Result>;
@@ -59,9 +59,8 @@ export class IdempotencyKeys {
       const problem = `the idempotency key ${key} was used for another request; use a new key for each request`;
       throw new ClerkError("idempotencyKeyReused", `Cannot ${operationText(operation)}: ${problem}`);
     }
-    if (outcome.kind === "failed" && outcome.reason === "storeFull" && hasOnly(deletions, operation)) {
-      const problem = "the store is too full to record the idempotency key; delete without one";
-      throw new ClerkError("storeFull", `Cannot ${operationText(operation)}: ${problem}`);
+    if (outcome.kind === "failed" && outcome.reason === "storeFull") {
+      throw new ClerkError("storeFull", `Cannot ${operationText(operation)}: ${whyFull(operation)}`);
     }
     if (outcome.kind !== "replayed") return toResult(outcome, operation, false);
     options.onReplay?.();
@@ -92,6 +91,13 @@ export class IdempotencyKeys {
       operations: [operation],
     };
   }
+}
+
+/** Explains "storeFull". The outcome does not say whether the record or the write itself found no space. */
+function whyFull(operation: Operation): string {
+  if (hasOnly(deletions, operation)) return "the store is too full to record the idempotency key; delete without one";
+  return "the store is full, or idempotency records have used up their share of it (see balsa status); omit the " +
+    "idempotency key, shorten idempotency.retentionMs (--api-retention), free some space, or raise the quota";
 }
 
 const deletions: ReadonlySet<string> = new Set<Operation["kind"]>(["delete", "deletePrefix", "revokeLease"]);

@@ -60,6 +60,8 @@ interface QueueCalls {
 
 /** How waiting in a queue has ended. */
 export type QueueOutcome =
+  /** A waiter with an idempotency key lost its place, as in an outage, before any copy of it gave up. */
+  | { readonly kind: "expired" }
   /** The lock is held under `token`. Its lease counts from `sentAtMs`, in monotonic milliseconds. */
   | { readonly kind: "granted"; readonly token: number; readonly sentAtMs: number; readonly scope: ClusterScope }
   /** The waiter is no longer in the queue: it has given up, its lease has expired, or the cluster was replaced. */
@@ -85,22 +87,22 @@ export class LockQueue {
   }
 
   /**
-   * Waits for the lock until `signal` is aborted or the monotonic time `deadlineMs` is reached. Uses the parts 1 and 2
-   * of `idempotencyKey`.
+   * Waits for the lock until `signal` is aborted or the monotonic time `deadlineMs` is reached. Uses the two parts of
+   * the idempotency key that follow the one in `keyed`.
    */
   async wait(
     name: string,
     leaseMs: number,
     deadlineMs: number,
     signal?: AbortSignal,
-    idempotencyKey?: string,
+    keyed?: KeyPart,
   ): Promise<QueueOutcome> {
     const clock = this.#calls.clock();
     const stop = new AbortController();
     const timer = deadlineMs === Infinity ? null : clock.after(deadlineMs - clock.monotonicMs(), () => stop.abort());
     try {
       const waiter = new QueuedWaiter(this.#calls, name, leaseMs, anyOf(stop.signal, signal));
-      const outcome = this.#isClosed ? left : await this.#run(waiter, stop, idempotencyKey);
+      const outcome = this.#isClosed ? left : await this.#run(waiter, stop, keyed);
       if (!this.#isClosed) return outcome;
       throw new ClerkError("closed", `Cannot acquire lock ${quote(name)}: the client was closed`);
     } finally {
@@ -118,11 +120,17 @@ export class LockQueue {
     return this.#waiters.size === 0 ? null : Promise.allSettled(this.#waiters.values());
   }
 
-  #run(waiter: QueuedWaiter, stop: AbortController, idempotencyKey?: string): Promise<QueueOutcome> {
-    const outcome = idempotencyKey === undefined ? waiter.run() : waiter.runOnce(idempotencyKey);
+  #run(waiter: QueuedWaiter, stop: AbortController, keyed?: KeyPart): Promise<QueueOutcome> {
+    const outcome = keyed === undefined ? waiter.run() : waiter.runOnce(keyed);
     this.#waiters.set(stop, outcome);
     return outcome;
   }
+}
+
+/** One part of an idempotency key. */
+interface KeyPart {
+  readonly idempotencyKey: string;
+  readonly idempotencyPart: number;
 }
 
 /** One place in a queue. */
@@ -171,24 +179,24 @@ class QueuedWaiter {
   }
 
   /** Like {@link run}, for a request that may be repeated; see invariant 5. After "unknown", it should be. */
-  async runOnce(idempotencyKey: string): Promise<QueueOutcome> {
+  async runOnce({ idempotencyKey, idempotencyPart: part }: KeyPart): Promise<QueueOutcome> {
     const [name, keyed] = [this.#name, { idempotencyKey, scope: this.#scope }];
     const enqueue = { kind: "enqueueLock", name, leaseMs: this.#leaseMs } as const;
-    const ticket = await this.#calls.execute(enqueue, { ...keyed, idempotencyPart: 1 }, ticketOf);
+    const ticket = await this.#calls.execute(enqueue, { ...keyed, idempotencyPart: part + 1 }, ticketOf);
     const end = (kind: "dequeueLock" | "renewLockWaiter"): Promise<number | null | "refused"> =>
-      this.#calls.execute({ kind, name, ticket }, { ...keyed, idempotencyPart: 2 }, tokenOf).catch((error) => {
+      this.#calls.execute({ kind, name, ticket }, { ...keyed, idempotencyPart: part + 2 }, tokenOf).catch((error) => {
         if (error instanceof ClerkError && error.code === "idempotencyKeyReused") return "refused";
         const text = `Cannot tell whether lock ${quote(name)} was acquired; repeat the request. ${error.message}`;
         throw new ClerkError("unknown", text, { cause: error });
       });
     // The ticket of a repeated request may have been granted, or have ended, long ago.
-    const found = await this.#renew(ticket).then((token) => token === 0 ? this.#awaitGrant(ticket) : token).catch(() =>
-      null
-    );
-    if ((found === null || this.#signal.aborted) && await end("dequeueLock") !== "refused") return left;
+    const waiting = this.#renew(ticket).then((token) => token === 0 ? this.#awaitGrant(ticket) : token);
+    const givesUp = await waiting.then(() => this.#signal.aborted, () => true);
+    if (givesUp && await end("dequeueLock") !== "refused") return left;
     const token = await end("renewLockWaiter");
-    return token === null || token === "refused"
-      ? left
+    if (token === "refused") return left;
+    return token === null
+      ? { kind: "expired" }
       : { kind: "granted", token, sentAtMs: this.#sentAtMs, scope: this.#scope };
   }
 

@@ -15,6 +15,9 @@ import { sleep } from "../../raft/ports/clock.ts";
 /** The pause before a waiter that is not in the lock's queue tries again, in milliseconds. */
 const retryMs = 100;
 
+/** The parts of an idempotency key in each round: an attempt, two for the queue, and one that {@link campaign} uses. */
+const partsPerRound = 4;
+
 /** A lock that a request has acquired. Its lease lasts at least until `expiresMs`, in monotonic milliseconds. */
 interface Grant {
   readonly token: number;
@@ -24,48 +27,47 @@ interface Grant {
 /**
  * Acquires a lock; returns null if another client still holds it after the request's `wait`. Every attempt has the
  * normal timeout, and `wait` limits only the time in the queue. So however short it is, the outcome is known.
+ *
+ * With an idempotency key, all copies of the request get the same fencing token, or none does. So only a stored result
+ * ends their wait, and no copy releases the lock.
  */
 async function acquire(call: Call, name: string): Promise<Grant | null> {
-  const { clerk, query: { ttl: leaseMs = defaultTtlMs, wait = 0 } } = call;
+  const { clerk, once, query: { ttl: leaseMs = defaultTtlMs, wait = 0 } } = call;
   const { clock } = clerk;
   const deadlineMs = clock.monotonicMs() + wait;
   const signal = wait === 0 ? new AbortController().signal : call.request.signal();
-  if (call.once.idempotencyKey !== undefined) return await acquireOnce(call, name, deadlineMs, signal);
-  while (!signal.aborted) {
+  const { idempotencyKey } = once;
+  for (let idempotencyPart = 0;; idempotencyPart += partsPerRound) {
+    const keyed = idempotencyKey === undefined ? undefined : { idempotencyKey, idempotencyPart };
+    if (!keyed && signal.aborted) return null;
     const sentAtMs = clock.monotonicMs();
-    const result = await clerk.acquireLock(name, leaseMs);
+    let isReplayed = false;
+    const onReplay = (): void => {
+      isReplayed = true;
+      once.onReplay?.();
+    };
+    const result = await clerk.acquireLock(name, leaseMs, { ...keyed, onReplay });
     if (result.kind === "acquired") {
-      if (!signal.aborted) return { token: result.token, expiresMs: sentAtMs + leaseMs };
+      if (isReplayed) return await confirm(call, name, result.token, leaseMs);
+      if (keyed || !signal.aborted) return { token: result.token, expiresMs: sentAtMs + leaseMs };
       // The client has disconnected, so nobody would learn the token.
       await release(call, name, result.token);
     }
-    if (clock.monotonicMs() >= deadlineMs) break;
+    if (keyed ? wait === 0 : clock.monotonicMs() >= deadlineMs) return null;
     // After the queue, one more attempt shows whether the lock is held or the cluster is unavailable.
-    const outcome = await asStream(call, () => clerk.lockQueue.wait(name, leaseMs, deadlineMs, signal));
-    if (outcome.kind === "granted") return { token: outcome.token, expiresMs: outcome.sentAtMs + leaseMs };
+    const outcome = await asStream(call, () => clerk.lockQueue.wait(name, leaseMs, deadlineMs, signal, keyed));
+    if (outcome.kind === "granted") {
+      const { token } = outcome;
+      return keyed ? await confirm(call, name, token, leaseMs) : { token, expiresMs: outcome.sentAtMs + leaseMs };
+    }
+    if (keyed && outcome.kind !== "expired") return null;
     await sleep(clock, Math.max(0, Math.min(retryMs, deadlineMs - clock.monotonicMs())));
   }
-  return null;
 }
 
-/** Acquires a lock under an idempotency key. All repeats of the request get the same fencing token, or none does. */
-async function acquireOnce(call: Call, name: string, deadlineMs: number, signal: AbortSignal): Promise<Grant | null> {
-  const { clerk, once, query: { ttl: leaseMs = defaultTtlMs, wait = 0 } } = call;
-  const startedMs = clerk.clock.monotonicMs();
-  let isReplayed = false;
-  const onReplay = (): void => {
-    isReplayed = true;
-    once.onReplay?.();
-  };
-  const first = await clerk.acquireLock(name, leaseMs, { ...once, onReplay });
-  if (first.kind === "acquired" && !isReplayed) return { token: first.token, expiresMs: startedMs + leaseMs };
-  const outcome = first.kind === "acquired" || wait === 0
-    ? first
-    : await asStream(call, () => clerk.lockQueue.wait(name, leaseMs, deadlineMs, signal, once.idempotencyKey));
-  if (!("token" in outcome)) return null;
-  // The grant may be old. A renewal shows whether it still holds, and needs no right to read.
+/** A stored grant may be old. A renewal shows whether it still holds, and needs no right to read. */
+async function confirm({ clerk }: Call, name: string, token: number, leaseMs: number): Promise<Grant> {
   const sentAtMs = clerk.clock.monotonicMs();
-  const { token } = outcome;
   const isHeld = await clerk.renewLock(name, token).catch((error) => {
     throw unfinished(name, error);
   });

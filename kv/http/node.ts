@@ -23,7 +23,7 @@ import { describeListenError, formatAddress, isLoopback, parseAddress } from "..
 import { TlsFiles, type TlsOptions } from "../../raft/ports/tls_files.ts";
 
 /** The settings of a node's API. */
-export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins"> {
+export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins" | "idempotency"> {
   /** The address to listen on, `HOST:PORT`. */
   readonly listen: string;
   /** The controller's servers, if the node belongs to a shard group. */
@@ -99,13 +99,14 @@ export async function startWithApi(
   const node = stack.use(await start({ ...options, apiUrl: () => apiUrl, platform: { ...platform, freeDescriptors } }));
   const own = node instanceof KvServer ? node.service.ownAddresses : [];
   const others = Object.entries(peers).flatMap(([name, address]) => name === id ? [] : [address]);
-  const { controllers, origins, hosts } = settings;
+  const { controllers, origins, hosts, idempotency } = settings;
   const isLocal = isLoopback(parseAddress(settings.listen).hostname);
   const api = new HttpApi(controllers ?? [...own, ...others, ...join], {
     ...(controllers === undefined && { clusterName }),
     sharded: controllers !== undefined || clusterName === controllerClusterName,
     tls,
     origins,
+    ...idempotency && { idempotency },
     // On a non-loopback address, allow any host name by default. The host check guards against DNS rebinding. It is
     // unnecessary here, because a non-loopback address requires TLS or `insecure`. With TLS, the browser rejects the
     // node's certificate for the attacker's host name. With `insecure`, everyone who reaches the port is trusted

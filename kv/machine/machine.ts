@@ -11,12 +11,14 @@ import { ConnectTable, TableReader, tableSlices } from "../state/open_kv/table.t
 import { ExpiryTable } from "../state/expiries.ts";
 import { IdempotencyTable } from "../state/idempotency.ts";
 import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
 import { LockTable, type LockTableOptions } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
 import { WatchRegistry } from "./watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
 import type { KvAnswer, SnapshotEntry } from "../operations/answers.ts";
+import { keysAt } from "../operations/lifetime.ts";
 import { execute, type Operation } from "../operations/mod.ts";
 import { boundsOf } from "../operations/pages.ts";
 import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
@@ -357,6 +359,12 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
   for (const part of parts) yield* part;
 }
 
+/**
+ * A write in flight may have renewed a key in time, so reads judge expiry by the time of the applied log. If the log
+ * stalls, as on a full disk, they lag behind the clock by at most this many milliseconds.
+ */
+const maxExpiryLagMs = 5_000;
+
 /** The state that operations and queries work on. */
 class State implements ReadableState {
   readonly history: WatchHistory;
@@ -377,12 +385,14 @@ class State implements ReadableState {
    * or keys with a TTL.
    */
   #appliedAtMs = 0;
+  /** A cluster time at which no write was in flight. Not replicated. */
+  idleAtMs = 0;
 
-  readonly #cluster: ClusterSettings;
+  readonly cluster: ClusterSettings;
 
   constructor(history: WatchHistory, options: MachineSettings) {
     this.history = history;
-    this.#cluster = options.cluster;
+    this.cluster = options.cluster;
     this.clock = options.clock;
     this.store = new Store(options);
     this.locks = new LockTable(options);
@@ -391,7 +401,7 @@ class State implements ReadableState {
 
   /** The cluster version under which commands run. */
   get clusterVersion(): number {
-    return this.#cluster.clusterVersion();
+    return this.cluster.clusterVersion();
   }
 
   noteApplied(): void {
@@ -402,6 +412,12 @@ class State implements ReadableState {
     if (this.clock === undefined) return this.clusterTimeMs;
     const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
     return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
+  }
+
+  /** Uses {@link nowMs}, which a wall clock that is ahead cannot advance. */
+  get live(): ReadableKeys {
+    if (this.expiries.size === 0) return this.store;
+    return keysAt(this, Math.max(this.clusterTimeMs, this.idleAtMs, this.nowMs - maxExpiryLagMs));
   }
 
   get ttlNowMs(): number {

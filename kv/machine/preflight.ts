@@ -11,12 +11,12 @@ import type { Preflight } from "../../raft/service/served_machine.ts";
 
 /** See {@link Preflight}. */
 export class KvPreflight implements Preflight<Operation, KvQuery> {
-  readonly #state: ReadableState;
+  readonly #state: ReadableState & { idleAtMs: number };
   #term = 0;
   /** The time of the first call in `#term`. */
   #resumedAtMs = 0;
 
-  constructor(state: ReadableState) {
+  constructor(state: ReadableState & { idleAtMs: number }) {
     this.#state = state;
   }
 
@@ -41,9 +41,14 @@ export class KvPreflight implements Preflight<Operation, KvQuery> {
     }
   }
 
+  /** See {@link Preflight}. */
+  noteIdle(): void {
+    if (this.#state.expiries.size > 0) this.#state.idleAtMs = this.#state.ttlNowMs;
+  }
+
   /**
-   * Only the log deletes a key, so after a restart, a restore, an election or a shard move, the state still has the
-   * keys that expired in the meantime. Calls that could see such a key must wait until the leader has deleted it.
+   * After a restart, a restore or a shard move, only the wall clock shows which keys have expired meanwhile. It may be
+   * unchecked, so it must not hide them. Calls that could see such a key wait until the leader has deleted it.
    */
   withholds(item: Operation | KvQuery, term: number): boolean {
     const { expiries } = this.#state;

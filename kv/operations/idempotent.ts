@@ -6,7 +6,7 @@
 import { idempotencyReserveBytes, maxDeletedKeys, maxRetentionMs } from "../limits.ts";
 import { idempotencyMemory } from "../state/idempotency.ts";
 import { type Outcome, outcomeShape } from "../state/store.ts";
-import { idempotencyKeysSince } from "../version.ts";
+import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
 import type { KvState, OperationDefinition } from "./operation.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
 import { type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
@@ -31,7 +31,7 @@ export interface Idempotent<Inner> {
   readonly usesReserve: boolean;
   /** If true, nothing is stored for a `txn` whose comparisons fail, so that the request can make another attempt. */
   readonly isAttempt: boolean;
-  /** The operation. Without one, the command only binds the key to the fingerprint, and returns 0. */
+  /** The operation. Clients of 0.3.0 may send none, which binds the key to the fingerprint and returns 0. */
   readonly operations: readonly Inner[];
 }
 
@@ -78,13 +78,17 @@ export function idempotentOf<Inner extends { readonly kind: string }>(
   };
 }
 
-function executeOnce<Inner>(
-  { store, idempotency }: KvState,
+function executeOnce<Inner extends { readonly kind: string }>(
+  state: KvState,
   it: Idempotent<Inner>,
   { clusterTimeMs }: CommandContext,
   execute: (operation: Inner) => Outcome,
 ): Outcome {
+  const { store, idempotency, cluster } = state;
   const [operation] = it.operations;
+  const hasLimits = cluster.clusterVersion() >= recordLimitsSince;
+  // A stored answer would confirm a renewal that did not happen.
+  if (hasLimits && (operation?.kind === "renewLock" || operation?.kind === "keepLeaseAlive")) return execute(operation);
   // Keys must be Latin-1 strings. The name of a token needs no escaping.
   const key = it.id.padEnd(fingerprintBytes, "\0") + encodeURIComponent(it.owner);
   const fingerprint = it.fingerprint.padEnd(fingerprintBytes, "\0");
@@ -96,6 +100,7 @@ function executeOnce<Inner>(
   const { quotaBytes } = store;
   const recordBytes = idempotencyMemory(key, usualRecordBytes);
   if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) return storeFull;
+  if (hasLimits && !leavesSpace(state, it.usesReserve)) return storeFull;
   store.quotaBytes -= recordBytes;
   const outcome = operation === undefined ? null : execute(operation);
   store.quotaBytes = quotaBytes;
@@ -103,6 +108,17 @@ function executeOnce<Inner>(
     idempotency.remember(key, recordOf(fingerprint, outcome, outcomeShape), clusterTimeMs + it.retentionMs);
   }
   return outcome ?? 0;
+}
+
+/**
+ * Whether the records leave enough space for writes without a key. They may take 4/5 of the space that the data leaves,
+ * and those of deletes, locks and leases 8/9. The latter also go on in a store that is full mostly of data. Replicated.
+ */
+function leavesSpace({ store, idempotency, cluster }: KvState, usesReserve: boolean): boolean {
+  const freeBytes = store.quotaBytes - store.bytes;
+  const fullStoreBytes = freeBytes < idempotencyReserveBytes ? cluster.quotaBytes() / 2 : 0;
+  const maxBytes = usesReserve ? Math.max(8 * freeBytes, fullStoreBytes) : 4 * freeBytes;
+  return maxBytes >= cluster.quotaBytes() || (cluster.group?.recordBytes() ?? idempotency.memoryBytes) <= maxBytes;
 }
 
 /** Whether an outcome is the answer to its request. After "storeFull" or "refused", a retry may succeed. */

@@ -4,8 +4,10 @@
  *
  * @module
  */
+import { liveKeys, type ReadableKeys } from "../state/live_keys.ts";
 import { expiryMemory, indexMemory } from "../state/memory.ts";
 import type { NumericOutcome } from "../state/store.ts";
+import { exactExpirySince } from "../version.ts";
 import type { KvState } from "./operation.ts";
 
 /** The lifetime of a key. At least one field is 0. */
@@ -18,6 +20,16 @@ export interface Lifetime {
 
 /** The lifetime of a key that never expires, and of a missing key. */
 export const permanent: Lifetime = { lease: 0, expiresAtMs: 0 };
+
+/** Returns whether some key counts as missing at this cluster time, although it is not deleted yet. */
+export function hasExpiredKeys({ expiries, cluster }: KvState, nowMs: number): boolean {
+  return expiries.nextExpiryMs(nowMs) <= nowMs && cluster.clusterVersion() >= exactExpirySince;
+}
+
+/** Returns the keys that a read sees at this cluster time. */
+export function keysAt(state: KvState, nowMs: number): ReadableKeys {
+  return hasExpiredKeys(state, nowMs) ? liveKeys(state.store, state.expiries, nowMs) : state.store;
+}
 
 /** Returns the lifetime of a key. */
 export function lifetimeOf({ leases, expiries }: KvState, key: string): Lifetime {

@@ -12,6 +12,7 @@ import { connectWrite } from "./connect.ts";
 import { expireIdempotencyKeys, type Idempotent, idempotentOf } from "./idempotent.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
+import { hasExpiredKeys } from "./lifetime.ts";
 import {
   acquireLock,
   dequeueLock,
@@ -85,10 +86,17 @@ const byKind = new Map(operationDefinitions.map((definition) => [definition.kind
 /** Encodes and validates operations, and extracts their keys. */
 export const operations: OneOf<Operation> = new OneOf<Operation>("operation", operationDefinitions);
 
-/** Executes an operation; returns its outcome. */
+/** Deletes the expired keys that an operation names, executes it, and returns its outcome. */
 export function execute(state: KvState, operation: Operation, context: CommandContext): Outcome {
   const definition = byKind.get(operation.kind);
   if (definition === undefined) throw new Error(`unknown operation ${operation.kind}`);
+  if (hasExpiredKeys(state, context.clusterTimeMs)) {
+    for (const key of operations.keysOf(operation)) {
+      if (state.expiries.hasExpired(key, context.clusterTimeMs)) {
+        deleteKey.apply(state, { kind: "delete", key }, context);
+      }
+    }
+  }
   return definition.apply(state, operation, context);
 }
 

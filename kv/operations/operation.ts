@@ -11,6 +11,7 @@ import type { ExpiryTable } from "../state/expiries.ts";
 import type { IdempotencyTable } from "../state/idempotency.ts";
 import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
+import type { ClusterSettings } from "../state/memory.ts";
 import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store.ts";
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
@@ -31,6 +32,8 @@ export interface KvState {
   readonly table: ConnectTable;
   /** The idempotency keys. */
   readonly idempotency: IdempotencyTable;
+  /** The settings of the cluster. */
+  readonly cluster: ClusterSettings;
 }
 
 /** How error messages name an operation or a query. In `Cannot renew lease 7`, the verb is "renew lease". */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Store } from "../state/store.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix } from "../values.ts";
 import type { RangeEntry } from "./answers.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
@@ -55,7 +55,7 @@ export function boundsOf({ prefix, from, to }: KeySelection): [from: string, unt
 export const entryOverheadBytes = 16;
 
 /** Returns a page of at most `maxBytes`, but with at least one entry unless the range is empty. */
-export function readPage(store: Store, selection: PageSelection, maxBytes: number): StorePage {
+export function readPage(store: ReadableKeys, selection: PageSelection, maxBytes: number): StorePage {
   const { limit, keysOnly, reverse, cursor } = selection;
   let [from, until] = boundsOf(selection);
   if (cursor !== null && reverse && (until === undefined || cursor < until)) until = cursor;
@@ -75,7 +75,7 @@ export function readPage(store: Store, selection: PageSelection, maxBytes: numbe
  * Like {@link readPage}, but all keys that have the separator after the prefix are replaced by their *folder*: an entry
  * with version 0, whose key ends with the first such separator. A folder costs one lookup, however many keys it has.
  */
-export function readList(store: Store, selection: ListSelection, maxBytes: number): StorePage {
+export function readList(store: ReadableKeys, selection: ListSelection, maxBytes: number): StorePage {
   const { prefix, separator, cursor, limit, keysOnly } = selection;
   const folderOf = (key: string): string | null => {
     const at = key.startsWith(prefix) ? key.indexOf(separator, prefix.length) : -1;

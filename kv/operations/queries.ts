@@ -17,6 +17,7 @@ import {
 } from "../limits.ts";
 import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
 import type { LockEntry } from "../state/locks.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
@@ -49,6 +50,8 @@ const thresholds = defineThresholds("kvQueries", {
 
 /** The state that queries read. */
 export interface ReadableState extends KvState {
+  /** The keys that have not expired. */
+  readonly live: ReadableKeys;
   /** The latest changes. */
   readonly history: WatchHistory;
   /** Cluster time of the last command, that is, the timestamp of its log entry, in milliseconds. */
@@ -81,7 +84,7 @@ const get: QueryDefinition<GetQuery> = {
   kind: "get",
   code: 1,
   fields: (io, it) => ({ kind: "get", key: io.text(it.key, key) }),
-  answer: ({ store }, it) => store.read(it.key),
+  answer: ({ live }, it) => live.read(it.key),
 };
 
 /** Reads several keys from one state. The answer ends early if the values exceed `maxPageBytes`. */
@@ -98,11 +101,11 @@ const getMany: QueryDefinition<GetManyQuery> = {
   code: 13,
   verb: "get the keys",
   fields: (io, it) => ({ kind: "getMany", keys: io.list(it.keys, oneKey, manyKeys) }),
-  answer({ store }, it) {
+  answer({ live }, it) {
     const values: ReadResult[] = [];
     let bytes = 0;
     for (const { key } of it.keys) {
-      const { value = "", version = 0, bytes: valueBytes = 0 } = store.entry(key) ?? {};
+      const { value = "", version = 0, bytes: valueBytes = 0 } = live.entry(key) ?? {};
       if ((bytes += valueBytes) > maxPageBytes) break;
       values.push({ value, version });
     }
@@ -122,6 +125,7 @@ const ttl: QueryDefinition<TtlQuery> = {
   verb: "get the TTL of",
   fields: (io, it) => ({ kind: "ttl", key: io.text(it.key, key) }),
   answer(state, it) {
+    if (state.live.entry(it.key) === undefined) return { kind: "ttl", remainingMs: 0 };
     const lease = state.leases.holderOf(it.key);
     const expiresAtMs = lease?.expiresAtMs ?? state.expiries.expiryOf(it.key);
     const nowMs = lease === undefined ? state.ttlNowMs : state.nowMs;
@@ -205,9 +209,9 @@ const list: QueryDefinition<ListQuery> = {
     limit: io.integer(it.limit, pageLimit),
     keysOnly: io.boolean(it.keysOnly, "keysOnly"),
   }),
-  answer: ({ store, history }, it) => ({
+  answer: ({ live, history }, it) => ({
     kind: "range",
-    ...readList(store, it, thresholds.pageBytes),
+    ...readList(live, it, thresholds.pageBytes),
     index: history.index,
   }),
 };
@@ -227,7 +231,7 @@ const count: QueryDefinition<CountQuery> = {
     from: io.text(it.from, from),
     to: io.textOrNull(it.to, to),
   }),
-  answer: ({ store }, it) => ({ kind: "count", count: store.entries.count(...boundsOf(it)) }),
+  answer: ({ live }, it) => ({ kind: "count", count: live.entries.count(...boundsOf(it)) }),
 };
 
 /**
@@ -506,8 +510,8 @@ export function queryText(query: KvQuery): string {
   return describe(byKind.get(query.kind) ?? {}, query);
 }
 
-function pageOf({ store, history }: ReadableState, query: RangeQuery): RangeAnswer {
-  const page = readPage(store, query, thresholds.pageBytes);
+function pageOf({ live, history }: ReadableState, query: RangeQuery): RangeAnswer {
+  const page = readPage(live, query, thresholds.pageBytes);
   countWork(page.entries.length);
   return { kind: "range", ...page, index: history.index };
 }

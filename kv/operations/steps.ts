@@ -4,6 +4,7 @@
  * @module
  */
 import { maxResultBytes, maxResultEntries } from "../limits.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
 import type { StepResult } from "../state/results.ts";
 import type { Store } from "../state/store.ts";
 import {
@@ -115,7 +116,7 @@ export class StepResults {
   #freeEntries = maxResultEntries;
 
   /** Executes a read. Returns false if its result does not fit. A range fits if its first entry does. */
-  read(store: Store, step: ReadStep): boolean {
+  read(store: ReadableKeys, step: ReadStep): boolean {
     if (step.kind === "get") {
       const { value, version } = store.read(step.key);
       this.results.push({ kind: "get", value, version });

@@ -6,7 +6,7 @@
 import { maxTransactionOperations } from "../limits.ts";
 import type { NumericOutcome, Outcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
 import { lockQueuesSince, txnSince } from "../version.ts";
-import { type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
+import { keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
 import { isRead, readSteps, type Step, StepResults, type WriteStep, writeSteps } from "./steps.ts";
 import { type Value, valuesEqual } from "../values.ts";
@@ -157,7 +157,7 @@ function transact(state: KvState, it: Branches<Step>, context: CommandContext, r
   let position = 0;
   for (const step of holds ? it.then : it.else) {
     if (isRead(step)) {
-      if (!results?.read(store, step)) failure = { kind: "resultTooLarge", position };
+      if (!results?.read(keysAt(state, context.clusterTimeMs), step)) failure = { kind: "resultTooLarge", position };
     } else {
       const entry = store.entry(step.key);
       const lifetime = lifetimeOf(state, step.key);

@@ -2,8 +2,8 @@
  * The expiry times of the keys that were put with a TTL.
  *
  * Invariants:
- * 1. **Only the log deletes a key.** A key stays readable and writable until an `expireKeys` command deletes it, so
- *    reads, transactions and watches agree on when it was deleted. A key may therefore outlive its TTL.
+ * 1. **An expired key is missing.** Reads skip it (`live_keys.ts`), and a command that names it deletes it first.
+ *    Otherwise `expireKeys` deletes it; watches see the deletion. Before cluster version 9, it is served until then.
  * 2. **A TTL ends at a cluster time**, the wall-clock timestamp that log entries carry, so downtime counts. Before
  *    cluster version 8, a jump of cluster time postpones all expiry times, as it does for leases.
  * 3. **A key in this table exists, and has no lease.** Every operation that deletes a key or replaces its value also
@@ -11,7 +11,7 @@
  *    `append` and `increment` keep the TTL.
  * 4. **The order of deletion depends only on replicated content**: by expiry time, then by key. {@link ExpiryTable}
  *    stores the times relative to an offset. A restore from a snapshot changes that offset, but not the order.
- * 5. **No operation takes time in proportion to the table's size.** A write is O(log n), `postpone` and `freeze` are
+ * 5. **No write takes time in proportion to the table's size.** A write is O(log n), `postpone` and `freeze` are
  *    O(1), and each `expireKeys` command carries a limit on the number of keys that it deletes.
  * 6. **Every key in this table is charged** to the quota (`memory.ts`).
  *
@@ -87,6 +87,26 @@ export class ExpiryTable {
   mayHaveExpired(prefix: string, nowMs: number): boolean {
     return Iterator.from(this.#byKey.range(prefix, endOfPrefix(prefix)))
       .some(([, storedMs], checked) => checked === maxCheckedKeys || storedMs + this.#offsetMs <= nowMs);
+  }
+
+  /** Returns whether a key has a TTL that has ended by this cluster time. */
+  hasExpired(key: string, nowMs: number): boolean {
+    const expiresAtMs = this.expiryOf(key);
+    return expiresAtMs !== 0 && expiresAtMs <= nowMs;
+  }
+
+  /** Counts the expired keys in a range. Visits the range's TTLs or all expired keys, whichever are fewer. */
+  countExpiredIn(from: string, until: string | undefined, nowMs: number): number {
+    const [inRange, expired] = [this.#byKey.count(from, until), this.countExpired(nowMs)];
+    if (inRange === this.size || expired === this.size) return Math.min(inRange, expired);
+    const dueMs = nowMs - this.#offsetMs;
+    let count = 0;
+    if (inRange < expired) {
+      for (const [, storedMs] of this.#byKey.range(from, until)) if (storedMs <= dueMs) count++;
+    } else {
+      for (const [key] of this.#queue.due(dueMs)) if (key >= from && (until === undefined || key < until)) count++;
+    }
+    return count;
   }
 
   /** Returns the number of keys that have expired by this cluster time. */

@@ -65,7 +65,12 @@ export interface ClusterSettings {
   /** The quota in bytes. For a shard, it is the group's quota. */
   quotaBytes(): number;
   /** For a shard: how many shards its group serves, and whether they use at most `bytes` of an allowance. */
-  readonly group?: { shardCount(): number; usesAtMost(kind: Allowance, bytes: number): boolean };
+  readonly group?: {
+    shardCount(): number;
+    usesAtMost(kind: Allowance, bytes: number): boolean;
+    /** The memory of their idempotency records. */
+    recordBytes(): number;
+  };
 }
 
 /** What has a limit of its own, besides the quota. */

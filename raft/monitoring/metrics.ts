@@ -72,6 +72,11 @@ export const nodeMetrics = {
     "Keys written through Deno.openKv; balsa_store_keys does not count them.",
   ],
   storeBytes: ["gauge", "balsa_store_size_bytes", "Size of all keys and values in the store."],
+  idempotencyBytes: [
+    "gauge",
+    "balsa_idempotency_size_bytes",
+    "The part of the store's size that is idempotency records.",
+  ],
   storeQuota: ["gauge", "balsa_store_quota_bytes", "Maximum size of the store, if it is limited."],
   storeFit: ["gauge", "balsa_store_memory_bytes", "Maximum size of the store that fits in this node's memory."],
   jobs: [

@@ -12,6 +12,8 @@ export interface StateFigures {
   readonly keys?: number;
   /** Number of keys written through `Deno.openKv`; not included in `keys`. */
   readonly openKvKeys?: number;
+  /** The memory of idempotency records, in bytes. */
+  readonly idempotencyBytes?: number;
   /** Total size of keys and values, in bytes. */
   readonly storeBytes?: number;
   /** Upper limit of `storeBytes`. */
@@ -45,6 +47,9 @@ export interface StateFigures {
 /** Sets the gauge of each statistic that is present. */
 export function setStateGauges(instruments: NodeInstruments, statistics: StateFigures | undefined): void {
   instruments.storeKeys.set(statistics?.keys);
+  instruments.idempotencyBytes.set(
+    statistics?.idempotencyBytes ?? (statistics?.openKvKeys === undefined ? undefined : 0),
+  );
   instruments.openKvKeys.set(statistics?.openKvKeys);
   instruments.storeBytes.set(statistics?.storeBytes);
   instruments.storeQuota.set(statistics?.quotaBytes);

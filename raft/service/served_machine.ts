@@ -118,6 +118,8 @@ export interface Waiter<Answer> {
 export interface Preflight<Command, Query> {
   /** Estimates how many items a command will visit, beyond those that it carries. */
   costOf(command: Command): number;
+  /** Called before a read at a leader with a checked clock and a fully applied log: no earlier timestamp follows. */
+  noteIdle(): void;
   /** Whether a call must be retried later, because the state has yet to catch up with the time. */
   withholds(item: Command | Query, term: number): boolean;
 }

@@ -9,6 +9,7 @@ import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import {
   cut,
+  findLeader,
   palette,
   renderBytes,
   renderField,
@@ -217,6 +218,9 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
       output.result([renderField(prefix, /[\n\t]/), keys, bytes].join("\t"))
     );
   }
+  const reports = prefix === "" ? await context.askServers(context.signal, 500) : [];
+  const recordBytes = findLeader(reports)?.idempotencyBytes;
+  if (recordBytes !== undefined) output.note(`Idempotency records take ${renderBytes(recordBytes)}`);
   if (sizes.length === 0) return output.note("No keys");
   const sum = (field: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[field], 0);
   const allBytes = sum("bytes");

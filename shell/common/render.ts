@@ -128,7 +128,13 @@ const statusColumns: readonly (readonly [
   [
     ">store",
     false,
-    ({ storeBytes, quotaBytes }) => quotaBytes === 0 ? "" : `${(100 * storeBytes / quotaBytes).toFixed(1)} %`,
+    ({ storeBytes, quotaBytes, idempotencyBytes = 0 }) => {
+      if (quotaBytes === 0) return "";
+      const [all, records] = [storeBytes, idempotencyBytes].map((bytes) =>
+        `${(100 * bytes / quotaBytes).toFixed(1)} %`
+      );
+      return idempotencyBytes < quotaBytes / 100 ? `${all}` : `${all} (idempotency ${records})`;
+    },
   ],
   [
     ">fsync p50/p99/max ms",

@@ -8,12 +8,14 @@ import { parseArgs } from "node:util";
 import {
   eventLevels,
   logFormats,
+  milliseconds,
   readAddress,
   readNodeSettings as readServerSettings,
   readServers,
   type ServerSettings,
   settingNames,
 } from "../../raft/internal.ts";
+import { maxRetentionMs } from "../../kv/limits.ts";
 import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
 import { runScript } from "../scripts.ts";
@@ -30,6 +32,8 @@ export interface NodeSettings extends ServerSettings {
 export interface ApiSettings {
   /** The address on which it listens, `HOST:PORT`. */
   readonly listen: string;
+  /** How long the response to a request with an idempotency key is stored. */
+  readonly idempotency?: { readonly retentionMs: number };
   /** See `HttpApiOptions.origins`. */
   readonly origins?: readonly string[] | undefined;
   /** See `HttpApiOptions.hosts`. */
@@ -61,6 +65,7 @@ export const apiOptionRows: readonly Option[] = [
   ["--api <address:string>", "HOST:PORT that serves the keys over HTTP; beyond loopback it needs TLS and tokens"],
   ["--api-origins <list:string>", "Origins whose web pages may use the API (CORS): https://HOST,…"],
   ["--api-hosts <list:string>", "More host names for an API on loopback, such as that of a reverse proxy"],
+  ["--api-retention <time:string>", "How long the API remembers an Idempotency-Key; 1h by default"],
 ];
 
 /** The options of nodes that hold keys. */
@@ -86,7 +91,10 @@ export function readNodeSettings(flags: Flags): NodeSettings {
 function readApi(flags: Flags): Pick<NodeSettings, "api"> {
   const listen = flags.text("api");
   const [origins, hosts] = ["apiOrigins", "apiHosts"].map((name) => flags.text(name)?.split(/\s*,\s*/));
-  if (listen !== null) return { api: { listen: readAddress("--api", listen, true), origins, hosts } };
+  const retentionMs = flags.amount("apiRetention", milliseconds, 1_000, maxRetentionMs);
+  const retention = retentionMs === null ? {} : { idempotency: { retentionMs } };
+  if (listen !== null) return { api: { listen: readAddress("--api", listen, true), origins, hosts, ...retention } };
+  if (retentionMs !== null) throw new UsageError("Cannot use --api-retention: --api is missing; add --api HOST:PORT");
   if (origins === undefined && hosts === undefined) return {};
   throw new UsageError("Cannot use --api-origins or --api-hosts: --api is missing; add --api HOST:PORT");
 }
@@ -114,6 +122,7 @@ export function toArguments(settings: NodeSettings): string[] {
     api: api?.listen,
     apiOrigins: api?.origins,
     apiHosts: api?.hosts,
+    apiRetention: withUnit(api?.idempotency?.retentionMs, "ms"),
     maxConnections: settings.maxConnections,
     logFormat: log?.format,
     logLevel: log?.level,
@@ -149,7 +158,7 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 }
 
 /** The options that take a value. The names are in camel case, as in {@link Flags}. */
-const namesWithValue = [...settingNames, "api", "apiOrigins", "apiHosts", "group", "controllers"];
+const namesWithValue = [...settingNames, "api", "apiOrigins", "apiHosts", "apiRetention", "group", "controllers"];
 
 /** Parses flags with `parseArgs`, because a node's process does not load the shell's parser, Cliffy. */
 export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {

@@ -11,10 +11,10 @@ import { checks } from "../../client/checks.ts";
 import { Clerk, type StoreCallsOptions } from "../../client/clerk.ts";
 import { Election } from "../../client/election.ts";
 import { ClerkError, operationError } from "../../client/errors.ts";
-import { hasKey, IdempotencyKeys, type KeyedOperation } from "../../client/idempotency.ts";
+import { hasKey, IdempotencyKeys } from "../../client/idempotency.ts";
 import { KeyCalls } from "../../client/key_calls.ts";
 import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "../../client/lock.ts";
-import { done, type ToResult } from "../../client/results.ts";
+import type { ToResult } from "../../client/results.ts";
 import {
   type CallOptions,
   type ClerkOptions,
@@ -34,8 +34,8 @@ import {
 import { sharedDeadline } from "../../client/shared_time.ts";
 import { wholeMs } from "../../client/ttl.ts";
 import type { Watch, WatchOptions, WatchSource, WatchTarget } from "../../client/watch.ts";
-import { defaultPageKeys, deletedKeysPerCommand, maxManyKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
-import type { Outcome, ReadResult } from "../../state/store.ts";
+import { defaultPageKeys, maxManyKeys, maxTtlMs, minTtlMs } from "../../limits.ts";
+import type { ReadResult } from "../../state/store.ts";
 import type { WatchSelection } from "../../state/watches.ts";
 import {
   type KvAnswer,
@@ -50,7 +50,7 @@ import type { Step } from "../../operations/steps.ts";
 import type { KvStatus } from "../../protocol.ts";
 import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
-import { type ShardConfiguration, shardIn, shardOf, shardsWithPrefix } from "../config.ts";
+import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
 import { tagOf } from "../hash_tags.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRoute } from "./shard_route.ts";
@@ -194,13 +194,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   /** See {@link KeyCalls.deletePrefix}. Each shard deletes its keys separately. */
   override async deletePrefix(prefix: string, options: WriteOptions = {}): Promise<number> {
     checks.deletePrefix.assert("deletePrefix()", options);
-    if (hasKey(options)) {
-      const operation = { kind: "deletePrefix", prefix, limit: deletedKeysPerCommand } as const;
-      await this.#idempotency.execute(operation, options, done, async (keyed, limits, toResult) => {
-        return toResult(await this.#claim(keyed, options, null, limits), keyed, false);
-      });
-    }
-    // Part 0 is the claim.
+    // Release 0.3.0 began with part 1, and a repeat must find its records.
     return await this.#sum(
       prefix,
       { ...options, idempotencyPart: 1 },
@@ -312,18 +306,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     options: WriteOptions,
     toResult: ToResult<Result>,
   ): Promise<Result> {
-    if (hasKey(options)) {
-      return this.#idempotency.execute(operation, options, toResult, async (keyed, rest, convert) => {
-        const limits = sharedDeadline(rest, this.clock, this.#options.timeoutMs);
-        const claimed = await this.#callShard(
-          operations.keysOf(keyed),
-          keyed,
-          limits,
-          (shard) => this.#claim(keyed, options, shard.number, limits),
-        );
-        return claimed === 0 ? await this.execute(keyed, limits, convert) : convert(claimed, keyed, false);
-      });
-    }
+    if (hasKey(options)) return this.#idempotency.execute(operation, options, toResult, this.execute.bind(this));
     const keys = operations.keysOf(operation);
     const leases = leasesOf(operation);
     return this.#callShard(keys, operation, options, (shard, rest) => {
@@ -359,31 +342,6 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
         return this.#shard(shard).watchSource(selection, { shard, isPart: shards.length > 1, setOf });
       });
     });
-  }
-
-  /**
-   * Binds an idempotency key to its request, and returns 0 or the failure. A result is stored in the shard of the data,
-   * `dataShard`, so that shard alone cannot notice that a request for another shard had the same key. Each request
-   * therefore first registers its fingerprint in the shard that the idempotency key itself selects.
-   */
-  async #claim(
-    keyed: KeyedOperation,
-    { idempotencyKey }: WriteOptions,
-    dataShard: number | null,
-    options: CallOptions,
-  ): Promise<Outcome> {
-    const { configuration, rest } = await this.#ready(options);
-    const home = shardOf(idempotencyKey ?? "", configuration.shards.length);
-    if (home === dataShard) return 0;
-    try {
-      return await this.#shard(home).execute({ ...keyed, operations: [] }, rest, (outcome) => outcome);
-    } catch (error) {
-      if (!(error instanceof ClerkError && error.code === "unknown")) throw error;
-      // Whatever became of the claim, the write itself was not sent.
-      const code = options.signal?.aborted ? "aborted" : this.#isClosed ? "closed" : "timeout";
-      const problem = `shard ${home} did not confirm the idempotency key; repeat the call with the same key`;
-      throw new ClerkError(code, `Cannot ${operationText(keyed)}: ${problem}`, { cause: error });
-    }
   }
 
   /**

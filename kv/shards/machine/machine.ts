@@ -102,7 +102,7 @@ import {
   isReplacement,
 } from "../commands.ts";
 import { type GroupResult, refusals } from "./results.ts";
-import { figuresOf } from "./statistics.ts";
+import { figuresOf, sumOfRecordBytes } from "./statistics.ts";
 import { FormerHistories } from "./former_histories.ts";
 import { groupSlices, GroupSnapshotReader } from "./snapshot.ts";
 import {
@@ -212,7 +212,11 @@ export class ShardGroupMachine implements StateMachine<GroupCommand, GroupResult
     const cluster = {
       clusterVersion: () => this.#clusterVersion,
       quotaBytes: () => this.#state.quotaBytes,
-      group: { shardCount, usesAtMost: (kind: Allowance, bytes: number) => coordinationFits(this.#state, kind, bytes) },
+      group: {
+        shardCount,
+        recordBytes: () => sumOfRecordBytes(this.#state),
+        usesAtMost: (kind: Allowance, bytes: number) => coordinationFits(this.#state, kind, bytes),
+      },
     };
     this.#options = { ...options, cluster, shardCount };
   }

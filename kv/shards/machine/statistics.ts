@@ -29,6 +29,11 @@ export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachi
   return { ...sum, ...activity, quotaBytes, hash: hex(high) + hex(low) };
 }
 
+/** Returns the memory of the idempotency records in all served shards. */
+export function sumOfRecordBytes({ serving }: Readonly<GroupState>): number {
+  return serving.values().reduce((sum, { store }) => sum + store.state.idempotency.memoryBytes, 0);
+}
+
 /** Returns the number of sessions in all served shards, and their memory. */
 export function sumOfSessions({ serving }: Readonly<GroupState>): { sessions: number; sessionBytes: number } {
   const sum = { sessions: 0, sessionBytes: 0 };

@@ -19,7 +19,7 @@ const withheld: Refusal = { kind: "unavailable", message: "this node is still de
 /** Returns a backend that consults the machine's preflight, if it has one, about each call to `served`. */
 export function withPreflight<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
-  node: Pick<RaftNode, "readableState">,
+  node: Pick<RaftNode, "readableState" | "appliedIndex" | "isClockChecked">,
 ): Backend<Command, Result, Query, Answer> {
   const { machine, views } = served;
   const withholds = (item: Command | Query | null): boolean =>
@@ -31,6 +31,10 @@ export function withPreflight<Command, Result, Query, Answer>(
       else submitInParts(served, command, entry, callback, timeoutMs);
     },
     read(queries, consistency, callback) {
+      const { role, log } = node.readableState;
+      if (role === "leader" && node.appliedIndex === log.last.index && node.isClockChecked) {
+        machine.preflight?.noteIdle();
+      }
       served.read(queries, consistency, (outcome) => {
         const isWithheld = outcome.kind === "done" && consistency !== "stale" && queries.some(withholds);
         callback(isWithheld ? { kind: "done", answer: withheld } : outcome);

@@ -27,9 +27,18 @@ async function assertRepeatsReplay(
     repeats.push(async () => {
       const again = await other.send(line, body, { ...headers, ...keyed(`"${key}"`) });
       assertEquals([essenceOf(again), again.headers.get("idempotent-replayed")], [essenceOf(first), "true"], line);
-      assertEquals(await other.brief("PUT /v1/kv/another", "1", keyed(key)), "422 idempotencyKeyReused", line);
+      // The store without leases is sharded, and another shard does not know the key.
+      if (hasLeases) {
+        assertEquals(await other.brief("PUT /v1/kv/another", "1", keyed(key)), "422 idempotencyKeyReused", line);
+      }
     });
     return first.json;
+  };
+  /** A renewal is never replayed, so its repeat fails after the release. */
+  const renewAndRelease = async (path: string, failure: string): Promise<void> => {
+    assertEquals(await client.brief(`PUT ${path}`, null, keyed(path)), "204");
+    await send(`DELETE ${path}`);
+    assertEquals(await other.brief(`PUT ${path}`, null, keyed(path)), failure);
   };
   await send("DELETE /v1/kv/a");
   await send("PUT /v1/kv/a", "1", { "if-none-match": "*" });
@@ -47,11 +56,11 @@ async function assertRepeatsReplay(
   for (const [path, body] of [["locks/l", null], ["elections/e", "me"]] as const) {
     const { token } = await send(`POST /v1/${path}?ttl=1h`, body);
     await send(`POST /v1/${path}?wait=1s`, body);
-    for (const method of ["PUT", "DELETE"]) await send(`${method} /v1/${path}?token=${token}`);
+    await renewAndRelease(`/v1/${path}?token=${token}`, "409 lockNotHeld");
   }
   if (hasLeases) {
     const { id } = await send("POST /v1/leases?ttl=1h");
-    for (const method of ["PUT", "DELETE"]) await send(`${method} /v1/leases/${id}`);
+    await renewAndRelease(`/v1/leases/${id}`, "404 unknownLease");
   }
   const missed = routes.filter(({ id, method }) => method !== "GET" && !client.covered.has(id)).map(({ id }) => id);
   assertEquals(missed, hasLeases ? [] : ["grantLease", "renewLease", "revokeLease"]);
@@ -163,3 +172,17 @@ Deno.test("http: a keyed write runs if any ETag of its list matches", () =>
       assertEquals([status, headers.get("etag")], [204, '"3"']);
     }
   }));
+
+Deno.test("http: a request waits for a lock across an outage, with or without a key", async () => {
+  for (const headers of [{}, keyed("k")]) {
+    await withApi({}, async (client, _, simulation) => {
+      await client.send("POST /v1/locks/l?ttl=30s");
+      const waiting = client.send("POST /v1/locks/l?ttl=5s&wait=5m", null, headers);
+      await simulation.sleep(1_000);
+      simulation.network.block("api", "n1");
+      await simulation.sleep(15_000);
+      simulation.network.heal();
+      assertEquals((await waiting).status, 200);
+    });
+  }
+});

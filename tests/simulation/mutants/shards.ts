@@ -395,14 +395,6 @@ const mutants: readonly Omit<Mutant, "swarm">[] = [
     whyItMatters: "a group fetches another group's shard, based on a configuration that the controller has lost",
   },
   {
-    name: "keyed-claim-skipped",
-    origin: "an idempotency key is claimed in the shard that it selects",
-    file: "kv/shards/client/clerk.ts",
-    find: "if (home === dataShard) return 0;",
-    replace: "if (home >= 0) return 0;",
-    whyItMatters: "a request for another shard runs under an idempotency key that is already used",
-  },
-  {
     name: "keyed-results-stay-behind",
     origin: "idempotency keys move with their shard",
     file: "kv/state/idempotency.ts",

@@ -118,8 +118,10 @@ export class ShardClients {
     call[({ done: "ok", unknown: "info", notDone: "fail" } as const)[outcome]]();
     this.ledger.end(token, outcome);
     this.#note(`keyed append ${key} ${token}: ${copies}`);
-    // Another key is probably in another shard.
-    const other = reusesKey && outcome === "done" ? await clerks[0]?.delete(token, options).catch(codeOf) : undefined;
+    // Only the same shard detects a reused idempotency key.
+    const other = reusesKey && outcome === "done"
+      ? await clerks[0]?.transaction({ compare: [{ key, absent: true }] }, options).catch(codeOf)
+      : undefined;
     if (this.#endangered.size > 0 || this.isForfeited(null)) return;
     if (results.size > 1 || copies.includes("idempotencyKeyReused")) {
       throw new Violation("exactly-once", `the copies of append ${key} ${token} got ${copies}`);

@@ -9,7 +9,7 @@ import { configuration, configureAll, Group, transfer } from "../some_groups.ts"
 const keys = Array.from({ length: 12 }, (_, at) => `key ${at}`);
 const codeOf = (error: unknown): string => error instanceof ClerkError ? error.code : String(error);
 
-Deno.test("shards: idempotency keys move with their shards, and are refused for a request in any other shard", () =>
+Deno.test("shards: idempotency keys move with their shards, and are refused for another request in the same shard", () =>
   inWorld({ groups: [1, 2], servers: 1, maxRaftState: 2_000 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -29,11 +29,9 @@ Deno.test("shards: idempotency keys move with their shards, and are refused for 
     world.turnOn(2);
     assertEquals(await runAll(), expected);
     const clerk = world.clerk();
-    for (const idempotencyKey of ["key 0", "key 5", "delete"]) {
-      const codes = await Promise.all(keys.map((key) => clerk.put(key, "", { idempotencyKey }).catch(codeOf)));
-      assertEquals(new Set(codes), new Set(["idempotencyKeyReused"]));
+    for (const key of keys) {
+      assertEquals(await clerk.put(key, "", { idempotencyKey: key }).catch(codeOf), "idempotencyKeyReused");
     }
-    assertEquals(await clerk.deletePrefix("key", { idempotencyKey: "key 3" }).catch(codeOf), "idempotencyKeyReused");
   }));
 
 Deno.test("shards: a leased put with an idempotency key gets its result after the lease has ended", () =>

@@ -1,0 +1,33 @@
+/**
+ * A view of the store without the keys that have expired but are not deleted yet; see `expiries.ts`.
+ *
+ * @module
+ */
+import type { ExpiryTable } from "./expiries.ts";
+import type { Store, StoreEntry } from "./store.ts";
+
+type Entries = Iterable<readonly [key: string, entry: StoreEntry]>;
+
+/** The part of a {@link Store} that reads use. */
+export interface ReadableKeys extends Pick<Store, "read" | "entry"> {
+  readonly entries: {
+    range(from: string, until?: string): Entries;
+    rangeBack(from: string, until?: string): Entries;
+    count(from: string, until?: string): number;
+  };
+}
+
+/** Returns the keys that have not expired by `nowMs`. Ranges and counts take time for each key that they skip. */
+export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number): ReadableKeys {
+  const isLive = (key: string): boolean => !expiries.hasExpired(key, nowMs);
+  const filtered = (entries: Entries): Entries => Iterator.from(entries).filter(([key]) => isLive(key));
+  return {
+    read: (key) => isLive(key) ? store.read(key) : { value: "", version: 0 },
+    entry: (key) => isLive(key) ? store.entry(key) : undefined,
+    entries: {
+      range: (from, until) => filtered(store.entries.range(from, until)),
+      rangeBack: (from, until) => filtered(store.entries.rangeBack(from, until)),
+      count: (from, until) => store.entries.count(from, until) - expiries.countExpiredIn(from, until, nowMs),
+    },
+  };
+}
