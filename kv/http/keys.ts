@@ -70,14 +70,15 @@ function written(version: number | undefined, reply = noContent): Reply {
 
 /** Writes a key, if the request's preconditions hold. */
 export async function putKey(call: Call): Promise<Reply> {
-  const { clerk, name: key, body: value, query: { ttl: ttlMs, lease }, request, once } = call;
+  const { clerk, name: key, body: value, query: { ttl: ttlMs, lease, keepTtl }, request, once } = call;
   if (lease !== undefined) plainClerk(call);
   if (lease !== undefined && ttlMs !== undefined) throw invalid("give either ttl or lease, not both");
-  const put = { kind: "put", key, value, ttlMs, lease } as const;
+  if (keepTtl && (lease ?? ttlMs) !== undefined) throw invalid("keepTtl cannot be combined with ttl or lease");
+  const put = { kind: "put", key, value, ttlMs, lease, keepTtl } as const;
   const tests = testsOfWrite(request);
   if (tests === null) return written(await clerk.write(put, once));
   const [test] = tests;
-  if (lease !== undefined || tests.length !== 1 || !test?.isEqual) return await writeIf(call, tests, put);
+  if (keepTtl || lease !== undefined || tests.length !== 1 || !test?.isEqual) return await writeIf(call, tests, put);
   const result = await clerk.putIfVersion(key, value, test.version, { ttlMs, ...once });
   switch (result.kind) {
     case "ok":

@@ -96,6 +96,7 @@ export const parameterTypes = {
   reverse: boolean,
   values: boolean,
   ttl: duration,
+  keepTtl: boolean,
   wait: duration,
   consistency,
 } as const;

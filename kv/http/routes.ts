@@ -103,7 +103,11 @@ export const routes: readonly Route[] = [{
   method: "PUT",
   path: "/v1/kv/{key}",
   summary: "Write a value",
-  query: { ttl: "Delete the key after this time", lease: "Delete the key when this lease ends" },
+  query: {
+    ttl: "Delete the key after this time",
+    lease: "Delete the key when this lease ends",
+    keepTtl: "Keep the TTL or lease that the key has",
+  },
   headers: ["If-Match", "If-None-Match"],
   body: "Value",
   hasEtag: true,

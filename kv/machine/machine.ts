@@ -18,7 +18,7 @@ import { type Outcome, Store, type StoreOptions } from "../state/store.ts";
 import { WatchRegistry } from "./watch_registry.ts";
 import { WatchHistory, type WatchHistoryOptions } from "../state/watches.ts";
 import type { KvAnswer, SnapshotEntry } from "../operations/answers.ts";
-import { keysAt } from "../operations/lifetime.ts";
+import { hasExpiredKeys, keysAt } from "../operations/lifetime.ts";
 import { execute, type Operation } from "../operations/mod.ts";
 import { boundsOf } from "../operations/pages.ts";
 import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
@@ -106,7 +106,7 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
     const { clock = realClock } = options;
     this.watches = new WatchRegistry({ history: this.history, clock });
     this.waiting = new WaitingGrants(this.#state, clock, new WaitingWatches(this.history, this.watches));
-    this.preflight = new KvPreflight(this.#state);
+    this.preflight = new KvPreflight(this.#state, clock);
   }
 
   /** Replaces the clock. The local clock may be wrong, so a running node uses its `ClusterClock` instead. */
@@ -284,9 +284,11 @@ export class KvMachine implements ServedMachine<Operation, Outcome, KvQuery, KvA
    */
   excerpt(query: KvQuery): Iterable<Uint8Array> | null {
     if (query.kind !== "range") return null;
-    const { store, leases, expiries, table, ttlNowMs } = this.#state;
+    const { store, leases, expiries, table, ttlNowMs, clusterTimeMs } = this.#state;
     const [from, until] = boundsOf(query);
-    const slices = excerptSlices(store.singlePass(from, until), leases.freeze(), expiries.freeze(), ttlNowMs);
+    const expiredByMs = hasExpiredKeys(this.#state, clusterTimeMs) ? clusterTimeMs : 0;
+    const entries = store.singlePass(from, until);
+    const slices = excerptSlices(entries, leases.freeze(), expiries.freeze(), ttlNowMs, expiredByMs);
     return table.size === 0 || from !== "" || until !== undefined ? slices : concatenated(slices, tableSlices(table));
   }
 
@@ -359,12 +361,6 @@ function* concatenated(...parts: readonly Iterable<Uint8Array>[]): Iterable<Uint
   for (const part of parts) yield* part;
 }
 
-/**
- * A write in flight may have renewed a key in time, so reads judge expiry by the time of the applied log. If the log
- * stalls, as on a full disk, they lag behind the clock by at most this many milliseconds.
- */
-const maxExpiryLagMs = 5_000;
-
 /** The state that operations and queries work on. */
 class State implements ReadableState {
   readonly history: WatchHistory;
@@ -385,9 +381,6 @@ class State implements ReadableState {
    * or keys with a TTL.
    */
   #appliedAtMs = 0;
-  /** A cluster time at which no write was in flight. Not replicated. */
-  idleAtMs = 0;
-
   readonly cluster: ClusterSettings;
 
   constructor(history: WatchHistory, options: MachineSettings) {
@@ -414,10 +407,8 @@ class State implements ReadableState {
     return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
   }
 
-  /** Uses {@link nowMs}, which a wall clock that is ahead cannot advance. */
   get live(): ReadableKeys {
-    if (this.expiries.size === 0) return this.store;
-    return keysAt(this, Math.max(this.clusterTimeMs, this.idleAtMs, this.nowMs - maxExpiryLagMs));
+    return keysAt(this, this.clusterTimeMs);
   }
 
   get ttlNowMs(): number {

@@ -4,20 +4,33 @@
  * @module
  */
 import { maxDeletedKeys } from "../limits.ts";
+import type { KvAnswer } from "../operations/answers.ts";
+import { hasExpiredKeys } from "../operations/lifetime.ts";
 import { type Operation, stepsOf, unwrapped } from "../operations/mod.ts";
-import type { KvQuery, ReadableState } from "../operations/queries.ts";
+import { boundsOf } from "../operations/pages.ts";
+import { type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
+import type { Clock } from "../../raft/ports/clock.ts";
 import type { Preflight } from "../../raft/service/served_machine.ts";
 
+/** Maximum number of expired keys that a range may have to skip. That blocks the node for tens of milliseconds. */
+const maxSkippedKeys = 50_000;
+/** The log counts as stalled, as on a full disk, if it has not passed an expiry time after this many milliseconds. */
+const stalledMs = 5_000;
+/** A waiting read checks the log after pauses of 1, 2, … up to this many milliseconds, and then starts over. */
+const maxPauseMs = 20;
+
 /** See {@link Preflight}. */
-export class KvPreflight implements Preflight<Operation, KvQuery> {
-  readonly #state: ReadableState & { idleAtMs: number };
+export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
+  readonly #state: ReadableState;
+  readonly #clock: Clock;
   #term = 0;
   /** The time of the first call in `#term`. */
   #resumedAtMs = 0;
 
-  constructor(state: ReadableState & { idleAtMs: number }) {
+  constructor(state: ReadableState, clock: Clock) {
     this.#state = state;
+    this.#clock = clock;
   }
 
   /** See {@link Preflight}. */
@@ -42,13 +55,69 @@ export class KvPreflight implements Preflight<Operation, KvQuery> {
   }
 
   /** See {@link Preflight}. */
-  noteIdle(): void {
-    if (this.#state.expiries.size > 0) this.#state.idleAtMs = this.#state.ttlNowMs;
+  isTooCostly(item: Operation | KvQuery): boolean {
+    const { expiries, clusterTimeMs } = this.#state;
+    if (!hasExpiredKeys(this.#state, clusterTimeMs)) return false;
+    const inner = item.kind === "idempotent" ? unwrapped(item) : item;
+    return (inner.kind === "txn" ? stepsOf(inner) : [inner]).some((part) =>
+      ("cursor" in part || part.kind === "range" || part.kind === "count") &&
+      expiries.countExpired(clusterTimeMs) > maxSkippedKeys &&
+      expiries.countIn(...boundsOf({ from: "", to: null, ...part })) > maxSkippedKeys
+    );
+  }
+
+  /** See {@link Preflight}. */
+  overdueAtMs(): number | null {
+    if (this.#state.expiries.size === 0) return null;
+    const nowMs = this.#state.ttlNowMs;
+    return this.#isLogBehind(nowMs) ? nowMs : null;
+  }
+
+  /** See {@link Preflight}. */
+  isOutdated(query: KvQuery, answer: KvAnswer, atMs: number): boolean {
+    const { expiries, clusterTimeMs, ttlNowMs } = this.#state;
+    // A clock that was unchecked may have been set back since.
+    const byMs = Math.min(atMs, ttlNowMs);
+    const isOverdue = (key: string): boolean =>
+      expiries.hasExpired(key, byMs) && !expiries.hasExpired(key, clusterTimeMs);
+    switch (query.kind) {
+      case "get":
+      case "getMany":
+      case "ttl":
+        return queries.keysOf(query).some(isOverdue);
+      case "count": {
+        const bounds = boundsOf(query);
+        if (Math.min(expiries.countIn(...bounds), expiries.countExpired(byMs)) > maxSkippedKeys) return true;
+        return expiries.countExpiredIn(...bounds, byMs) > expiries.countExpiredIn(...bounds, clusterTimeMs);
+      }
+      case "range":
+      case "list":
+        return "kind" in answer && answer.kind === "range" && answer.entries.some(({ key }) => isOverdue(key));
+      default:
+        // This includes the pages of an export, which must work on a full disk.
+        return false;
+    }
+  }
+
+  /** See {@link Preflight}. The leader's cleanup advances the log, unless a client's write does so first. */
+  awaitLog(atMs: number, retry: () => void): boolean {
+    if (this.#isLogBehind(this.#state.ttlNowMs - stalledMs)) return false;
+    const pause = (ms: number): void => {
+      this.#clock.after(ms, () => ms < maxPauseMs && this.#isLogBehind(atMs) ? pause(ms + 1) : retry());
+    };
+    pause(1);
+    return true;
+  }
+
+  /** Whether a TTL ends between the time of the applied log and `atMs`. */
+  #isLogBehind(atMs: number): boolean {
+    const { expiries, clusterTimeMs } = this.#state;
+    return hasExpiredKeys(this.#state, atMs) && expiries.countExpired(atMs) > expiries.countExpired(clusterTimeMs);
   }
 
   /**
-   * After a restart, a restore or a shard move, only the wall clock shows which keys have expired meanwhile. It may be
-   * unchecked, so it must not hide them. Calls that could see such a key wait until the leader has deleted it.
+   * After a restart, a restore or a shard move, calls that could see a key that expired meanwhile wait until the leader
+   * has deleted it. Below cluster version 9 nothing else hides such a key, and a shard may come from a newer group.
    */
   withholds(item: Operation | KvQuery, term: number): boolean {
     const { expiries } = this.#state;

@@ -156,12 +156,19 @@ export function* excerptSlices(
   { numbers, byKey }: FrozenLeases,
   expiries: FrozenExpiries,
   nowMs: number,
+  expiredByMs = 0,
 ): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   const ttlsMs = new Map<number | undefined, number | undefined>();
   for (let at = 0; at < numbers.length; at += 3) ttlsMs.set(numbers[at], numbers[at + 1]);
-  yield* entrySlices(writer, entries, (batch) => {
+  let skipped = 0;
+  const live = expiredByMs === 0 ? entries : Iterator.from(entries).filter(([key]) => {
+    const isLive = (expiries.expiryOf(key) || Infinity) > expiredByMs;
+    if (!isLive) skipped++;
+    return isLive;
+  });
+  yield* entrySlices(writer, live, (batch) => {
     const ttls = byKey.size + expiries.size === 0 ? [] : batch.flatMap(([key]) => {
       const expiresAtMs = expiries.expiryOf(key);
       const ttlMs = expiresAtMs === 0 ? ttlsMs.get(byKey.get(key)) : remainingMsOf(expiresAtMs, nowMs);
@@ -169,7 +176,7 @@ export function* excerptSlices(
     });
     return ttls.length > 0 ? [ttlsFrame, ttls] : null;
   });
-  yield frameOf(writer, () => writer.value([lastFrame, entries.size]));
+  yield frameOf(writer, () => writer.value([lastFrame, entries.size - skipped]));
   yield endFrame;
 }
 
@@ -179,7 +186,7 @@ export function* excerptSlices(
  */
 function* entrySlices(
   writer: CborWriter,
-  entries: SinglePass<StoreEntry>,
+  entries: Iterable<readonly [string, StoreEntry]>,
   preludeOf: (batch: readonly (readonly [string, StoreEntry])[]) => CborValue,
 ): IterableIterator<Uint8Array> {
   let batch: (readonly [string, StoreEntry])[] = [];

@@ -4,7 +4,7 @@
  * @module
  */
 import { largestNumber, maxDeletedKeys } from "../limits.ts";
-import { bytesToSet, lifetimeOf, permanent, setLifetime, withLifetime } from "./lifetime.ts";
+import { bytesToSet, hasExpiredKeys, lifetimeOf, permanent, setLifetime, withLifetime } from "./lifetime.ts";
 import { key, lease, type OperationDefinition, prefix, value, version } from "./operation.ts";
 import type { Value } from "../values.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
@@ -124,8 +124,16 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
     prefix: io.text(it.prefix, prefix),
     limit: io.integer(it.limit, limit),
   }),
-  apply: (state, it) =>
-    state.store.deletePrefix(it.prefix, it.limit, (deleted) => setLifetime(state, deleted, permanent)),
+  apply(state, it, { clusterTimeMs }) {
+    const hasExpired = hasExpiredKeys(state, clusterTimeMs);
+    let expired = 0;
+    const deleted = state.store.deletePrefix(it.prefix, it.limit, (key) => {
+      if (hasExpired && state.expiries.hasExpired(key, clusterTimeMs)) expired++;
+      setLifetime(state, key, permanent);
+    });
+    // Clients go on only after a full batch, so that one must count its expired keys.
+    return typeof deleted === "number" && deleted < it.limit ? deleted - expired : deleted;
+  },
 };
 
 /** Adds `by` to the decimal integer that a key holds; a missing key counts as 0. Returns the sum. */

@@ -4,6 +4,8 @@
  * Invariants:
  * 1. **An expired key is missing.** Reads skip it (`live_keys.ts`), and a command that names it deletes it first.
  *    Otherwise `expireKeys` deletes it; watches see the deletion. Before cluster version 9, it is served until then.
+ *    Only the time of the applied log counts. By any clock, a renewal in flight or a new leader could bring the key
+ *    back. So a read that finds a key whose TTL has ended since then waits for the log (`kv/machine/preflight.ts`).
  * 2. **A TTL ends at a cluster time**, the wall-clock timestamp that log entries carry, so downtime counts. Before
  *    cluster version 8, a jump of cluster time postpones all expiry times, as it does for leases.
  * 3. **A key in this table exists, and has no lease.** Every operation that deletes a key or replaces its value also
@@ -95,9 +97,14 @@ export class ExpiryTable {
     return expiresAtMs !== 0 && expiresAtMs <= nowMs;
   }
 
+  /** Counts the keys in a range that have a TTL. */
+  countIn(from: string, until: string | undefined): number {
+    return this.#byKey.count(from, until);
+  }
+
   /** Counts the expired keys in a range. Visits the range's TTLs or all expired keys, whichever are fewer. */
   countExpiredIn(from: string, until: string | undefined, nowMs: number): number {
-    const [inRange, expired] = [this.#byKey.count(from, until), this.countExpired(nowMs)];
+    const [inRange, expired] = [this.countIn(from, until), this.countExpired(nowMs)];
     if (inRange === this.size || expired === this.size) return Math.min(inRange, expired);
     const dueMs = nowMs - this.#offsetMs;
     let count = 0;

@@ -115,11 +115,17 @@ export interface Waiter<Answer> {
 }
 
 /** What a node asks its machine before it serves a call. The answers may differ between nodes. */
-export interface Preflight<Command, Query> {
+export interface Preflight<Command, Query, Answer> {
   /** Estimates how many items a command will visit, beyond those that it carries. */
   costOf(command: Command): number;
-  /** Called before a read at a leader with a checked clock and a fully applied log: no earlier timestamp follows. */
-  noteIdle(): void;
+  /** Whether a call must be retried later, because it would have to skip too much that has expired. */
+  isTooCostly(item: Command | Query): boolean;
+  /** Returns the current time if something has expired by the clock, but not yet by the applied log; otherwise null. */
+  overdueAtMs(): number | null;
+  /** Whether an answer shows something that had expired by `atMs`. */
+  isOutdated(query: Query, answer: Answer, atMs: number): boolean;
+  /** Calls `retry` once the log has caught up with `atMs`, or after a while. Returns false instead if it is stalled. */
+  awaitLog(atMs: number, retry: () => void): boolean;
   /** Whether a call must be retried later, because the state has yet to catch up with the time. */
   withholds(item: Command | Query, term: number): boolean;
 }
@@ -220,7 +226,7 @@ export interface ServedMachine<Command, Result, Query, Answer> {
    *
    * @internal
    */
-  readonly preflight?: Preflight<Command, Query> | undefined;
+  readonly preflight?: Preflight<Command, Query, Answer> | undefined;
   /** Executes a command. Synchronous. */
   apply(command: Command, context: CommandContext): Result;
   /**

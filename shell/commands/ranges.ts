@@ -9,7 +9,6 @@ import { type Flags, jsonOption, wideOption } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import {
   cut,
-  findLeader,
   palette,
   renderBytes,
   renderField,
@@ -17,8 +16,9 @@ import {
   renderPair,
   renderTable,
   renderValue,
+  type ServerReport,
 } from "../common/render.ts";
-import { call, columnsFor, type ShellCommand, type ShellContext } from "../common/session.ts";
+import { askServer, call, columnsFor, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The commands that read several keys. */
 export const rangeCommands: readonly ShellCommand[] = [
@@ -213,14 +213,13 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
   const isTable = output.isTerminal && !flags.isSet("json");
   const shown = sizes.slice(0, flags.integer("limit", 1) ?? (isTable ? terminalSizes : Infinity));
   if (flags.isSet("json")) return shown.forEach((size) => output.result(JSON.stringify(size)));
+  const recordBytes = prefix === "" ? await idempotencyBytes(context) : 0;
+  if (recordBytes > 0) output.note(`Idempotency records take ${renderBytes(recordBytes)}`);
   if (!isTable) {
     return shown.forEach(({ prefix, keys, bytes }) =>
       output.result([renderField(prefix, /[\n\t]/), keys, bytes].join("\t"))
     );
   }
-  const reports = prefix === "" ? await context.askServers(context.signal, 500) : [];
-  const recordBytes = findLeader(reports)?.idempotencyBytes;
-  if (recordBytes !== undefined) output.note(`Idempotency records take ${renderBytes(recordBytes)}`);
   if (sizes.length === 0) return output.note("No keys");
   const sum = (field: "keys" | "bytes"): number => sizes.reduce((total, size) => total + size[field], 0);
   const allBytes = sum("bytes");
@@ -237,4 +236,16 @@ async function printSizes(context: ShellContext, flags: Flags): Promise<void> {
       rest === 0 ? "" : `; ${rest} more ${rest === 1 ? "prefix is" : "prefixes are"} not shown (see --limit)`
     }`,
   );
+}
+
+/** Returns the memory of the idempotency records, as far as a server of each group reports it promptly. */
+async function idempotencyBytes({ clerk, signal, askServers }: ShellContext): Promise<number> {
+  const timeoutMs = 500;
+  const ask = (servers: readonly string[]): Promise<ServerReport[]> =>
+    Promise.all(servers.map((address) => askServer(clerk, address, signal, timeoutMs)));
+  const groups = "configuration" in clerk
+    ? await clerk.configuration({ signal, timeoutMs }).then(({ groups }) => [...groups.values()].map(ask), () => [])
+    : [askServers(signal, timeoutMs)];
+  const bytesOf = (report: ServerReport): number => report.kind === "up" ? report.idempotencyBytes ?? 0 : 0;
+  return (await Promise.all(groups)).reduce((sum, reports) => sum + Math.max(0, ...reports.map(bytesOf)), 0);
 }

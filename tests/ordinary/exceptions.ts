@@ -32,16 +32,4 @@ export const exceptions: readonly Exception[] = [
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
   },
   { cells: /^ttls\//, checks: /^twin bytes$/, factor: 1.15, reason: "Opening those sessions takes log entries." },
-  {
-    cells: /^keyed\//,
-    checks: /^twin bytes$/,
-    factor: 1.5,
-    reason: "A keyed write first claims its idempotency key in a second shard, to detect reuse across shards.",
-  },
-  {
-    cells: /^keyed\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
-    checks: /^twin p99 put$/,
-    factor: 5,
-    reason: "It waits for up to three commits (session, claim and write), each of which may queue behind an fsync.",
-  },
 ];

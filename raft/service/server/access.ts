@@ -42,7 +42,7 @@ export interface AccessOptions<Command, Result, Query, Answer> {
   /** The node. */
   readonly node: Pick<
     RaftNode,
-    "id" | "state" | "leader" | "activeLeader" | "isElecting" | "appliedIndex" | "readableState" | "isClockChecked"
+    "id" | "state" | "leader" | "activeLeader" | "isElecting" | "appliedIndex" | "readableState"
   >;
   /**
    * The rights that queries and commands require. Null means that no right is required. Defaults to `read` and `write`.

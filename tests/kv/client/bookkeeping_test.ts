@@ -1,9 +1,10 @@
 /** No call depends on the cleanup of expired keys, or on the idempotency records of other calls. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { KeyCalls } from "../../../kv/client/key_calls.ts";
-import { withApi } from "../http/client.ts";
+import { assertSteps, withApi } from "../http/client.ts";
 import { inWorld } from "../shards/in_world.ts";
+import { palette, renderStatus } from "../../../shell/common/render.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 
 async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
@@ -13,6 +14,7 @@ async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
     () => clerk.expire("k", 60_000),
     () => clerk.count(),
     async () => (await clerk.range({ reverse: true })).entries.length,
+    () => clerk.deletePrefix("k"),
     () => clerk.increment("k"),
   ];
   const results = [];
@@ -22,7 +24,7 @@ async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
     await sleep(clerk.clock, 501);
     results.push(await call());
   }
-  assertEquals(results, ["", false, 1, 1, 1]);
+  assertEquals(results, ["", false, 1, 1, 0, 1]);
 }
 
 Deno.test("an expired key is missing before its cleanup", () =>
@@ -32,6 +34,37 @@ Deno.test("shards: an expired key is missing before its cleanup", () =>
   inWorld({ groups: [1], servers: 1 }, async (world) => {
     await world.controller().join(world.groups(1));
     await assertExpiredKeysAreMissing(world.clerk());
+  }));
+
+Deno.test("a key whose renewal is stalled is never reported missing, and other reads go on", () =>
+  withApi({}, async (_, cluster, simulation) => {
+    const [writer, reader, other] = [cluster.client(), cluster.client(), cluster.client()];
+    await writer.put("live", "here", { ttlMs: 60_000 });
+    await writer.put("k", "v", { ttlMs: 500 });
+    const { disk } = simulation.process("n1");
+    const { profile } = disk;
+    disk.profile = { ...profile, sync: { minMs: 8_000, maxMs: 8_000 } };
+    const renewal = writer.expire("k", 60_000, { timeoutMs: 60_000 });
+    await simulation.sleep(600);
+    disk.profile = profile;
+    const early = reader.get("k", { timeoutMs: 60_000 });
+    assertEquals(await other.get("live", { timeoutMs: 100 }), "here");
+    assertEquals(await other.count({ prefix: "live", timeoutMs: 100 }), 1);
+    assertEquals(await other.get("k", { consistency: "stale", timeoutMs: 100 }), "v");
+    await simulation.sleep(6_000);
+    assertEquals(await Promise.all([early, other.get("k", { timeoutMs: 60_000 }), renewal]), ["v", "v", true]);
+  }));
+
+Deno.test("http: a PUT with keepTtl keeps the TTL", () =>
+  withApi({}, async (client, cluster) => {
+    await assertSteps(client, [
+      ["PUT /v1/kv/k?ttl=1h", "204", "a"],
+      ["PUT /v1/kv/k?keepTtl=true", "204", "b"],
+      ["PUT /v1/kv/k?keepTtl=true", "204", "c", { "if-match": '"2"' }],
+      ["PUT /v1/kv/k?keepTtl=true", "412 versionMismatch", "d", { "if-match": '"2"' }],
+      ["PUT /v1/kv/k?keepTtl=true&ttl=1s", "400 invalid", "e"],
+    ]);
+    assert(await cluster.client().ttl("k") !== null);
   }));
 
 Deno.test("idempotency records survive a rolling upgrade, and then leave space for other writes", () =>
@@ -49,6 +82,9 @@ Deno.test("idempotency records survive a rolling upgrade, and then leave space f
       for (let n = 0; n < 100; n++) await clerk.update("k", () => "x".repeat(30_000), { idempotencyKey: `${n}` });
     };
     assertEquals((await assertRejects(fill, ClerkError, "idempotency records")).code, "storeFull");
+    const [address = ""] = cluster.addresses;
+    const report = { ...await clerk.status(address), kind: "up", address } as const;
+    assertMatch(renderStatus([report], palette(false), 300), /% \(idempotency [78]\d\.\d %\)/);
     await clerk.put("other", "x".repeat(100_000));
     assertEquals(await Promise.all(ids.map((id) => clerk.increment("n", 1, { idempotencyKey: id }))), [1, 2, 3]);
   }));

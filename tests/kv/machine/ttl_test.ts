@@ -8,6 +8,7 @@ import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/table.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { realClock } from "../../../raft/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** A state machine that starts with one lease, whose id is 1. Its quota counts memory use, not encoded sizes. */
@@ -210,6 +211,50 @@ Deno.test("TTL: a key that is overdue within a term is served, and withheld agai
   replica.nowMs += 10;
   replica.run({ kind: "put", key: "other", value: "" });
   assertEquals([withholds(1), withholds(2)], [false, true]);
+});
+
+Deno.test("TTL: a clock that is ahead hides no key, and delays its reads only until it is corrected", () => {
+  const replica = new Replica(put("a", 10));
+  const { machine } = replica;
+  machine.usesVersion(9);
+  let aheadMs = 3_600_000;
+  machine.clock = { ...realClock, monotonicMs: () => aheadMs, wallMs: () => replica.nowMs + aheadMs };
+  const get = { kind: "get", key: "a" } as const;
+  const atMs = machine.preflight.overdueAtMs() ?? 0;
+  assertEquals(machine.state.live.read("a").version, 1);
+  assert(machine.preflight.isOutdated(get, machine.query(get), atMs));
+  assert(!machine.preflight.awaitLog(atMs, () => {}));
+  aheadMs = 0;
+  assert(!machine.preflight.isOutdated(get, machine.query(get), atMs));
+  assertEquals(machine.preflight.overdueAtMs(), null);
+});
+
+Deno.test("TTL: an export skips a mass of expired keys, and a range over them waits for their cleanup", async () => {
+  const replica = new Replica();
+  const { machine } = replica;
+  for (let n = 0; n <= 50_000; n++) replica.run(put(`a${n}`, 10));
+  replica.nowMs += 10;
+  replica.run(put("b", 10));
+  const all = {
+    kind: "range",
+    prefix: "",
+    cursor: null,
+    limit: 1,
+    keysOnly: false,
+    from: "",
+    to: null,
+    reverse: false,
+  } as const;
+  const txn = { kind: "txn", comparisons: [], then: [all], else: [], hasFallback: false } as const;
+  const costly = (): boolean[] =>
+    [all, txn, { ...all, prefix: "b" }].map((item) => machine.preflight.isTooCostly(item));
+  assertEquals(costly(), [false, false, false]);
+  machine.usesVersion(9);
+  assertEquals(costly(), [true, true, false]);
+  const exported = await Array.fromAsync(entriesIn(ReadableStream.from(machine.excerpt(all) ?? [])));
+  assertEquals(exported.map(({ key }) => key), ["b"]);
+  replica.expireAfter(0, 1);
+  assertEquals(costly(), [false, false, false]);
 });
 
 Deno.test("expiry: each TTL, lease, leased key, lock and waiter counts towards the size of the next batch", () => {

@@ -52,7 +52,7 @@ Deno.test("nodeFromEnv: variables have the units, quotes and comments that balsa
 Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
   const flags = [...nodeCommand.options ?? [], ...identityOptions].map(([flag]) => flag.slice(2).split(" ")[0]);
   // These are not options of a node: `--check` is a mode of the command, and a program mounts the HTTP API itself.
-  const commandOnly = ["check", "api", "api-hosts", "api-origins"];
+  const commandOnly = ["check", "api", "api-hosts", "api-origins", "api-retention"];
   assertEquals(flags.sort(), [...settingNames.map(dashed), "insecure", "token", ...commandOnly].sort());
 });
 

@@ -140,6 +140,14 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   });
 });
 
+Deno.test("sizes mentions idempotency records if there are any", async () => {
+  await withLines(false, async (run) => {
+    assertEquals((await run("sizes")).notes, "");
+    await run("put k v --idempotency-key once");
+    assertMatch((await run("sizes")).notes, /^Idempotency records take \d+ B/);
+  });
+});
+
 Deno.test("put and cas keep a TTL with --keep-ttl", async () => {
   await withLines(false, async (run) => {
     const codes = [];
