@@ -60,7 +60,7 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
     if (!hasExpiredKeys(this.#state, clusterTimeMs)) return false;
     const inner = item.kind === "idempotent" ? unwrapped(item) : item;
     return (inner.kind === "txn" ? stepsOf(inner) : [inner]).some((part) =>
-      ("cursor" in part || part.kind === "range" || part.kind === "count") &&
+      ("cursor" in part || part.kind === "count") &&
       expiries.countExpired(clusterTimeMs) > maxSkippedKeys &&
       expiries.countIn(...boundsOf({ from: "", to: null, ...part })) > maxSkippedKeys
     );

@@ -244,7 +244,7 @@ async function idempotencyBytes({ clerk, signal, askServers }: ShellContext): Pr
   const ask = (servers: readonly string[]): Promise<ServerReport[]> =>
     Promise.all(servers.map((address) => askServer(clerk, address, signal, timeoutMs)));
   const groups = "configuration" in clerk
-    ? await clerk.configuration({ signal, timeoutMs }).then(({ groups }) => [...groups.values()].map(ask), () => [])
+    ? await clerk.configuration({ signal, timeoutMs }).then(({ groups }) => Object.values(groups).map(ask), () => [])
     : [askServers(signal, timeoutMs)];
   const bytesOf = (report: ServerReport): number => report.kind === "up" ? report.idempotencyBytes ?? 0 : 0;
   return (await Promise.all(groups)).reduce((sum, reports) => sum + Math.max(0, ...reports.map(bytesOf)), 0);

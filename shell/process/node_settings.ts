@@ -15,7 +15,7 @@ import {
   type ServerSettings,
   settingNames,
 } from "../../raft/internal.ts";
-import { maxRetentionMs } from "../../kv/limits.ts";
+import { maxRetentionMs } from "../../kv/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
 import { runScript } from "../scripts.ts";

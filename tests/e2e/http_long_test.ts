@@ -79,6 +79,15 @@ Deno.test("api: with TLS, a request without a token does not get the node's righ
   assertEquals(await curl("--cacert", tls.ca, "-w%{http_code}", "-o/dev/null", `${node.apiUrl}/openapi.json`), "200");
 });
 
+Deno.test("api: a node forgets an idempotency key after its retention time", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const api = { ...local, idempotency: { retentionMs: 1 } };
+  const node = cleanup.use(await startWithApi(api, { ...single, dataDir: await directoryIn(cleanup) }, KvServer.start));
+  const put = (value: string) => curl("-XPUT", `-d${value}`, "-HIdempotency-Key: k", `${node.apiUrl}/v1/kv/a`);
+  assertEquals(await put("1"), "");
+  await until("the key is free for another request", async () => await put("2") === "");
+});
+
 Deno.test("api: listening beyond loopback requires TLS or the option insecure", () => {
   const [api, options] = [{ listen: "0.0.0.0:7091" }, { ...single, dataDir: "unused" }];
   assertThrows(() => checkApi(api, options), NodeOptionsError, "without TLS");

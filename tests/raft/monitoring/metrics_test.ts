@@ -84,11 +84,12 @@ Deno.test("recent durations: percentiles are accurate to 10 % and cover the last
 Deno.test("metrics: each statistic of the state is reported by its own gauge", () => {
   const metrics = new NodeMetrics();
   const statistics = { keys: 1, openKvKeys: 2, storeBytes: 3, quotaBytes: 4, fitBytes: 5, sessions: 6 };
-  metrics.onRead((instruments) => setStateGauges(instruments, statistics));
-  assertEquals(prometheusText(metrics.read()).match(/^balsa_(?:store|openkv|sessions).*/gm), [
+  metrics.onRead((instruments) => setStateGauges(instruments, { ...statistics, idempotencyBytes: 7 }));
+  assertEquals(prometheusText(metrics.read()).match(/^balsa_(?:store|idempotency|openkv|sessions).*/gm), [
     "balsa_store_keys 1",
     "balsa_openkv_keys 2",
     "balsa_store_size_bytes 3",
+    "balsa_idempotency_size_bytes 7",
     "balsa_store_quota_bytes 4",
     "balsa_store_memory_bytes 5",
     "balsa_sessions 6",

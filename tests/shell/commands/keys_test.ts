@@ -4,7 +4,7 @@ import { commandsFor, keyCommands } from "../../../shell/commands/table.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { complete } from "../../../shell/repl/repl.ts";
 import { FakeCluster } from "../../kv/fake_cluster.ts";
-import { fakeContext } from "../fakes.ts";
+import { fakeContext, someLeader } from "../fakes.ts";
 
 /** Passes `body` a function that runs a REPL line and returns its exit code and output. */
 async function withLines(
@@ -141,11 +141,13 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
 });
 
 Deno.test("sizes mentions idempotency records if there are any", async () => {
-  await withLines(false, async (run) => {
-    assertEquals((await run("sizes")).notes, "");
-    await run("put k v --idempotency-key once");
-    assertMatch((await run("sizes")).notes, /^Idempotency records take \d+ B/);
-  });
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  for (const [idempotencyBytes, notes] of [[0, []], [300, ["Idempotency records take 300 B"]]] as const) {
+    const { context, output } = fakeContext({ clerk, reports: [{ ...someLeader, idempotencyBytes }] });
+    await new LineRunner(context).run("sizes");
+    assertEquals(output.notes, [...notes]);
+  }
 });
 
 Deno.test("put and cas keep a TTL with --keep-ttl", async () => {

@@ -11,6 +11,7 @@ const node = { id: "n1", listen: "127.0.0.1:1", dataDir: "-a dir,with=signs", cl
 const allSettings: readonly NodeSettings[] = [
   { ...node, peers: { n1: "127.0.0.1:1", n2: "[::1]:2" } },
   { ...node, join: ["127.0.0.1:2", "host:3"], isInsecure: true },
+  { ...node, join: ["host:3"], api: { listen: "127.0.0.1:4", idempotency: { retentionMs: 300_000 } } },
   { ...node, join: ["host:3"], backups: { directory: "b c", everyMs: 86_400_000, keep: 7 } },
   {
     ...node,
@@ -36,6 +37,7 @@ const usageErrors: readonly (readonly [args: string, message: string])[] = [
   ["--id n1 --listen 127.0.0.1:1 --data d --peers n1=a:1 --join a:1", "both --peers and --join"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a", `Cannot read --join "a"`],
   ["--id n1 --listen 127.0.0.1:1 --data d --frobnicate", "--frobnicate"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --api-retention 5m", "--api is missing"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --tls-key k", "without --tls-cert and --tls-ca"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backup-keep 7", "--backups is missing"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-keep 0", 'Cannot read --backup-keep "0"'],

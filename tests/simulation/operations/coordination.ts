@@ -184,7 +184,6 @@ export function lock(client: Client): Promise<void> {
 export function election(client: Client): Promise<void> {
   const { args, clerk, random } = client;
   const election = clerk.election(client.prefix + random.pick(["", "📁\0"]), { leaseMs: longMs });
-  args.needsAllKeys();
   return client.call(() => election.campaign(""), async (won) => {
     await using leadership = won;
     const [{ token }, value] = [leadership, args.string()];
