@@ -41,7 +41,7 @@ export {
   type WatchTarget,
 } from "./mod.ts";
 export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";
-export { maxKeyBytes, maxKeyTtlMs, maxRetentionMs, maxTtlMs, minTtlMs } from "./limits.ts";
+export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, minTtlMs } from "./limits.ts";
 export { describeQuota } from "./server/quota.ts";
 export { type PastKeys, pastKeysIn } from "./past_keys.ts";
 export { backupGroup, groupOfCluster } from "./shards/config.ts";

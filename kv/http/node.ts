@@ -14,7 +14,7 @@ import type { Reply } from "./replies.ts";
 import { type Incoming, splitUrl } from "./request.ts";
 import { stalledMs } from "./watch.ts";
 import { KvServer, type KvServerOptions } from "../kv_server.ts";
-import { maxKeyBytes } from "../limits.ts";
+import { maxKeyBytes, maxRetentionMs } from "../limits.ts";
 import { controllerClusterName } from "../shards/config.ts";
 import type { Tell } from "../../raft/mod.ts";
 import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
@@ -72,6 +72,9 @@ export function checkApi(api: NodeApiOptions, { tls, insecure, listen, http }: K
       `Cannot serve the API on ${api.listen}: without TLS and access tokens, any program that reaches the port could ` +
         "read and write; give the node a certificate, use a loopback address, or set `insecure` if the network is trusted",
     );
+  }
+  if ((api.idempotency?.retentionMs ?? 0) > maxRetentionMs) {
+    throw new NodeOptionsError(`Cannot use this --api-retention: give at most ${maxRetentionMs / 86_400_000}d`);
   }
   try {
     checkSites(api);

@@ -15,7 +15,6 @@ import {
   type ServerSettings,
   settingNames,
 } from "../../raft/internal.ts";
-import { maxRetentionMs } from "../../kv/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
 import { runScript } from "../scripts.ts";
@@ -91,7 +90,7 @@ export function readNodeSettings(flags: Flags): NodeSettings {
 function readApi(flags: Flags): Pick<NodeSettings, "api"> {
   const listen = flags.text("api");
   const [origins, hosts] = ["apiOrigins", "apiHosts"].map((name) => flags.text(name)?.split(/\s*,\s*/));
-  const retentionMs = flags.amount("apiRetention", milliseconds, 1_000, maxRetentionMs);
+  const retentionMs = flags.amount("apiRetention", milliseconds, 1_000, Infinity);
   const retention = retentionMs === null ? {} : { idempotency: { retentionMs } };
   if (listen !== null) return { api: { listen: readAddress("--api", listen, true), origins, hosts, ...retention } };
   if (retentionMs !== null) throw new UsageError("Cannot use --api-retention: --api is missing; add --api HOST:PORT");

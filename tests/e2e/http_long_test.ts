@@ -86,6 +86,8 @@ Deno.test("api: a node forgets an idempotency key after its retention time", asy
   const put = (value: string) => curl("-XPUT", `-d${value}`, "-HIdempotency-Key: k", `${node.apiUrl}/v1/kv/a`);
   assertEquals(await put("1"), "");
   await until("the key is free for another request", async () => await put("2") === "");
+  const tooLong = { ...local, idempotency: { retentionMs: 32 * 86_400_000 } };
+  assertThrows(() => checkApi(tooLong, { ...single, dataDir: "unused" }), NodeOptionsError, "at most 31d");
 });
 
 Deno.test("api: listening beyond loopback requires TLS or the option insecure", () => {
