@@ -277,8 +277,10 @@ export class WatchSet {
     if (answer === null) return this.disable(fallbackMs);
     this.#scheduleSending();
     // After a missing answer, this one's progress could skip the changes that were in it.
-    if (answer.isKnown && sequence === series.answered++) this.#apply(answer, sequence);
-    else this.#endSeries();
+    if (answer.isKnown && sequence === series.answered++) return this.#apply(answer, sequence);
+    this.#endSeries();
+    // The route may now lead to another group, where this set and that group's would replace each other for ever.
+    if (this.#stayingMember === undefined) this.disable(0);
   }
 
   #apply({ readings, progress }: WatchSetAnswer, sequence: number): void {

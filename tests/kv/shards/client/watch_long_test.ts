@@ -255,3 +255,27 @@ Deno.test("shards: a prefix watch downloads a large change once, also if that ou
     assert(simulation.network.bytesSent(server, watcher) < 1_100_000);
   }, { framing: false });
 });
+
+Deno.test("shards: a watch whose consumer has paused during a move does not displace the others' poll", async () => {
+  await inWorld({ groups: [1, 2], servers: 1, shardCount: 2, maxRaftState: 2 ** 20 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const [clerk, watcher] = [world.clerk(), world.clientNames.at(-1)];
+    const [prompt, paused] = [clerk.watch({ prefix: "" }), clerk.watch({ prefix: "" })];
+    await Promise.all([prompt.started, paused.started]);
+    const events = [nextEvents(prompt, 1)];
+    await controller.join(world.groups(2));
+    await world.settled(numberOf(await controller.leave([1])), [1, 2]);
+    await simulation.sleep(6_000); // The prompt watch's own polls end, and it joins the set of group 2.
+    let requests = 0;
+    simulation.network.intercept(({ from }) => {
+      if (from === watcher) requests++;
+      return null;
+    });
+    events.push(nextEvents(paused, 1));
+    await simulation.sleep(500);
+    assert(requests < 10, `${requests} requests`);
+    await world.clerk().put("a", "1");
+    assertEquals(await Promise.all(events), [["a=1"], ["a=1"]]);
+  });
+});
