@@ -210,7 +210,8 @@ export class Outbox {
       this.#windowBytes = Math.min(maxWindowBytes, Math.max(this.#windowBytes, fittingBytes));
     } else if (number > this.#lastPingBeforeShrink) {
       const hasShrunk = this.#windowBytes <= Math.max(minWindowBytes, this.#timelyWindowBytes / 2);
-      if (hasShrunk && atMs >= this.#nextProbeMs) {
+      // Draining delays messages, which is worthwhile only if the window holds some back.
+      if (isFull && hasShrunk && atMs >= this.#nextProbeMs) {
         this.#ping();
         this.#probe = { step: "draining", ping: this.#lastPing };
       } else this.#windowBytes = Math.max(minWindowBytes, this.#windowBytes * Math.max(1 / maxChange, goalMs / tookMs));
