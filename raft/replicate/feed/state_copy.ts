@@ -42,6 +42,13 @@ const thresholds = defineThresholds("stateCopy", {
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
+/**
+ * A query for changes is overdue after twice the latency of a small answer, plus this many milliseconds. It is then
+ * probably a large download, which each further query would repeat.
+ */
+const overdueMs = 200;
+const smallAnswerBytes = 16 * 1024;
+
 type FeedClient = Pick<ServiceClient<unknown, unknown, FeedQuery, FeedAnswer>, "read" | "wait">;
 type Settings = Pick<ClientSettings, "clock" | "random" | "timeoutMs">;
 
@@ -84,7 +91,14 @@ export class StateCopy {
   #completed = 0;
   /** Whether a caller is requesting the chunks of the load. */
   #isLoading = false;
-  /** Wakes the callers that are backing off or waiting for the load. */
+  /** When each unanswered query of {@link update} becomes overdue, in monotonic milliseconds, by its number. */
+  readonly #queries = new Map<number, number>();
+  /** The number of the last such query, and of the latest one that was completely answered. */
+  #lastQuery = 0;
+  #lastAnswered = 0;
+  /** The latency of the latest small answer, in milliseconds. */
+  #latencyMs = 0;
+  /** Wakes the callers that are backing off, or waiting for the load or for another caller's query. */
   readonly #paused = new Set<() => void>();
   #change = Promise.withResolvers<void>();
   readonly #contact: ContactMonitor;
@@ -138,14 +152,38 @@ export class StateCopy {
     const caller = { signal, timeoutMs, sinceMs: this.#settings.clock.monotonicMs() };
     // A load that started before this call may miss writes that were acknowledged between its start and this call.
     const started = this.#started;
-    while (this.#completed <= started) {
+    const lastQuery = this.#lastQuery;
+    while (this.#completed <= started && this.#lastAnswered <= lastQuery) {
       if (this.#id > 0) {
-        const origin = this.#origin();
-        const answer = await this.#ask({ kind: "since", id: origin.id }, caller);
-        if (this.#apply(origin, answer)) return;
-        if (answer.kind !== "changes" && this.#isAt(origin)) this.#discardId();
+        await (this.#shouldWait(caller, lastQuery) ? this.#pause(caller, Infinity) : this.#fetchChanges(caller));
       } else if (this.#isLoading) await this.#pause(caller, Infinity);
       else await this.#drive(caller);
+    }
+  }
+
+  /** Whether another caller's query is overdue, or is newer than `lastQuery` and so serves this caller too. */
+  #shouldWait({ sinceMs, timeoutMs }: Caller, lastQuery: number): boolean {
+    const nowMs = this.#settings.clock.monotonicMs();
+    // The caller's own query then fails at once, with the cause of the timeout.
+    if (nowMs >= sinceMs + timeoutMs) return false;
+    const [overdueAtMs = Infinity] = this.#queries.values();
+    return nowMs > overdueAtMs || this.#lastQuery > lastQuery && this.#queries.has(this.#lastQuery);
+  }
+
+  async #fetchChanges(caller: Caller): Promise<void> {
+    const [number, origin, sentMs] = [++this.#lastQuery, this.#origin(), this.#settings.clock.monotonicMs()];
+    this.#queries.set(number, sentMs + 2 * this.#latencyMs + overdueMs);
+    try {
+      const answer = await this.#ask({ kind: "since", id: origin.id }, caller);
+      if (this.#apply(origin, answer)) this.#lastAnswered = Math.max(this.#lastAnswered, number);
+      if (answer.kind === "changes") {
+        const bytes = answer.changes.reduce((sum, { changes }) => sum + changes.length, 0);
+        if (bytes <= smallAnswerBytes) this.#latencyMs = this.#answeredMs - sentMs;
+      } else if (this.#isAt(origin)) this.#discardId();
+    } finally {
+      this.#queries.delete(number);
+      // Waking all callers at each of many timeouts would take quadratic time.
+      if (this.#queries.size === 0 || this.#lastAnswered === number) this.#wake();
     }
   }
 

@@ -20,6 +20,7 @@ class StateCopyFixture {
   readonly machine: ObjectMachine<State>;
   readonly copy: StateCopy;
   readonly queries: FeedQuery[] = [];
+  answerMs = 10;
   alter = (answer: FeedAnswer): FeedAnswer => answer;
   /** Answers a long-poll query. The default implementation never answers. */
   wait = (): Promise<FeedAnswer> => new Promise(() => {});
@@ -32,7 +33,7 @@ class StateCopyFixture {
     const read = async (query: FeedQuery, { signal }: ServiceCallOptions = {}): Promise<FeedAnswer> => {
       this.queries.push(query);
       const answer = this.alter(this.machine.query(query));
-      await sleep(clock, 10, signal);
+      await sleep(clock, this.answerMs, signal);
       return answer;
     };
     this.copy = new StateCopy({ read, wait: () => this.wait() }, { clock, random, timeoutMs: 1000 });
@@ -139,4 +140,19 @@ test("if a long poll is refused, follow() fails with the same error", async (wor
   await world.copy.update();
   world.wait = () => Promise.reject(new CallError("notDone", "forbidden", "no token"));
   await assertRejects(() => world.copy.nextChange(world.copy.closed), CallError, "no token");
+});
+
+test("reads share one new query behind an overdue one, but overlap once that latency is usual", async (world) => {
+  const { copy, queries, simulation } = world;
+  await copy.update();
+  world.answerMs = 400;
+  for (const [letter, count] of [["b", 2], ["c", 4]] as const) {
+    queries.length = 0;
+    const first = copy.update();
+    await simulation.sleep(300);
+    world.fill(letter);
+    const reads = [1, 2, 3].map(() => copy.update().then(() => world.letters));
+    assertEquals([await Promise.all(reads), queries.length], [[letter, letter, letter], count]);
+    await first;
+  }
 });
