@@ -582,9 +582,8 @@ export class Channel {
     this.#current = null;
     if (this.#isClosed) return;
     this.setWaitReason("unreachable", link.address, reason);
-    // A connection that breaks soon after an answer may only have been reset, so its server gets one more dial.
-    const isRecent = this.#settings.clock.monotonicMs() - link.lastProgressMs < this.#settings.attemptTimeoutMs;
-    const mayStillLead = link.isConfirmed && isRecent && this.group.leader === link.address && this.#isWanted;
+    // The connection may only have been reset, so its server gets one more dial.
+    const mayStillLead = link.isConfirmed && this.group.leader === link.address;
     this.#failed(link.address, 0);
     if (mayStillLead) this.group.leader = link.address;
     this.#tryNext();
