@@ -31,5 +31,12 @@ export const exceptions: readonly Exception[] = [
     factor: 2.4,
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
   },
+  {
+    cells: /^import\/(?:slow-disks|uneven-disks)\//,
+    checks: /^release p99 put$/,
+    factor: 1.8,
+    reason: "Since 0.3.0, a burst above the initial window of 1 MiB needs a second round of fsyncs. With a larger " +
+      "window, the same burst on a narrow link makes other clients' calls time out.",
+  },
   { cells: /^ttls\//, checks: /^twin bytes$/, factor: 1.15, reason: "Opening those sessions takes log entries." },
 ];
