@@ -84,6 +84,14 @@ test(
   },
 );
 
+test("the poll that adds a watch already advances its position", async (cluster, simulation) => {
+  const [watch] = await started(watcherOf(cluster), ["a"]) as [Watch];
+  void nextValue(watch);
+  await cluster.client().put("other", "");
+  await simulation.sleep(5_100);
+  assertEquals(watch.progress.index, await watch.started + 1);
+});
+
 test("a lost answer causes no gap, although the next one reports progress", async (cluster, simulation) => {
   const [first, second] = await started(watcherOf(cluster), keysOf(2)) as [Watch, Watch];
   const value = nextValue(first);
