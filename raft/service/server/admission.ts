@@ -34,6 +34,16 @@ const maxQueueShare = 0.9;
 const toleranceMs = 200;
 
 /**
+ * A busy node cannot measure its idle latency. Disks that become slow would look like a backlog, and the smaller window
+ * would then cause a real one. But a backlog ends requests steadily, whereas a slow disk causes *gaps* in which none
+ * ends. So the longest recent gap stands in for the idle latency, up to a maximum. Both values are in milliseconds.
+ */
+const maxGapMs = 200;
+const gapValidMs = 3_000;
+/** A request waits for two gaps at most, so the tolerance covers shorter ones. */
+const minGapMs = toleranceMs / 2;
+
+/**
  * Returns the highest idle latency that a burst may show, in milliseconds. Its first request is replicated together with
  * the others, so its latency may be due to a slow disk, or to a distant link that is still speeding up, but also to the
  * burst itself.
@@ -130,6 +140,11 @@ class Lane {
    * the network, so a smaller window would not shorten it.
    */
   #idleLatencyMs = Infinity;
+  /** See {@link maxGapMs}. */
+  #gapMs = 0;
+  /** When that gap ended, and when the latest request did, in monotonic milliseconds. */
+  #gapAtMs = 0;
+  #endedAtMs = 0;
   /** The smoothed time from the start of a request to its end, in milliseconds. */
   #latencyMs = 0;
   /** When the waiting clients last got a progress notice, in monotonic milliseconds. */
@@ -233,7 +248,13 @@ class Lane {
     if (maxIdleMs !== null) this.#setIdleLatency(wasFull ? Math.min(tookMs, maxIdleMs) : tookMs);
     // Under lasting overload there is no new measurement, so one that met a stall must not keep the window large.
     else if (wasFull && nowMs > deadlineMs) this.#idleLatencyMs /= 2;
-    this.#window.remove(cost, tookMs > 2 * this.#idleLatencyMs + toleranceMs ? "late" : "prompt");
+    if (nowMs > deadlineMs || nowMs - this.#gapAtMs > gapValidMs) this.#gapMs = 0;
+    // For a round or two after a full window, requests start together, and so end together on any disk.
+    const gapMs = startedMs - this.#fullAtMs < 2 * tookMs ? 0 : Math.min(tookMs, nowMs - this.#endedAtMs, maxGapMs);
+    if (gapMs >= Math.max(this.#gapMs, minGapMs)) [this.#gapMs, this.#gapAtMs] = [gapMs, nowMs];
+    this.#endedAtMs = nowMs;
+    const baseMs = Math.max(this.#idleLatencyMs, this.#gapMs);
+    this.#window.remove(cost, tookMs > 2 * baseMs + toleranceMs ? "late" : "prompt");
     if (this.#isStartDue || this.#queues.size === 0) return;
     // Requests end while the node applies entries, which is no time to start others.
     this.#isStartDue = true;

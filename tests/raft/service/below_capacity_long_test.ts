@@ -38,6 +38,14 @@ test("no put fails when the disks take most of its timeout", async (cluster, sim
   await times(600, (n) => simulation.sleep(10 * n).then(() => clerk.put("k", large.subarray(0, 8_000))));
 });
 
+test("no put fails when the disks slow down while the leader is never idle", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  setFsync(simulation, 20);
+  simulation.clock.after(1_500, () => setFsync(simulation, 200));
+  await times(400, (n) => simulation.sleep(20 * n).then(() => clerk.put("k", large.subarray(0, 80_000))));
+});
+
 test("a stall neither blocks a writer's reads, nor reorders another client's writes", async (cluster, simulation) => {
   const [importer, clerk] = [cluster.client(), cluster.client()];
   await Promise.all([importer.put("k", ""), clerk.put("k", "")]);
