@@ -89,7 +89,7 @@ test("the poll that adds a watch already advances its position", async (cluster,
   void nextValue(watch);
   await cluster.client().put("other", "");
   await simulation.sleep(5_100);
-  assertEquals(watch.progress.index, await watch.started + 1);
+  assertEquals(watch.progress.index, await cluster.client().watch({ key: "a" }).started);
 });
 
 test("a lost answer causes no gap, although the next one reports progress", async (cluster, simulation) => {
