@@ -35,16 +35,16 @@ export class KnownMembers {
   /** Whether a server of that cluster has answered while in contact with a leader. */
   isConfirmed = false;
   /** The predecessors of each known cluster, by cluster id. */
-  readonly formerIds = new Map<string, readonly string[]>();
+  readonly formerIds: Map<string, readonly string[]> = new Map();
   /** Maps each given server that belongs to another cluster to the id of that cluster. */
-  readonly foreign = new Map<string, string>();
+  readonly foreign: Map<string, string> = new Map();
   /** Servers that could not be reached at the last attempt. */
-  readonly unreachable = new Set<string>();
+  readonly unreachable: Set<string> = new Set();
   /**
    * Servers that a normal round leaves out: those that were silent at the last attempt, and those that are no longer
    * members.
    */
-  skipped = new Set<string>();
+  skipped: Set<string> = new Set();
 
   constructor(given: readonly string[], isComplete = false) {
     this.given = given;
