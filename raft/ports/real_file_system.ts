@@ -77,10 +77,10 @@ class SyncLatency {
    * Number of unsynced bytes from large writes to any file, such as a snapshot. The kernel may flush these bytes long
    * before their file is synced, and every other fsync then has to wait.
    */
-  progressBytes = 0;
+  bulkBytes = 0;
 
   get fast(): boolean {
-    return this.#smoothedMs < blockingSyncMs && this.#awaited === 0 && this.progressBytes <= blockingSyncBytes;
+    return this.#smoothedMs < blockingSyncMs && this.#awaited === 0 && this.bulkBytes <= blockingSyncBytes;
   }
 
   async await(sync: Promise<void>): Promise<void> {
@@ -108,8 +108,8 @@ class RealFile implements StorageFile {
   readonly #largeWrites: Deno.FsFile | null;
   readonly #latency: SyncLatency;
   #unsyncedBytes = 0;
-  /** This file's share of {@link SyncLatency.progressBytes}. */
-  #progressBytes = 0;
+  /** This file's share of {@link SyncLatency.bulkBytes}. */
+  #bulkBytes = 0;
   /** Reads and writes of up to this many bytes block. */
   readonly #blockingBytes: number;
   /** Settles when the most recent serialized read or write completes. */
@@ -150,8 +150,8 @@ class RealFile implements StorageFile {
     const isBlocking = bytes.length <= this.#blockingBytes;
     this.#unsyncedBytes += bytes.length;
     if (!isBlocking) {
-      this.#progressBytes += bytes.length;
-      this.#latency.progressBytes += bytes.length;
+      this.#bulkBytes += bytes.length;
+      this.#latency.bulkBytes += bytes.length;
     }
     for (let written = 0; written < bytes.length;) {
       written += isBlocking && !sharesPosition
@@ -177,12 +177,12 @@ class RealFile implements StorageFile {
   async sync(): Promise<void> {
     const started = performance.now();
     const blocking = this.#latency.fast && this.#unsyncedBytes <= blockingSyncBytes;
-    const progressBytes = this.#progressBytes;
+    const bulkBytes = this.#bulkBytes;
     this.#unsyncedBytes = 0;
-    this.#progressBytes = 0;
+    this.#bulkBytes = 0;
     if (blocking) fs.fdatasyncSync(this.#file);
     else await this.#latency.await(promisify((done) => fs.fdatasync(this.#file, done)));
-    this.#latency.progressBytes -= progressBytes;
+    this.#latency.bulkBytes -= bulkBytes;
     this.#latency.record(performance.now() - started);
   }
 
@@ -214,8 +214,8 @@ class RealFile implements StorageFile {
   }
 
   close(): void {
-    this.#latency.progressBytes -= this.#progressBytes;
-    this.#progressBytes = 0;
+    this.#latency.bulkBytes -= this.#bulkBytes;
+    this.#bulkBytes = 0;
     this.#largeWrites?.close();
     fs.closeSync(this.#file);
   }
