@@ -7,6 +7,8 @@
  * - The claim has already scheduled the next attempt, so an outcome that never reaches the log only causes a retry.
  * - An attempt cannot be stopped; only its `AbortSignal` can be aborted. After a timeout or a failover, the next attempt
  *   starts regardless, so attempts can overlap.
+ * - An attempt that has read its signal and returns after its timeout may have given up, or may have finished. So it is
+ *   retried, and the job's timeout grows by twice the overrun. That lets it end if it only needs more time.
  *
  * @module
  */
@@ -28,6 +30,9 @@ const thresholds = defineThresholds("effects", {
 /** Maximum length of an error message, in characters. */
 const maxMessageLength = 500;
 
+/** Maximum number of extended timeouts. It bounds those that cancelled jobs leave behind. */
+const maxExtensions = 100_000;
+
 /** Options of an {@link EffectRunner}. */
 export interface EffectRunnerOptions {
   readonly program: Pick<Program<object>, "effects" | "effectTimeoutMs" | "emit">;
@@ -46,6 +51,8 @@ export class EffectRunner {
   readonly #inFlight = new Map<AbortController, Job>();
   /** The slots of the jobs whose claim, attempt or outcome is in flight. */
   readonly #busy = new Set<string>();
+  /** The extended timeouts in milliseconds, by the effect's id. */
+  readonly #timeoutsMs = new Map<string, number>();
 
   constructor(options: EffectRunnerOptions) {
     this.#options = options;
@@ -87,9 +94,17 @@ export class EffectRunner {
   async #attempt(job: Job, attempt: AbortController): Promise<void> {
     const { program, clock, settle } = this.#options;
     const { signal } = attempt;
-    const timer = clock.after(program.effectTimeoutMs, () => {
-      attempt.abort(new DOMException(`it has not finished within ${program.effectTimeoutMs} ms`, "TimeoutError"));
-    });
+    let timeoutMs = program.effectTimeoutMs;
+    let timer = clock.after(timeoutMs, () => onTimeout());
+    const onTimeout = (): void => {
+      // An earlier attempt may have returned since this one began.
+      const extraMs = (this.#timeoutsMs.get(job.id) ?? 0) - timeoutMs;
+      if (extraMs <= 0) {
+        return attempt.abort(new DOMException(`it has not finished within ${timeoutMs} ms`, "TimeoutError"));
+      }
+      timeoutMs += extraMs;
+      timer = clock.after(extraMs, onTimeout);
+    };
     const aborted = new Promise<string>((resolve) =>
       signal.addEventListener("abort", () => resolve(signal.reason.message))
     );
@@ -107,11 +122,24 @@ export class EffectRunner {
     this.#release(attempt);
     // An effect that learns of a failover may return without having done its work, so that is no success.
     if (signal.reason?.name === "AbortError") return;
-    if (error !== null) program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${error}`);
-    const moved = await settle(job, error);
-    if (!signal.aborted) return;
-    // An effect that never saw its signal has not given up. If it always outlasts its timeout, it must still end.
-    void outcome.then((lateError) => lateError === null && !hasReadSignal ? settle(moved, null) : undefined);
+    if (error === null) this.#timeoutsMs.delete(job.id);
+    else program.emit("effectFailed", `The effect ${job.name} failed and will be retried: ${error}`);
+    const settled = settle(job, error);
+    if (signal.aborted) {
+      const abortedAtMs = clock.monotonicMs();
+      void outcome.then(async (lateError) => {
+        if (lateError !== null) return;
+        if (hasReadSignal) this.#extend(job, timeoutMs + 2 * Math.ceil(clock.monotonicMs() - abortedAtMs));
+        // An effect that never saw its signal has not given up.
+        else await settle(await settled, null);
+      });
+    }
+    await settled;
+  }
+
+  #extend({ id }: Job, timeoutMs: number): void {
+    if (this.#timeoutsMs.size >= maxExtensions) this.#timeoutsMs.clear();
+    this.#timeoutsMs.set(id, timeoutMs);
   }
 
   /** Resolves to null if the effect has succeeded, and otherwise to the error. */

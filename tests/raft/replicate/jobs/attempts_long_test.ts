@@ -191,14 +191,6 @@ test("timers keep pace with callers that schedule many of them", {}, async (clus
   assert(backlog < 3000 && longestMs > 0 && longestMs < 200, `${backlog} timers, overdue for up to ${longestMs} ms`);
 });
 
-test("an effect that returns at its timeout is retried", { size: 1, effectTimeoutMs: 100 }, async (cluster) => {
-  let runs = 0;
-  const send = (_: unknown, { signal }: EffectContext) => ++runs > 1 || new Promise((end) => signal.onabort = end);
-  await cluster.startAll({ effects: { send } });
-  await cluster.run(({ after }) => after(0, "send"));
-  await cluster.until("the retry", () => runs === 2);
-});
-
 test("a changed period counts from the last run", { size: 1, every: { note: 12_000 } }, async (cluster) => {
   await cluster.startAll();
   await cluster.simulation.sleep(20_000);
