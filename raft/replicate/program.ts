@@ -40,9 +40,14 @@ export interface ReplicatedContext {
   /**
    * Schedules the command or effect `name` to run with `argument` in `delayMs` milliseconds of cluster time. The
    * scheduled work is committed together with the calling command's changes. It replaces any pending command or effect
-   * that has the same `key`.
+   * that has the same `key`. `Name` checks nothing; use `CheckedContext` for that.
    */
-  after(delayMs: number, name: string, argument?: unknown, options?: { readonly key?: string | undefined }): void;
+  after<Name extends string>(
+    delayMs: number,
+    name: Name | string,
+    argument?: unknown,
+    options?: { readonly key?: string | undefined },
+  ): void;
   /** Cancels what {@link after} has scheduled under `key`, if anything. */
   cancel(key: string): void;
 }

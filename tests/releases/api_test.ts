@@ -13,32 +13,12 @@ import { comparedReleases } from "./releases.ts";
 
 const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
 
-/**
- * The signatures of `replicate()` differ in mapped types and `ThisType`, which the comparison cannot evaluate. The
- * compiler judges these: `tests/raft/replicate/types_test.ts` passes the parameter of each release on.
- */
-const judgedByCompiler: Record<string, string[]> = {
-  "bc2362f2": [
-    "typeof replicate<1>: no longer includes Record",
-    "typeof replicate(parameter 1).effects: no longer includes Readonly",
-    "typeof replicate(parameter 1).commands: no longer includes ThisType",
-  ],
-  "70b3e3f3": [
-    "typeof replicate<1>.(Record)<1><0>.command(parameter 3).after",
-    "typeof replicate<1>.(mapped)<1><0>.command(parameter 3).after",
-    "typeof replicate(parameter 1).effects.(ThisType): is now required",
-    "typeof replicate(parameter 1).every<0>: no longer includes mapped",
-  ],
-};
-
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
   Deno.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
     const packed = await Deno.readFile(new URL(`${name}_api.json.gz`, import.meta.url));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");
-    const changes = breakingChanges(released, current).filter((change) =>
-      !judgedByCompiler[name]?.some((start) => change.startsWith(start))
-    );
+    const changes = breakingChanges(released, current);
     if (changes.length === 0) return;
     const shortest = changes.toSorted((left, right) => left.length - right.length).slice(0, 20);
     throw new Error(`Programs for ${name} can break in ${changes.length} places:\n${shortest.join("\n")}`);
@@ -57,6 +37,7 @@ export class Client {
   get size(): number {}
   list(prefix: string, options?: Options): Promise<Page<string>> {}
   close(): void {}
+  use<Key extends string>(hooks: Readonly<Record<string, () => unknown>>, periods: { [K in Key]?: number }): void {}
 }`;
 
 /** Edits of the example, each with one of the breaking changes that it causes, or with null if it is compatible. */
@@ -78,6 +59,12 @@ const edits: readonly (readonly [from: string, to: string, problem: string | nul
   ["items:", "items?:", "Client.list(result)<0>.items: is now optional"],
   ["Page<Item>", "Page<Item extends string>", "Page<Item>: no longer includes unknown"],
   ["export type Level", "type Level", "example Level: was removed"],
+  ["unknown>>", "unknown>> & { [K in Key]: unknown }", "Client.use(parameter 1).(mapped): is now required"],
+  ["() => unknown", "() => string", "Client.use(parameter 1)<1>(result): no longer includes unknown"],
+  ["{ [K in Key]?: number }", "Record<string, 1>", "Client.use(parameter 2)<0>: no longer includes number"],
+  ["{ [K in Key]?: number }", "Record<Key, number>", "Client.use(parameter 2): no longer includes mapped"],
+  ["unknown>>", "void>> & ThisType<Base> & { [K in Key]?: unknown }", null],
+  ["{ [K in Key]?: number }", "Record<string, number>", null],
   ["level?:", "limit?: number; level?:", null],
   [' | "stale"', ' | "stale" | number', null],
   [' | "done"', ' | "done" | "expired"', null],

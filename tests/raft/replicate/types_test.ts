@@ -197,7 +197,7 @@ const programs = {
     ];
   },
 
-  /** The signature of release 0.2, which `tests/releases/api_test.ts` cannot compare. */
+  /** The signature of release 0.2. */
   signature: <State extends object, Commands extends Record<string, ReplicatedCommand<CommandState<State>>>>(
     options: ReplicateOptions<State, Commands> & {
       readonly state: () => StorableState<State>;
@@ -228,6 +228,7 @@ const programs = {
         trim({ todos }, keep: number, context) {
           todos.splice(keep ?? 100);
           context.after(0, known);
+          context.after<"trim">(0, "trim");
           context.after(0, free, 1, { key: "a" });
         },
       },

@@ -9,11 +9,11 @@
  * - What a program receives must not become optional, or gain another kind of alternative, such as null. New members,
  *   and new literals or objects in a union of such, are additions.
  *
- * Conditional and mapped types are not evaluated, so they must keep their form.
+ * Conditional and mapped types are not evaluated, so they must keep their form, or widen to a record.
  *
  * @module
  */
-import { alternativesOf, type Api, type Signature, type Slot, type Type } from "./types.ts";
+import { alternativesOf, type Api, membersOf, type Signature, type Slot, type Type } from "./types.ts";
 
 /** Whether programs pass values of a type in, or receive them. The flow of an exported type on its own is unknown. */
 type Flow = "in" | "out" | "unknown";
@@ -57,6 +57,8 @@ class Comparison {
     const [before, after] = [alternativesOf(old, this.#released), alternativesOf(now, this.#current)];
     const has = (types: readonly Type[], name: string): boolean => types.some((one) => categoryOf(one) === name);
     if (has(before, "void") || (flow === "out" ? has(before, "unknown") : has(after, "unknown"))) return [];
+    // A function of the program may return anything where `void` is expected.
+    if (flow === "in" && after.length === 1 && has(after, "void")) return [];
     const lost = before.filter((one) => nameOf(one) !== "never").flatMap((one) =>
       fewest(after.map((other) => this.#single(one, other, flow)).filter((problems) => problems !== null)) ??
         [`: no longer includes ${nameOf(one)}`]
@@ -70,6 +72,18 @@ class Comparison {
   /** Compares two alternatives. Returns null if they are unrelated. */
   #single(old: Type, now: Type, flow: Flow): string[] | null {
     if (old.kind === "object" && now.kind === "object") return this.#members(old.members, now.members, flow);
+    // A type has become a part of an intersection, or an intersection has been widened to its type variable.
+    if (now.kind === "object" && `(${nameOf(old)})` in now.members) {
+      return this.#members(membersOf(old), now.members, flow);
+    }
+    const part = old.kind === "object" && now.kind === "variable" ? old.members[`(${now.name})`] : undefined;
+    if (part !== undefined && flow !== "out") return [];
+    if (
+      old.kind === "form" && old.name === "mapped" && now.kind === "named" && now.name === "Record" && flow === "in"
+    ) {
+      const [keys] = now.parts;
+      return keys && nameOf(keys) === "string" ? this.#parts(old.parts.slice(-1), now.parts.slice(1), flow) : null;
+    }
     if (old.kind === "function" && now.kind === "function") {
       return old.overloads.flatMap((one) =>
         fewest(now.overloads.map((other) => this.#signatures(one, other, flow))) ?? []

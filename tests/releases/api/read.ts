@@ -104,7 +104,12 @@ class Converter {
         if (value.resolution?.kind === "typeParam") return { kind: "variable", name: value.typeName ?? "" };
         return { kind: "named", name: this.#qualify(value.typeName ?? ""), parts: all(value.typeParams) };
       default:
-        return { kind: "form", name: value?.operator ?? kind, parts: all(typesIn(value)) };
+        return {
+          kind: "form",
+          name: value?.operator ?? kind,
+          parts: all(typesIn(value)),
+          ...kind === "mapped" && value.optional === true && { isOptional: true },
+        };
     }
   }
 

@@ -24,7 +24,7 @@ export type Type =
   /** A type of {@link Api.definitions}, or a built-in one. */
   | { readonly kind: "named"; readonly name: string; readonly parts: readonly Type[] }
   /** Any other syntax, such as an array or a conditional type. It is compared part by part. */
-  | { readonly kind: "form"; readonly name: string; readonly parts: readonly Type[] }
+  | { readonly kind: "form"; readonly name: string; readonly parts: readonly Type[]; readonly isOptional?: true }
   | { readonly kind: "union" | "intersection"; readonly parts: readonly Type[] }
   | { readonly kind: "object"; readonly members: Readonly<Record<string, Slot>> }
   | { readonly kind: "function"; readonly overloads: readonly Signature[] };
@@ -65,6 +65,12 @@ export function alternativesOf(type: Type, api: Api): Type[] {
       );
       return resolve(substitute(definition.type, new Map(values)));
     }
+    case "form": {
+      const [object, key] = type.parts;
+      if (type.name !== "indexedAccess" || object?.kind !== "object" || key?.kind !== "literal") return [type];
+      const member = object.members[JSON.parse(key.name)];
+      return member === undefined ? [type] : resolve(member.type);
+    }
     case "keyword":
       if (type.name === "boolean") return ["true", "false"].map((name) => ({ kind: "literal", name, base: "boolean" }));
       return [type];
@@ -73,16 +79,21 @@ export function alternativesOf(type: Type, api: Api): Type[] {
   }
 }
 
+/** Returns what a type adds to an intersection. `ThisType` and a mapped type with `?` require nothing. */
+export function membersOf(type: Type): Readonly<Record<string, Slot>> {
+  if (type.kind === "object") return type.members;
+  const name = "name" in type ? type.name : type.kind;
+  return { [`(${name})`]: { type, isOptional: name === "ThisType" || "isOptional" in type } };
+}
+
 /** Intersects two types. The members of `right` override those of `left`, and a built-in base becomes a member. */
 function merge(left: Type, right: Type): Type {
-  const membersOf = (type: Type): Readonly<Record<string, Slot>> =>
-    type.kind === "object"
-      ? type.members
-      : { [`(${"name" in type ? type.name : type.kind})`]: { type, isOptional: false } };
   return { kind: "object", members: { ...membersOf(left), ...membersOf(right) } };
 }
 
 function applyUtility(name: string, [subject, keys]: readonly Type[], api: Api): Type[] | null {
+  const isRecord = subject?.kind === "named" && subject.name === "Record";
+  if (subject && (name === "NoInfer" || (name === "Readonly" && isRecord))) return alternativesOf(subject, api);
   if (subject === undefined || !["Pick", "Omit", "Partial", "Required", "Readonly"].includes(name)) return null;
   const objects = alternativesOf(subject, api);
   if (!objects.every((one) => one.kind === "object")) return null;
