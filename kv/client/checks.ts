@@ -33,6 +33,7 @@ import {
   platformNames,
   tlsKind,
   tolerantBoolean,
+  TolerantKind,
 } from "../../raft/encoding/arguments.ts";
 import { consistencies, serviceCallKinds } from "../../raft/service/client/options.ts";
 
@@ -71,7 +72,8 @@ const writeKinds: Kinds<WriteOptions> = {
   idempotencyPart: "number",
   attemptOf: "string",
 };
-const ttlKinds: Kinds<TtlOptions> = { ttlMs: "unchecked", keepTtl: "unchecked", ...writeKinds };
+// Release 0.3 ignored `keepTtl` here, so a value of another type causes only a warning, and is still ignored.
+const ttlKinds: Kinds<TtlOptions> = { ttlMs: "unchecked", keepTtl: new TolerantKind("boolean"), ...writeKinds };
 const getKinds: Kinds<GetOptions> = { ...callKinds, consistency: consistencies };
 const keyRangeKinds: Kinds<KeyRange> = { prefix: "string", from: "string", to: "string" };
 

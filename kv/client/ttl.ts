@@ -13,7 +13,7 @@ export function wholeMs(ttlMs: number): number {
 
 /** Returns whether a write keeps the key's TTL or lease. A new TTL or lease takes precedence. */
 export function keepsTtl({ keepTtl, ttlMs, lease }: PutOptions): boolean {
-  if (!keepTtl) return false;
+  if (keepTtl !== true) return false;
   if (ttlMs === undefined && lease === undefined) return true;
   warnAbout("keepTtl", 'a write ignores "keepTtl" beside "ttlMs" or "lease"; give one of them');
   return false;

@@ -61,10 +61,12 @@ async function retryUntilWritten(
   clerk: UpdateClerk,
   key: string,
   change: Change,
-  { ttlMs, keepTtl = ttlMs === undefined, idempotencyKey, onReplay, ...options }: TtlOptions,
+  { ttlMs, keepTtl, idempotencyKey, onReplay, ...options }: TtlOptions,
 ): Promise<Value | null> {
   const isKeyed = hasKey({ idempotencyKey });
-  const keyed = { idempotencyKey, onReplay, attemptOf: JSON.stringify(["update", key, ttlMs]) };
+  // Only the removal of a TTL is marked, so that other updates keep the fingerprints of release 0.3.
+  const removesTtl = ttlMs === undefined && keepTtl === false;
+  const keyed = { idempotencyKey, onReplay, attemptOf: JSON.stringify(["update", key, removesTtl ? false : ttlMs]) };
   const get = { kind: "get", key } as const;
 
   /** Runs the steps if the key has this version. With an idempotency key, both branches end by reading the key. */
@@ -83,7 +85,7 @@ async function retryUntilWritten(
       ? await clerk.getValue(key, { ...limits, consistency: "linearizable" })
       : lastRead(probe);
     const value = await change(current);
-    const lifetime = { ttlMs, keepTtl: keepsTtl({ ttlMs, keepTtl }) };
+    const lifetime = { ttlMs, keepTtl: ttlMs === undefined ? !removesTtl : keepsTtl({ ttlMs, keepTtl }) };
     const write: TransactionStep = value === null ? { kind: "delete", key } : { kind: "put", key, value, ...lifetime };
     const result = await attempt(current.version, [write], limits);
     if (!result.succeeded) return undefined;

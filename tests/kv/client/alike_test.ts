@@ -1,5 +1,5 @@
 /** Calls that must behave alike, for a `Clerk` and a `ShardClerk`, in virtual time. */
-import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
+import { assert, assertAlmostEquals, assertEquals, assertRejects } from "@std/assert";
 import type { KeyCalls } from "../../../kv/client/key_calls.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
@@ -91,4 +91,13 @@ test("putIfVersion has the same results with keepTtl", async (clerk) => {
       await clerk.putIfVersion(key, "", version),
     );
   }
+});
+
+test("keepTtl counts only as a boolean, and is part of a keyed update's request", async (clerk) => {
+  await clerk.put("k", "", { ttlMs: 9e3 });
+  await clerk.put("k", "", { keepTtl: "false" as never });
+  assertEquals(await clerk.ttl("k"), null);
+  const update = (keepTtl?: boolean) => clerk.update("k", (old) => `${old}!`, { idempotencyKey: "once", keepTtl });
+  assertEquals(await update(), await update(true));
+  await assertRejects(() => update(false), Error, "used for another request");
 });

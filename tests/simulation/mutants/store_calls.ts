@@ -77,8 +77,8 @@ const mutants: readonly Mutant[] = [
     name: "calls-update-drops-the-ttl",
     origin: "update keeps the lifetime of a key",
     file: "kv/client/update.ts",
-    find: "keepTtl = ttlMs === undefined",
-    replace: "keepTtl = false",
+    find: "? !removesTtl",
+    replace: "? false",
     whyItMatters: "a session that was updated never expires",
   },
   {
