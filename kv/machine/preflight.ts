@@ -5,18 +5,17 @@
  */
 import { maxDeletedKeys } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
-import { hasExpiredKeys } from "../operations/lifetime.ts";
+import { hasExpiredKeys, keysAt } from "../operations/lifetime.ts";
 import { type Operation, stepsOf, unwrapped } from "../operations/mod.ts";
 import { boundsOf } from "../operations/pages.ts";
-import { type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
+import { answerOf, type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
+import { exactExpirySince } from "../version.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 import type { Preflight } from "../../raft/service/served_machine.ts";
 
 /** Maximum number of expired keys that a range may have to skip. That blocks the node for tens of milliseconds. */
 const maxSkippedKeys = 50_000;
-/** The log counts as stalled, as on a full disk, if it has not passed an expiry time after this many milliseconds. */
-const stalledMs = 5_000;
 /** A waiting read checks the log after pauses of 1, 2, … up to this many milliseconds, and then starts over. */
 const maxPauseMs = 20;
 
@@ -55,13 +54,13 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   }
 
   /** See {@link Preflight}. */
-  isTooCostly(item: Operation | KvQuery): boolean {
-    const { expiries, clusterTimeMs } = this.#state;
-    if (!hasExpiredKeys(this.#state, clusterTimeMs)) return false;
+  isTooCostly(item: Operation | KvQuery, atMs: number = this.#state.clusterTimeMs): boolean {
+    const { expiries } = this.#state;
+    if (!hasExpiredKeys(this.#state, atMs)) return false;
     const inner = item.kind === "idempotent" ? unwrapped(item) : item;
     return (inner.kind === "txn" ? stepsOf(inner) : [inner]).some((part) =>
       ("cursor" in part || part.kind === "count") &&
-      expiries.countExpired(clusterTimeMs) > maxSkippedKeys &&
+      expiries.countExpired(atMs) > maxSkippedKeys &&
       expiries.countIn(...boundsOf({ from: "", to: null, ...part })) > maxSkippedKeys
     );
   }
@@ -100,13 +99,26 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   }
 
   /** See {@link Preflight}. The leader's cleanup advances the log, unless a client's write does so first. */
-  awaitLog(atMs: number, retry: () => void): boolean {
-    if (this.#isLogBehind(this.#state.ttlNowMs - stalledMs)) return false;
+  awaitLog(atMs: number, retry: () => void): void {
     const pause = (ms: number): void => {
       this.#clock.after(ms, () => ms < maxPauseMs && this.#isLogBehind(atMs) ? pause(ms + 1) : retry());
     };
     pause(1);
-    return true;
+  }
+
+  /** See {@link Preflight}. */
+  isStalledFor(ms: number): boolean {
+    const { nowMs, clusterTimeMs, ttlNowMs } = this.#state;
+    return nowMs - clusterTimeMs >= ms && this.#isLogBehind(ttlNowMs - ms);
+  }
+
+  /** See {@link Preflight}. */
+  answerAt(query: KvQuery, atMs: number): KvAnswer | null {
+    if (this.isTooCostly(query, atMs)) return null;
+    const state = this.#state;
+    const { nowMs, ttlNowMs, clusterTimeMs } = state;
+    const live = keysAt(state, Math.max(clusterTimeMs, Math.min(atMs, ttlNowMs)));
+    return answerOf({ ...state, nowMs, ttlNowMs, live }, query);
   }
 
   /** Whether a TTL ends between the time of the applied log and `atMs`. */
@@ -117,10 +129,11 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
 
   /**
    * After a restart, a restore or a shard move, calls that could see a key that expired meanwhile wait until the leader
-   * has deleted it. Below cluster version 9 nothing else hides such a key, and a shard may come from a newer group.
+   * has deleted it. This applies only below cluster version 9, where nothing else hides such a key.
    */
   withholds(item: Operation | KvQuery, term: number): boolean {
-    const { expiries } = this.#state;
+    const { expiries, cluster } = this.#state;
+    if (cluster.clusterVersion() >= exactExpirySince) return false;
     if (term !== this.#term) [this.#term, this.#resumedAtMs] = [term, this.#state.ttlNowMs];
     if (expiries.nextExpiryMs(this.#resumedAtMs) > this.#resumedAtMs) return false;
     // The clock may have been set back since.

@@ -119,13 +119,17 @@ export interface Preflight<Command, Query, Answer> {
   /** Estimates how many items a command will visit, beyond those that it carries. */
   costOf(command: Command): number;
   /** Whether a call must be retried later, because it would have to skip too much that has expired. */
-  isTooCostly(item: Command | Query): boolean;
+  isTooCostly(item: Command | Query, atMs?: number): boolean;
   /** Returns the current time if something has expired by the clock, but not yet by the applied log; otherwise null. */
   overdueAtMs(): number | null;
   /** Whether an answer shows something that had expired by `atMs`. */
   isOutdated(query: Query, answer: Answer, atMs: number): boolean;
-  /** Calls `retry` once the log has caught up with `atMs`, or after a while. Returns false instead if it is stalled. */
-  awaitLog(atMs: number, retry: () => void): boolean;
+  /** Calls `retry` once the log has caught up with `atMs`, or after a while. */
+  awaitLog(atMs: number, retry: () => void): void;
+  /** Whether nothing has been applied, and something has been overdue, for this many milliseconds. */
+  isStalledFor(ms: number): boolean;
+  /** Answers a query without what has expired by `atMs`. Returns null if that is too costly. */
+  answerAt(query: Query, atMs: number): Answer | null;
   /** Whether a call must be retried later, because the state has yet to catch up with the time. */
   withholds(item: Command | Query, term: number): boolean;
 }

@@ -42,7 +42,15 @@ export interface AccessOptions<Command, Result, Query, Answer> {
   /** The node. */
   readonly node: Pick<
     RaftNode,
-    "id" | "state" | "leader" | "activeLeader" | "isElecting" | "appliedIndex" | "readableState"
+    | "id"
+    | "state"
+    | "leader"
+    | "activeLeader"
+    | "isElecting"
+    | "appliedIndex"
+    | "readableState"
+    | "isClockChecked"
+    | "isDiskFull"
   >;
   /**
    * The rights that queries and commands require. Null means that no right is required. Defaults to `read` and `write`.

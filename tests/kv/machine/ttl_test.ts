@@ -223,7 +223,7 @@ Deno.test("TTL: a clock that is ahead hides no key, and delays its reads only un
   const atMs = machine.preflight.overdueAtMs() ?? 0;
   assertEquals(machine.state.live.read("a").version, 1);
   assert(machine.preflight.isOutdated(get, machine.query(get), atMs));
-  assert(!machine.preflight.awaitLog(atMs, () => {}));
+  assert(machine.preflight.isStalledFor(10_000));
   aheadMs = 0;
   assert(!machine.preflight.isOutdated(get, machine.query(get), atMs));
   assertEquals(machine.preflight.overdueAtMs(), null);
@@ -251,6 +251,7 @@ Deno.test("TTL: an export skips a mass of expired keys, and a range over them wa
   assertEquals(costly(), [false, false, false]);
   machine.usesVersion(9);
   assertEquals(costly(), [true, true, false]);
+  assertEquals(machine.preflight.answerAt(all, replica.nowMs), null);
   const exported = await Array.fromAsync(entriesIn(ReadableStream.from(machine.excerpt(all) ?? [])));
   assertEquals(exported.map(({ key }) => key), ["b"]);
   replica.expireAfter(0, 1);

@@ -108,8 +108,8 @@ const mutants: readonly Mutant[] = [
     name: "expired-key-visible-after-restart",
     origin: "calls wait for the keys that expired during a downtime",
     file: "kv/machine/preflight.ts",
-    find: "    if (expiries.nextExpiryMs(this.#resumedAtMs) > this.#resumedAtMs) return false;\n",
-    replace: "    if (term > 0) return false;\n",
+    find: "return this.#isLogBehind(nowMs) ? nowMs : null;",
+    replace: "return null;",
     whyItMatters: "an expired one-time code is accepted just after a restart",
   },
   {
