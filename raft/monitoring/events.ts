@@ -62,6 +62,10 @@ export const nodeEvents = {
   timerFailed: ["warn", "A replicate() timer or a migration's batch threw, was parked, or is unknown to the leader."],
   effectFailed: ["warn", "A replicate() effect failed, timed out, was parked, or is unknown to the leader."],
   jobInterrupted: ["warn", "A replicate() job runs again, because its last attempt did not finish."],
+  migrationRepeated: [
+    "warn",
+    "The node that has tried a migration must also run it, and its variables may have changed.",
+  ],
   migrationUnordered: ["warn", "Timers that migrate() scheduled run after later versions' changes."],
   fieldDiffers: ["warn", "The initial value of a new field of a replicate() state is not a constant."],
   requestFailed: [

@@ -24,6 +24,20 @@ export function hasOlderLeader(cluster: ClusterStatus, version: number): boolean
   return runningVoters(cluster).some((voter) => voter.role === "leader" && versionOf(voter) < version);
 }
 
+/** Returns the other voters that run exactly `version` of the program. */
+export function peersWith(cluster: ClusterStatus, version: number): ServiceStatus[] {
+  return runningVoters(cluster).filter((voter) => voter.id !== cluster.self && versionOf(voter) === version);
+}
+
+/** Returns the member id of another voter that can migrate to `version`, and has made no trial. */
+export function untriedPeerIn(cluster: ClusterStatus, version: number): string | undefined {
+  return peersWith(cluster, version)
+    .filter(({ figures }) =>
+      figures.programProblem === undefined && (figures.migrationTrial ?? "pending") === "pending"
+    )
+    .sort((one, other) => other.lastApplied - one.lastApplied)[0]?.memberId;
+}
+
 /**
  * Returns the member id of another voter that can run commands on a state that requires the version `required`. It
  * prefers a voter whose program has that version, so that no migration is needed, and then the voter that has applied

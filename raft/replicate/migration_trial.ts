@@ -2,10 +2,14 @@
  * Keeps a node with a newer program unready until the first batch of its migration has succeeded on a throwaway copy
  * of the current state. So a bad migration halts a rolling deploy at its first node, while the others still serve.
  *
+ * A trial cannot undo what the batch does to the program's variables, such as a cursor. So one node's success counts for
+ * all, and that node leaves the real migration to another (`scheduler.ts`). A migration needs a majority with the new
+ * version, so there normally is one.
+ *
  * @module
  */
 import { sleep } from "../ports/clock.ts";
-import { hasOlderLeader } from "./member_versions.ts";
+import { hasOlderLeader, peersWith } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import { requiredVersion } from "./program.ts";
 import type { ObjectService } from "./scheduler.ts";
@@ -13,6 +17,8 @@ import type { ObjectService } from "./scheduler.ts";
 /** Two pauses, in milliseconds: until a trial is possible, and after a failure, whose cause a call may remove. */
 const pollMs = 250;
 const retryMs = 10_000;
+/** Of the nodes that start together, the one with the lowest id tries. The others wait for at most this many polls. */
+const maxDeferrals = 20;
 
 /** Updates `machine.trialProblem` until a trial has passed, the state is migrated, or the node stops. */
 export async function tryMigration<State extends object>(
@@ -22,18 +28,33 @@ export async function tryMigration<State extends object>(
 ): Promise<void> {
   const { program } = machine;
   const { clock, node } = service;
-  const canTry = async (): Promise<boolean> => {
+  let deferrals = 0;
+  const nextAction = async (): Promise<"try" | "wait" | "skip"> => {
     await service.caughtUp({ timeoutMs: retryMs, signal });
+    if (!machine.needsMigration) return "wait";
+    const cluster = await service.clusterStatus(signal);
     // A leader with this version runs the migration itself.
-    return machine.needsMigration && hasOlderLeader(await service.clusterStatus(signal), program.version);
+    if (!hasOlderLeader(cluster, program.version) || node.leader === node.id) return "wait";
+    if (machine.trial === "failed") return "try";
+    const peers = peersWith(cluster, program.version);
+    if (peers.some(({ figures }) => figures.migrationTrial === "passed")) return "skip";
+    const isFirst = !peers.some(({ id, figures }) => figures.migrationTrial === "pending" && id < cluster.self);
+    return isFirst || ++deferrals > maxDeferrals ? "try" : "wait";
   };
+  machine.trial = "pending";
   machine.trialProblem = `the migration to version ${program.version} has not been tried yet`;
   while (!signal.aborted && node.state === "running" && requiredVersion(machine.system) < program.version) {
-    const isDue = await canTry().catch(() => false) && machine.needsMigration;
+    const action = await nextAction().catch(() => "wait");
+    if (action === "skip") {
+      machine.trial = machine.trialProblem = null;
+      return;
+    }
+    const isDue = action === "try" && machine.needsMigration;
     if (isDue) {
       // Report it first, in case it crashes or hangs this node.
       program.emit("migrationTrial", `Tries the migration to version ${program.version} on a copy of the state`);
       machine.trialProblem = machine.running(false).tryMigration(clock.wallMs());
+      machine.trial = machine.trialProblem === null ? "passed" : "failed";
       if (machine.trialProblem === null) return;
       program.emit("programBlocked", `A trial shows that this node ${machine.trialProblem}. Deploy a correction`);
     }

@@ -67,6 +67,8 @@ export class ObjectMachine<State extends object>
   isConstant: (field: string) => boolean = () => true;
   /** Why the trial of the migration has not passed; see `migration_trial.ts`. */
   trialProblem: string | null = null;
+  /** The state of this process's own trial; null if it has made none and plans none. */
+  trial: "pending" | "failed" | "passed" | null = null;
   readonly #clock: Clock;
   readonly #random: Random;
   #system = new SystemArea();
@@ -96,6 +98,12 @@ export class ObjectMachine<State extends object>
   /** Whether there is a stored state, and its migration to this program's version has not begun. */
   get needsMigration(): boolean {
     return this.#isInitialized && requiredVersion(this.#system) < this.program.version;
+  }
+
+  /** Whether the migration is unfinished, and a trial may have changed the variables that it uses in this process. */
+  get hasTriedMigration(): boolean {
+    const hasRun = this.trial === "passed" || this.trial === "failed";
+    return hasRun && this.#system.number(versionCounter) < this.program.version;
   }
 
   /**
@@ -229,6 +237,7 @@ export class ObjectMachine<State extends object>
       maxEntries,
       ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
       ...this.#isInitialized && newFieldFigures(this.program, this),
+      ...this.trial !== null && counts.stateVersion < counts.programVersion && { migrationTrial: this.trial },
       ...programProblem !== null && { programProblem },
     };
   }

@@ -21,7 +21,7 @@ import { EffectRunner } from "./jobs/effects.ts";
 import { type Job, jobAt, resumingCounter } from "./job_record.ts";
 import type { Jobs } from "./jobs/listing.ts";
 import { TimerRunner } from "./jobs/timers.ts";
-import { hasMajority, successorIn } from "./member_versions.ts";
+import { hasMajority, successorIn, untriedPeerIn } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
 import { requiredVersion } from "./program.ts";
@@ -34,6 +34,8 @@ const maxSleepMs = 1_000;
 /** Two pauses, in milliseconds: while entries of earlier terms are still being applied, and after a failure. */
 const catchUpMs = 10;
 const retryMs = 250;
+/** How long a leader that has tried the migration keeps offering it to another node, in milliseconds. */
+const handoverMs = 5_000;
 
 /** The service of a `replicate()` node. */
 export type ObjectService = Service<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer>;
@@ -51,6 +53,8 @@ export class Scheduler<State extends object> implements Disposable {
   #hasNews = false;
   /** Whether an attempt has ended since then. The next step then starts at once, so its claims share that log entry. */
   #hasOutcome = false;
+  /** The end of {@link handoverMs} in monotonic milliseconds; null until the first offer in this term. */
+  #handoverEndMs: number | null = null;
   #isClosed = false;
 
   constructor(machine: ObjectMachine<State>, service: ObjectService, jobs: Jobs) {
@@ -83,6 +87,7 @@ export class Scheduler<State extends object> implements Disposable {
     const term = leads ? node.readableState.currentTerm : undefined;
     if (term === this.#leading?.term) return;
     this.#machine.program.majority = "unknown";
+    this.#handoverEndMs = null;
     this.#leading?.controller.abort();
     this.#leading = term === undefined ? null : { term, controller: new AbortController() };
     this.#wake?.();
@@ -150,7 +155,8 @@ export class Scheduler<State extends object> implements Disposable {
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm || !service.node.isClockChecked) return catchUpMs;
     if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
-    if (!machine.isPrepared) return await this.#prepare(signal);
+    const isHandoverDue = machine.hasTriedMigration && machine.program.majority !== "present";
+    if (!machine.isPrepared || isHandoverDue) return await this.#prepare(signal);
     const { system } = machine;
     if (system.number(resumingCounter) > 0 || machine.program.isResumeDue) return await this.#resumeWaiting(signal);
     const nowMs = service.clock.wallMs();
@@ -219,10 +225,13 @@ export class Scheduler<State extends object> implements Disposable {
   async #prepare(signal: AbortSignal): Promise<number> {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
-    if (requiredVersion(machine.system) < program.version && program.majority !== "present") {
+    const hasBegun = requiredVersion(machine.system) >= program.version;
+    if ((!hasBegun || machine.hasTriedMigration) && program.majority !== "present") {
       const cluster = await service.clusterStatus(signal);
       if (signal.aborted) return retryMs;
-      program.majority = hasMajority(cluster, program.version) ? "present" : "absent";
+      const mayMigrate = hasBegun || hasMajority(cluster, program.version);
+      if (mayMigrate && machine.hasTriedMigration && this.#handOverMigration(cluster)) return retryMs;
+      program.majority = mayMigrate ? "present" : "absent";
       // A deploy that has only begun is no problem, as long as an older node can take over.
       if (program.majority === "absent" && this.#yield(cluster, signal)) return retryMs;
     }
@@ -232,6 +241,23 @@ export class Scheduler<State extends object> implements Disposable {
     program.emit("programBlocked", `This node cannot run commands: ${problem}`);
     this.#yield(await service.clusterStatus(signal), signal);
     return retryMs;
+  }
+
+  /** Transfers leadership to a node that has made no trial (`migration_trial.ts`), or else warns and returns false. */
+  #handOverMigration(cluster: ClusterStatus): boolean {
+    const [{ program }, { node, clock }] = [this.#machine, this.#service];
+    const successor = untriedPeerIn(cluster, program.version);
+    this.#handoverEndMs ??= clock.monotonicMs() + handoverMs;
+    if (successor !== undefined && clock.monotonicMs() < this.#handoverEndMs) {
+      node.transferLeadership(successor);
+      return true;
+    }
+    program.emit(
+      "migrationRepeated",
+      `This node runs the migration to version ${program.version} after trying it on a copy, because no other node ` +
+        "can take over. If a step keeps its progress in a variable, check the state for a skipped batch",
+    );
+    return false;
   }
 
   /**

@@ -1,7 +1,8 @@
-/** Runs the recipes of the store's guides, taken from their pages, in three instances at once across a failover. */
+/** Runs the recipes of the guides, taken from their pages, in three instances at once across a failover. */
 import { assertEquals } from "@std/assert";
-import { Clerk } from "../../mod.ts";
+import { Clerk, ReplicatedMap, type ReplicateOptions } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
+import { AppCluster } from "../raft/replicate/app_cluster.ts";
 import { configFlags } from "../support/deno_config.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
@@ -79,6 +80,45 @@ for (const [file, line] of [["lock.ts", "true"], ["election.ts", "10.0.0.1:3000 
     });
   });
 }
+
+Deno.test("recipe: a rolling deploy of prices.ts converts each price once, although its leader dies midway", async () => {
+  const body = blockOf("embedding", "prices.ts").replace(/^import .*|^for await[^]*/gm, "");
+  const module = `export default async (replicate, ReplicatedMap) => { ${body} }`;
+  const recipe = (await import(`data:application/typescript,${encodeURIComponent(module)}`)).default;
+  type Prices = Record<"dollars" | "cents", ReplicatedMap<number, number>>;
+  type Program = Pick<ReplicateOptions<Prices, object>, "state" | "commands" | "version" | "migrations">;
+  /** Runs the recipe, as each process would, and returns the programs that it passes to `replicate()`. */
+  const programs = async (): Promise<Program[]> => {
+    const found: Program[] = [];
+    await recipe(({ state, commands, version, migrations }: Program) => {
+      found.push({ state, commands, version, migrations });
+      return { read() {}, async [Symbol.asyncDispose]() {} };
+    }, ReplicatedMap);
+    return found;
+  };
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new AppCluster(simulation, { state: () => ({} as Prices), commands: {}, onEvent() {} });
+    const start = async (id: string, version: number) => cluster.start(id, { program: (await programs())[version]! });
+    await Promise.all(cluster.ids.map(async (id) => (await start(id, 0)).read(() => null)));
+    const last = cluster.leader()!;
+    for (const id of cluster.ids.filter((id) => id !== last)) {
+      await cluster.stop(id);
+      const node = await start(id, 1);
+      await cluster.until("readiness", () => node.status().notReady === "");
+    }
+    const deployed = cluster.stop(last).then(() => start(last, 1));
+    const isMigrating = () => [...cluster.servers.values()].some((node) => node.status().figures.migratingTo === 1);
+    while (!isMigrating()) await simulation.sleep(0.1);
+    const leader = cluster.leader()!;
+    cluster.kill(leader);
+    await Promise.all([deployed, start(leader, 1)]);
+    for (const node of cluster.servers.values()) {
+      for await (const left of node.follow(({ dollars }) => dollars.size)) if (left === 0) break;
+      assertEquals(await node.read(({ cents }) => [...cents.values()]), Array(2500).fill(300));
+    }
+  });
+});
 
 Deno.test("recipe: a job that cron starts on every machine runs once a day", async () => {
   await using nodes = new ProcessCluster();

@@ -41,8 +41,8 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     name: "deploys-outdated-leader-stays",
     origin: "a leader that cannot serve transfers leadership",
     file: scheduler,
-    find: "node.transferLeadership(successor);",
-    replace: "void node;",
+    find: "aborted) node.transferLeadership(successor);",
+    replace: "aborted) void node;",
     whyItMatters: "one old node makes the cluster unavailable",
   },
   {
@@ -105,8 +105,8 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     name: "deploys-failed-effect-dropped",
     origin: "an effect is retried until it succeeds",
     file: effects,
-    find: "await settle(job, error);",
-    replace: "await settle(job, null);",
+    find: "settled = settle(job, error);",
+    replace: "settled = settle(job, null);",
     whyItMatters: "mail is lost when the mail server is down",
   },
   {
@@ -175,8 +175,8 @@ const mutants: readonly Omit<Mutant, "focus">[] = [
     name: "deploys-minority-migrates",
     origin: "a migration needs a majority that runs its version",
     file: scheduler,
-    find: 'hasMajority(cluster, program.version) ? "present" : "absent"',
-    replace: 'hasMajority(cluster, 0) ? "present" : "absent"',
+    find: "hasMajority(cluster, program.version)",
+    replace: "hasMajority(cluster, 0)",
     whyItMatters: "the loss of one node leaves none that can run commands",
   },
   {

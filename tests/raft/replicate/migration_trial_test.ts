@@ -1,0 +1,76 @@
+/** The trial of a migration halts a bad deploy, and costs a good one no data. */
+import { assert, assertEquals } from "@std/assert";
+import { MembersClient } from "../../../raft/members/client.ts";
+import { type Diaries, type Diary, test } from "./jobs/diaries.ts";
+
+/** Returns a program for one process, whose migration keeps its cursor in a variable. */
+function withCursor(onBatch = () => {}) {
+  let cursor = 0;
+  const step = ({ notes }: Diary): "more" | undefined => {
+    onBatch();
+    notes[cursor] = notes[cursor]!.toUpperCase();
+    return ++cursor < notes.length ? "more" : undefined;
+  };
+  return { program: { version: 1, migrations: { 1: step } } };
+}
+
+/** Stores three notes, and deploys the programs to the first nodes at once, while the last node leads. */
+async function beginDeploy(cluster: Diaries, ...programs: object[]): Promise<void> {
+  await cluster.startAll();
+  for (const note of "abc") await cluster.server("n1").call.note(note);
+  await elect(cluster, cluster.ids.at(-1)!);
+  await Promise.all(programs.map((program, at) => deploy(cluster, cluster.ids[at]!, program)));
+}
+
+async function deploy(cluster: Diaries, id: string, program: object): Promise<void> {
+  await cluster.stop(id);
+  const node = await cluster.start(id, program);
+  await cluster.until("readiness", () => node.status().notReady === "");
+}
+
+async function elect(cluster: Diaries, id: string): Promise<void> {
+  if (cluster.leader() !== id) await new MembersClient(cluster.addresses, cluster.platform()).lead(id);
+}
+
+const count = (cluster: Diaries, event: string): number => cluster.events.filter((one) => one.startsWith(event)).length;
+
+async function assertMigrated(cluster: Diaries): Promise<void> {
+  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+  assertEquals(await cluster.notes(), ["A", "B", "C"]);
+  assertEquals([count(cluster, "migrationTrial"), count(cluster, "migrationRepeated")], [1, 0]);
+}
+
+for (const id of ["n1", "n2"]) {
+  test(`a cursor in a variable skips no batch if ${id} is elected`, {}, async (cluster) => {
+    await beginDeploy(cluster, withCursor());
+    await deploy(cluster, "n2", withCursor());
+    await elect(cluster, id);
+    await assertMigrated(cluster);
+  });
+}
+
+test("of two nodes that are deployed together, one tries the migration", { size: 5 }, async (cluster) => {
+  await beginDeploy(cluster, withCursor(), withCursor());
+  await deploy(cluster, "n3", withCursor());
+  await elect(cluster, "n1");
+  await assertMigrated(cluster);
+});
+
+test("the node of the trial continues a migration that no other can, and warns", {}, async (cluster) => {
+  await beginDeploy(cluster, withCursor());
+  let batches = 0;
+  await deploy(cluster, "n2", withCursor(() => void (++batches === 2 && cluster.kill("n2"))));
+  await elect(cluster, "n2");
+  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+  assertEquals([await cluster.notes(), count(cluster, "migrationRepeated")], [["A", "B", "C"], 1]);
+});
+
+test("a failed trial makes no other node ready, and does not hold up a correction", {}, async (cluster) => {
+  await beginDeploy(cluster);
+  for (const id of ["n1", "n2"]) {
+    await cluster.stop(id);
+    const node = await cluster.start(id, withCursor(() => assert(false, "bad record")));
+    await cluster.until("the failure", () => /bad record/.test(node.status().notReady ?? ""));
+  }
+  await deploy(cluster, "n2", withCursor());
+});
