@@ -232,6 +232,11 @@ export class Outbox {
       this.#probe = { step: "measuring", ping: this.#lastPing };
     } else {
       this.#probe = null;
+      // If the route explains the delay, the window has shrunk by mistake (RFC 4015). Restore the former rate.
+      if (tookMs > this.#minRoundTripMs + delayMs) {
+        const factor = Math.min(maxChange, (tookMs + growthMs) / (this.#minRoundTripMs + growthMs));
+        this.#windowBytes = Math.min(maxWindowBytes, factor * this.#timelyWindowBytes);
+      }
       this.#minRoundTripMs = tookMs;
       this.#nextProbeMs = this.#clock.monotonicMs() + roundTripsPerProbe * Math.max(tookMs, delayMs);
     }
