@@ -4,7 +4,8 @@
  * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 200 ms of work
  * in progress. Other requests wait here, where refusing them is cheap and certain. Connections take turns, so one
  * client's import delays another client's call by one batch at most. A request waits as long as its timeout allows: if it
- * were refused earlier, its client would upload it again, and later requests would overtake it.
+ * were refused earlier, its client would upload it again, and later requests would overtake it. A few tiny
+ * requests may bypass the queue, as sparse flows do in FQ-CoDel (RFC 8290), because they add almost no work.
  *
  * Requests are divided into *lanes*, each with its own limit and queue. Renewals therefore never wait behind writes,
  * and reads do not wait for a slow disk. A lane's requests must also take about equally long on an idle node, or the
@@ -23,6 +24,8 @@ import { costOf, smoothed, Window, windowThresholds } from "../window.ts";
 const thresholds = defineThresholds("admission", {
   /** Maximum total cost of the requests that wait in one lane; see {@link costOf}. */
   maxQueuedCost: { normal: 64 * 1024 * 1024, tiny: 16 * 1024 },
+  /** Maximum total cost of the requests in progress that have bypassed the queue; well below the smallest window. */
+  maxBypassCost: { normal: 4 * 1024, tiny: 300 },
 });
 
 /** Maximum wait, in milliseconds, for a client of a release without progress notices. It would take more for silence. */
@@ -38,7 +41,7 @@ const toleranceMs = 200;
  * would then cause a real one. But a backlog ends requests steadily, whereas a slow disk causes *gaps* in which none
  * ends. So the longest recent gap stands in for the idle latency, up to a maximum. Both values are in milliseconds.
  */
-const maxGapMs = 200;
+const maxGapMs = 500;
 const gapValidMs = 3_000;
 /** A request waits for two gaps at most, so the tolerance covers shorter ones. */
 const minGapMs = toleranceMs / 2;
@@ -135,6 +138,9 @@ class Lane {
    */
   readonly #queues = new Map<Client, Ticket[]>();
   #queuedCost = 0;
+  /** The requests in progress that have bypassed the queue, and their total cost. */
+  readonly #bypassing = new Map<Ticket, Client>();
+  #bypassCost = 0;
   /**
    * The latency of the latest request that had almost no work ahead of it, in milliseconds. It is due to the disks and
    * the network, so a smaller window would not shorten it.
@@ -167,6 +173,7 @@ class Lane {
     const waitMs = Math.min(leftMs - 1.5 * this.#latencyMs, leftMs * maxQueueShare, maxWaitMs);
     const ticket = { cost, deadlineMs: nowMs + leftMs, refuseAtMs: nowMs + waitMs, respond, handle };
     if (leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen) return this.#start(ticket, nowMs);
+    if (leftMs > 0 && this.#mayBypass(cost, client)) return this.#bypass(ticket, client);
     // Each connection may queue one small request, so that a few imports cannot lock everybody else out.
     const fits = this.#queuedCost < thresholds.maxQueuedCost ||
       cost <= windowThresholds.min && !this.#queues.has(client);
@@ -192,6 +199,23 @@ class Lane {
     this.#scheduleSweep();
   }
 
+  /** On slow disks, the request would start an fsync of its own, and all the waiting ones would lose a round. */
+  #mayBypass(cost: number, client: Client): boolean {
+    const fits = this.#bypassCost + cost <= thresholds.maxBypassCost;
+    return fits && !this.#queues.has(client) && this.#idleLatencyMs <= minGapMs;
+  }
+
+  #bypass(ticket: Ticket, client: Client): void {
+    this.#bypassing.set(ticket, client);
+    this.#bypassCost += ticket.cost;
+    this.#scheduleSweep();
+    run(ticket, () => {
+      this.#bypassing.delete(ticket);
+      this.#bypassCost -= ticket.cost;
+      this.#scheduleSweep();
+    });
+  }
+
   #refuse({ respond }: Ticket, refusal: Refusal): void {
     this.#onRefused();
     respond(refusalReply(refusal));
@@ -199,7 +223,7 @@ class Lane {
 
   /** Keeps a timer running while requests wait. */
   #scheduleSweep(): void {
-    if (this.#queues.size === 0) {
+    if (this.#queues.size + this.#bypassing.size === 0) {
       this.#sweep?.cancel();
       this.#sweep = null;
       return;
@@ -212,35 +236,32 @@ class Lane {
       this.refuse(nowMs, isStuck ? stuck : overloaded);
       if (isStuck || nowMs - this.#notifiedMs < noticeMs) return;
       this.#notifiedMs = nowMs;
-      for (const client of this.#queues.keys()) client.notifyProgress?.();
+      for (const client of [...this.#queues.keys(), ...this.#bypassing.values()]) client.notifyProgress?.();
     });
   }
 
   #start(ticket: Ticket, startedMs: number): void {
-    const { cost, respond, handle } = ticket;
+    const { cost } = ticket;
+    const sinceFullMs = startedMs - this.#fullAtMs;
     // Requests that leave the queue together take as long as all of them, unless they are few.
     const wasIdle = this.#window.isSmallest || this.#window.isNearlyEmpty && this.#queues.size === 0;
     const maxIdleMs = this.#window.isSmallest ? Infinity : maxBurstLatencyMs(this.#idleLatencyMs);
     this.#window.add(cost);
     if (!this.#window.isOpen) this.#fullAtMs = startedMs;
-    let [isWaiting, hasEnded] = [false, false];
-    const end: Respond = (reply) => {
+    let isWaiting = false;
+    run(ticket, () => {
       // A request that ends at once, such as a forbidden one, says nothing about the latency of the others.
-      if (!hasEnded && isWaiting) this.#ended(ticket, startedMs, wasIdle ? maxIdleMs : null);
-      else if (!hasEnded) this.#window.remove(cost, "other");
-      hasEnded = true;
-      respond(reply);
-    };
-    try {
-      handle(end);
-    } catch (error) {
-      end(failWith(error));
-    }
+      if (isWaiting) this.#ended(ticket, startedMs, sinceFullMs, wasIdle ? maxIdleMs : null);
+      else this.#window.remove(cost, "other");
+    });
     isWaiting = true;
   }
 
-  /** `maxIdleMs` is null unless the request measures the idle latency. It applies if a burst has filled the window. */
-  #ended({ cost, deadlineMs }: Ticket, startedMs: number, maxIdleMs: number | null): void {
+  /**
+   * `sinceFullMs` is the time from the last full window to the request's start. `maxIdleMs` is null unless the request
+   * measures the idle latency. It applies if a burst has filled the window.
+   */
+  #ended({ cost, deadlineMs }: Ticket, startedMs: number, sinceFullMs: number, maxIdleMs: number | null): void {
     const nowMs = this.#clock.monotonicMs();
     const tookMs = nowMs - startedMs;
     this.#latencyMs = smoothed(this.#latencyMs, tookMs);
@@ -249,8 +270,10 @@ class Lane {
     // Under lasting overload there is no new measurement, so one that met a stall must not keep the window large.
     else if (wasFull && nowMs > deadlineMs) this.#idleLatencyMs /= 2;
     if (nowMs > deadlineMs || nowMs - this.#gapAtMs > gapValidMs) this.#gapMs = 0;
-    // For a round or two after a full window, requests start together, and so end together on any disk.
-    const gapMs = startedMs - this.#fullAtMs < 2 * tookMs ? 0 : Math.min(tookMs, nowMs - this.#endedAtMs, maxGapMs);
+    // For a round or two after a full window, requests start together, and so end together on any disk. The same
+    // holds for a burst, so only the time until the window filled up counts.
+    const openMs = wasFull ? this.#fullAtMs - startedMs : tookMs;
+    const gapMs = sinceFullMs < 2 * tookMs ? 0 : Math.min(openMs, nowMs - this.#endedAtMs, maxGapMs);
     if (gapMs >= Math.max(this.#gapMs, minGapMs)) [this.#gapMs, this.#gapAtMs] = [gapMs, nowMs];
     this.#endedAtMs = nowMs;
     const baseMs = Math.max(this.#idleLatencyMs, this.#gapMs);
@@ -282,5 +305,20 @@ class Lane {
       else this.#refuse(ticket, overloaded);
     }
     this.#scheduleSweep();
+  }
+}
+
+/** Handles a request, and calls `onEnded` once, before the reply. */
+function run({ handle, respond }: Ticket, onEnded: () => void): void {
+  let hasEnded = false;
+  const end: Respond = (reply) => {
+    if (!hasEnded) onEnded();
+    hasEnded = true;
+    respond(reply);
+  };
+  try {
+    handle(end);
+  } catch (error) {
+    end(failWith(error));
   }
 }

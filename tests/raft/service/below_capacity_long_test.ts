@@ -46,6 +46,18 @@ test("no put fails when the disks slow down while the leader is never idle", asy
   await times(400, (n) => simulation.sleep(20 * n).then(() => clerk.put("k", large.subarray(0, 80_000))));
 });
 
+test("no backlog builds up when the disks become so slow that the window fills", async (cluster, simulation) => {
+  const clerk = cluster.client();
+  setFsync(simulation, 40);
+  simulation.clock.after(1_000, () => setFsync(simulation, 450));
+  await times(300, async (n) => {
+    await simulation.sleep(20 * n);
+    const startedMs = simulation.nowMs;
+    await clerk.put("k", large.subarray(0, 48_000));
+    assertLess(simulation.nowMs - startedMs, 2_000);
+  });
+});
+
 test("a stall neither blocks a writer's reads, nor reorders another client's writes", async (cluster, simulation) => {
   const [importer, clerk] = [cluster.client(), cluster.client()];
   await Promise.all([importer.put("k", ""), clerk.put("k", "")]);

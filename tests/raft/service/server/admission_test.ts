@@ -145,3 +145,22 @@ Deno.test("admission: with distant peers, lease reads and instant refusals do no
     await node.endAll();
   }
 });
+
+Deno.test("admission: a few tiny requests bypass the queue, but not their own connection's, nor on slow disks", async () => {
+  for (const [idleMs, expected] of [[1, ["a", "b", "later"]], [150, []]] as const) {
+    const [node, importer, bystander] = [new Node(), new Client(), new Client()];
+    const tiny = { cost: 2_000 };
+    node.request("idle", importer, tiny);
+    node.clock.advanceNow(idleMs);
+    await node.endAll();
+    for (const name of ["running", "waiting"]) node.request(name, importer);
+    node.request("behind its own", importer, tiny);
+    for (const name of ["a", "b"]) node.request(name, bystander, tiny);
+    node.request("too many", new Client(), tiny);
+    node.clock.advanceNow(1_500);
+    assertLess(1, bystander.notices);
+    node.running[1]?.();
+    node.request("later", new Client(), tiny);
+    assertEquals(node.started.slice(2), [...expected]);
+  }
+});
