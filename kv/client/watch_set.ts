@@ -33,6 +33,13 @@ const fallbackMs = 60_000;
 /** The interval at which a set looks for reassigned shards, in milliseconds. */
 const routeCheckMs = 1_000;
 
+/**
+ * A client notices a silent server only when a poll is overdue. So after a change, a watch's own poll waits only for this
+ * multiple of the time that the change took to come, but at least for the minimum, in milliseconds.
+ */
+const busyWaitFactor = 3;
+const minBusyWaitMs = 1_000;
+
 /** Sends a long poll. */
 type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
 
@@ -68,6 +75,8 @@ export class WatchPoller {
   #set: WatchSet | null = null;
   #member: Member | null = null;
   #wasHandedBack = false;
+  /** See {@link busyWaitFactor}. */
+  #maxWaitMs = Infinity;
 
   constructor(selection: WatchSelection, placement: WatchPlacement, wait: Wait) {
     this.#selection = selection;
@@ -95,7 +104,10 @@ export class WatchPoller {
     set.ownPolls++;
     try {
       const query = { kind: "watch", ...this.#selection, ...from, maxBytes: clerkWatchBytes } as const;
-      const answer = await this.#wait(query, { waitMs, signal, scope });
+      const askedMs = set.clock.monotonicMs();
+      const answer = await this.#wait(query, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
+      const tookMs = "changes" in answer && answer.changes.length > 0 ? set.clock.monotonicMs() - askedMs : Infinity;
+      this.#maxWaitMs = Math.max(minBusyWaitMs, Math.ceil(busyWaitFactor * tookMs));
       this.#set = setOf();
       return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
     } finally {
@@ -126,6 +138,7 @@ interface Series {
 export class WatchSet {
   /** The number of watches that poll this group alone, which {@link WatchPoller} counts. */
   ownPolls = 0;
+  readonly clock: Clock;
   readonly #options: WatchSetOptions;
   readonly #members = new Map<number, { readonly member: Member; readonly resolve: (reading: Changes) => void }>();
   #lastMemberId = 0;
@@ -142,6 +155,7 @@ export class WatchSet {
 
   constructor(options: WatchSetOptions) {
     this.#options = options;
+    this.clock = options.clock;
   }
 
   /** See {@link WatchProgress}. */
@@ -154,7 +168,7 @@ export class WatchSet {
     const { size } = this.#members;
     if (size > 0 && clusterId !== "" && clusterId !== this.#scope.clusterId) return false;
     const isWorthwhile = isPart || size + this.ownPolls >= thresholds.ownPolls;
-    return isWorthwhile && this.#options.clock.monotonicMs() >= this.#disabledUntilMs;
+    return isWorthwhile && this.clock.monotonicMs() >= this.#disabledUntilMs;
   }
 
   /** Resolves when the member has changes, or is handed back. Aborting `signal` hands it back. */
@@ -177,7 +191,7 @@ export class WatchSet {
 
   /** Hands back all members, and accepts none for `forMs` milliseconds. */
   disable(forMs = Infinity): void {
-    this.#disabledUntilMs = this.#options.clock.monotonicMs() + forMs;
+    this.#disabledUntilMs = this.clock.monotonicMs() + forMs;
     for (const id of this.#members.keys()) this.#settle(id);
   }
 
@@ -222,7 +236,7 @@ export class WatchSet {
   }
 
   #expectAnswer(): void {
-    this.#dueMs = this.#options.clock.monotonicMs() + clerkWatchWaitMs;
+    this.#dueMs = this.clock.monotonicMs() + clerkWatchWaitMs;
   }
 
   /** Keeps watches from waiting for a group that is down and does not have their shard. */
@@ -246,7 +260,7 @@ export class WatchSet {
 
   /** Waits for the next turn of the event loop, by when prompt consumers have joined again. */
   #scheduleSending(): void {
-    this.#sendTimer ??= this.#options.clock.after(0, () => {
+    this.#sendTimer ??= this.clock.after(0, () => {
       this.#sendTimer = null;
       const [first] = this.#added.values();
       const series = this.#series ??= this.#newSeries(this.#stayingMember ?? first as Member);

@@ -39,10 +39,45 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
-    cells: /^import\/narrow-peers\/HTTP\//,
-    checks: /^release p99 get$/,
-    factor: 1.1,
-    reason: "The slowest read depends on the schedule: the cell passes with --shift 1.",
+    cells: /^import\/rolling-restart\/ShardClerk\//,
+    checks: /^(?:release|twin) p99 get$/,
+    factor: 3,
+    reason:
+      "After a lost connection, a ShardClerk dials the same leader again, which saves a redirect after a reset. " +
+      "Here that node restarted 20 ms earlier, and holds one read for 80 ms, until the new leader has dialled it.",
   },
-  { cells: /^ttls\//, checks: /^twin bytes$/, factor: 1.15, reason: "Opening those sessions takes log entries." },
+  {
+    cells: /^jobs\/longer-route\//,
+    checks: /^release p99 schedule$/,
+    factor: 1.05,
+    reason: "Every 10 s, one call waits for the entries in flight, so that the leader can renew its speculative " +
+      "state. Since 0.3.0, they include the attempt of an effect.",
+  },
+  {
+    cells: /^mixed\/narrow-client\//,
+    checks: /^twin p99 put$/,
+    factor: 1.5,
+    reason:
+      "A session sends a turn's writes before its reads, but shards send in the order of their calls. So the put " +
+      "follows 30 kB of reads on the uplink, as it did with both clients in all releases.",
+  },
+  {
+    cells: /^watches\/silent-leader\//,
+    checks: /^twin p99 event$/,
+    factor: 20,
+    reason: "A ShardClerk polls the leader, which has each change up to 50 ms earlier. So all four watches have one " +
+      "late event. Of the Clerks' watches only one does, which their p99 omits.",
+  },
+  {
+    cells: /^ttls\/uneven-disks\//,
+    checks: /^twin p99 expired$/,
+    factor: 1.1,
+    reason: "A read waits while the leader's own disk lacks a committed entry, and each shard's session adds an entry.",
+  },
+  {
+    cells: /^ttls\//,
+    checks: /^twin bytes$/,
+    factor: 1.15,
+    reason: "Opening a session in each shard takes log entries.",
+  },
 ];

@@ -55,8 +55,8 @@ export class ShardRoute implements Route {
     return this.#pause === null ? this.channel.current : null;
   }
 
-  isConfirmed(link: Link): boolean {
-    return link.isConfirmed && this.#refusedBy === null;
+  get isRefused(): boolean {
+    return this.#refusedBy !== null;
   }
 
   clusterOf(): ServerCluster {

@@ -95,6 +95,8 @@ export interface Link {
   inFlightBytes: number;
   /** Whether this server has sent a reply that it could only send while in contact with a leader. */
   isConfirmed: boolean;
+  /** Whether that reply was no refusal. A shard group's new leader refuses everything until it has its configuration. */
+  isServing: boolean;
   /**
    * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
    * server is in contact with a leader. The initial value is the time at which the connection was opened.
@@ -317,7 +319,7 @@ export class Channel {
 
   /** Whether a server that may not lead has enough requests for now. If so, its next reply notifies all users. */
   defers(link: Link): boolean {
-    if (link.isConfirmed || link.inFlightBytes < maxProbeBytes || link.inFlight.oldest?.kind === "stale") return false;
+    if (link.isServing || link.inFlightBytes < maxProbeBytes || link.inFlight.oldest?.kind === "stale") return false;
     return this.#hasDeferred = true;
   }
 
@@ -353,12 +355,15 @@ export class Channel {
     for (const link of this.#links) {
       const { oldest } = link.inFlight;
       if (oldest === null) continue;
-      const lateMs = nowMs - oldest.dueMs;
+      let { dueMs } = oldest;
+      if (oldest.kind === "wait") { for (const poll of link.inFlight) dueMs = Math.min(dueMs, poll.dueMs); }
+      const lateMs = nowMs - dueMs;
       const { progressBytes } = link.client;
       if (progressBytes > link.progressBytes) Object.assign(link, { progressBytes, lastBytesMs: nowMs });
       const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
-      // Any server can answer a long-poll query, so a leader change does not matter.
-      if (oldest.kind !== "wait" && isOnTime) this.#suspect(link, silentMs, nowMs);
+      // Any server can answer a long-poll query, but only a leader's failure is known to the others.
+      const isLeader = oldest.kind !== "wait" || link.address === this.group.leader;
+      if (isLeader && isOnTime) this.#suspect(link, silentMs, nowMs);
       const limitMs = this.#timeout.disconnectMs(nowMs, link.inFlightBytes);
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
       this.setWaitReason("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
@@ -446,11 +451,10 @@ export class Channel {
   #replace(nodeId: string, leader: { readonly id: string; readonly address: string }): void {
     const link = this.#current;
     if (link?.client.server.nodeId !== nodeId) return;
-    if (this.purpose === "polls") return link.client.close(`${leader.id} leads`);
     // When a connection closes, the client retries the commands that were in flight on it. Without sessions, those
     // commands could then be executed twice. So a client without sessions lets the connection drain.
-    if (!this.#settings.sessions) return this.leave(link, leader.address);
-    this.#hint = leader.address;
+    if (!this.#settings.sessions && this.purpose !== "polls") return this.leave(link, leader.address);
+    if (this.#prefersLeader) this.#hint = leader.address;
     link.client.close(`${leader.id} leads`);
   }
 
@@ -564,7 +568,7 @@ export class Channel {
     if (!isOfUse || this.#parked.has(address) || this.#isClosed) {
       return client.close("the client has switched to another server");
     }
-    link.isConfirmed = false;
+    link.isConfirmed = link.isServing = false;
     this.#parked.set(address, link);
   }
 
@@ -582,8 +586,11 @@ export class Channel {
     this.#current = null;
     if (this.#isClosed) return;
     this.setWaitReason("unreachable", link.address, reason);
-    // The connection may only have been reset, so its server gets one more dial.
-    const mayStillLead = link.isConfirmed && this.group.leader === link.address;
+    // The connection may only have been reset, so its server gets one more dial. But by the time an idle client dials,
+    // the server may have restarted, and then holds reads until it has a leader. A shard group's client accepts that,
+    // because its polls have no other way to find the leader.
+    const mayStillLead = link.isConfirmed && this.group.leader === link.address &&
+      (this.#isWanted || this.group.members.isComplete);
     this.#failed(link.address, 0);
     if (mayStillLead) this.group.leader = link.address;
     this.#tryNext();
@@ -622,6 +629,7 @@ function newLink(channel: Channel, address: string, client: ServerConnection, op
     inFlight: new LinkedList(),
     inFlightBytes: 0,
     isConfirmed: false,
+    isServing: false,
     lastProgressMs: openedMs,
     lastBytesMs: openedMs,
     progressBytes: client.progressBytes,

@@ -336,7 +336,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const server = this.#route.clusterOf(link);
     // A new server may not be the leader. So send it only one batch at a time, until a reply shows that it is in
     // contact with a leader.
-    const isProbing = !this.#route.isConfirmed(link) && this.#inFlight.newest?.link === link ||
+    const isProbing = (!link.isServing || this.#route.isRefused) && this.#inFlight.newest?.link === link ||
       link.channel.defers(link);
     for (const list of this.#queue.lists) {
       if (list.oldest === null) continue;
@@ -445,6 +445,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       // leader. While a refused long poll goes from server to server, the link must keep backing off.
       if (batch.kind !== "stale" && !batch.calls[0]?.search) {
         link.channel.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
+        link.isServing = true;
       }
       this.#lastProgressMs = nowMs;
       return done(reply.done);
@@ -550,7 +551,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       case "overloaded":
       case "diskFull":
         for (const call of batch.calls) call.shortage = refusal.kind;
-        if (refusal.kind === "overloaded") this.#shedRefused(batch, nowMs);
         this.#retry(batch);
         link.channel.setWaitReason(refusal.kind, address, refusal.message);
         this.#flows[batch.lane].pause(nowMs);
@@ -596,12 +596,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     if (this.#options.explain === undefined) return call.fail("overloaded", overloadedMessage);
     // Creating an error is most of the cost of shedding. `explain` makes the caller's own error, so this one is shared.
     call.abandon(this.#overloaded ??= new CallError("notDone", "overloaded", overloadedMessage));
-  }
-
-  /** Fails the calls of a refused batch that have no time to wait as long again. Retrying them would only add load. */
-  #shedRefused({ calls, sentAtMs, isUrgent, mayHaveRun }: Batch, nowMs: number): void {
-    if (isUrgent || mayHaveRun) return;
-    for (const call of calls) if (call.deadlineMs - nowMs < nowMs - sentAtMs) this.#shed(call, nowMs);
   }
 
   /** Handles a call whose deadline has passed. */

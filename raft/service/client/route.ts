@@ -14,8 +14,8 @@ export interface Route extends Pick<ChannelGroup, "wrap"> {
   readonly channel: Channel;
   /** The connection to send on; null while the client must wait. */
   readonly current: Link | null;
-  /** Whether replies have shown that the server serves this client. Until then, it gets one batch at a time. */
-  isConfirmed(link: Link): boolean;
+  /** Whether the last reply said that the data is elsewhere. The client then sends one batch at a time. */
+  readonly isRefused: boolean;
   /** Returns the cluster in which the sessions and other identifiers from this server are valid. */
   clusterOf(link: Link): ServerCluster;
   /** Sees each reply first. Returns true for a refusal that the route has handled; the client then only retries. */
@@ -40,7 +40,7 @@ export function directRoutes(group: GroupLink): Routes {
         return channel.current;
       },
       wrap: group.wrap,
-      isConfirmed: (link) => link.isConfirmed,
+      isRefused: false,
       clusterOf: (link) => link.client.server,
       intercept: () => false,
       close: () => channel.close(),

@@ -1,8 +1,9 @@
 /** Many watches of one Clerk share a long poll, and keep the guarantees of a single watch. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Clerk } from "../../../kv/client/clerk.ts";
 import type { Watch } from "../../../kv/client/watch.ts";
-import { maxWaitingWatches } from "../../../kv/limits.ts";
+import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
+import { kvProtocol } from "../../../kv/protocol.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
 import { tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
 import { presentedToken } from "../../../raft/service/tokens.ts";
@@ -181,6 +182,33 @@ test("more watches than one node holds spread over the nodes", async (cluster, s
   await simulation.sleep(8_000);
   await cluster.client().put("a", "new");
   assertEquals(new Set(await Promise.all(values)), new Set(["new"]));
+});
+
+test(
+  "a busy watch that polls alone leaves a silent node early, even beside an idle one",
+  async (cluster, simulation) => {
+    const writer = cluster.client();
+    const [idle, busy] = await started(watcherOf(cluster), ["idle", "busy"]) as [Watch, Watch];
+    void nextValue(idle);
+    await Promise.all([nextValue(busy), writer.put("busy", "old")]);
+    simulation.network.block("n1", "watcher");
+    await writer.put("busy", "new");
+    assertEquals(await Promise.race([nextValue(busy), simulation.sleep(3_500)]), "new");
+  },
+  { "kvWatchSet.ownPolls": 8 },
+);
+
+test("a full node refuses a set instead of handing back the watches that do not fit", async (cluster) => {
+  const client = new ServiceClient([cluster.address("n1")], kvProtocol, cluster.platform());
+  const fitting = Math.floor(maxWaitingWatches / maxWatchSetEdits);
+  const poll = (sequence: number): Promise<unknown> => {
+    const added = keysOf(maxWatchSetEdits)
+      .map((key, at) => ({ id: 1 + sequence * maxWatchSetEdits + at, shard: 0, isPrefix: false, key, index: 1 }));
+    return client.wait({ kind: "watchSet", set: 1, sequence, added, removed: [] }, { waitMs: 1 });
+  };
+  for (let sequence = 0; sequence < fitting; sequence++) await poll(sequence);
+  await assertRejects(() => poll(fitting), Error, "too full for the set");
+  assertEquals(heldAt(cluster), 0);
 });
 
 test("a token's prefix fails only the watch outside it, and a revocation fails all", async (cluster, simulation) => {

@@ -172,3 +172,14 @@ Deno.test("service client: many clients share one timer, each call times out at 
   assertEquals(took, timeouts);
   assertEquals(clock.pendingTimers, 0);
 });
+
+Deno.test("service client: the calls and polls of the spare client cause no reports of their own", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    let reports = 0;
+    await using client = new LineCluster(simulation).client("client", { timeoutMs: 2_500, onWaiting: () => reports++ });
+    client.spare.wait("poll", { waitMs: 0 }).catch(() => {});
+    await Promise.allSettled([client.execute("call"), client.spare.execute("urgent")]);
+    assertEquals(reports, 2);
+  });
+});
