@@ -11,9 +11,6 @@
  * opens only one connection to each server. A slow dial is not restarted: it continues while the next server is tried.
  * A drained connection is *parked* for the next round. The search ends when a server proves that it has a leader.
  *
- * When the leader's host crashes, the connections to it stay open, but no replies arrive. So when a server is silent,
- * the channel asks another server who the leader is.
- *
  * Each server reports the member list in the handshake. Connections are long-lived, so the channel also refreshes that
  * list periodically.
  *
@@ -22,38 +19,24 @@
 import { LinkedList } from "../../collections/linked_list.ts";
 import type { CborValue } from "../../encoding/cbor_value.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
-import type { Batch } from "./calls.ts";
-import { nameOf } from "../../core/types.ts";
+import type { LinkState } from "./link_state.ts";
 import { Backoff, type Timer } from "../../ports/clock.ts";
 import { messageOf } from "../../ports/file_system.ts";
-import type { Network } from "../../ports/network.ts";
 import { networkWith } from "../../ports/tls_network.ts";
 import { addressStaggerMs } from "../../ports/race.ts";
-import { askTimeoutMs, Connector, NotInClusterError } from "./connector.ts";
-import {
-  type ClientSettings,
-  type ClientWaiting,
-  noticeMs,
-  notifyWaiting,
-  type ServerConnection,
-  type WaitingReason,
-} from "./options.ts";
+import { Connector, NotInClusterError } from "./connector.ts";
+import type { ClientSettings, ServerConnection } from "./options.ts";
+import { emptyRead, SilenceDetector } from "./silence.ts";
+import { WaitReport } from "./wait_report.ts";
 import { WrongAddresses } from "./wrong_addresses.ts";
-import { timeoutScanMs } from "./timeout_scanner.ts";
-import { readRequest, statusRequest } from "../protocol.ts";
+import { statusRequest } from "../protocol.ts";
 import { replyReader } from "../replies.ts";
-import { AdaptiveTimeout, type KnownMembers, ServerList } from "./server_choice.ts";
-import { askStatus, readStatus } from "../status.ts";
+import { type KnownMembers, ServerList } from "./server_choice.ts";
+import { readStatus } from "../status.ts";
 
 /** The minimum and maximum backoff after a round, in milliseconds. */
 export const minPauseMs = 10;
 export const maxPauseMs = 500;
-
-/**
- * The client disconnects from a completely silent server after `AdaptiveTimeout.disconnectMs`. If a server keeps
- * sending but leaves one request unanswered, the client waits this many times as long before it disconnects.
- */
-const silencesPerAnswer = 5;
 
 /** Interval, in milliseconds, at which the client refreshes the member list from a responsive server. */
 const refreshMs = 5_000;
@@ -61,8 +44,6 @@ const refreshMs = 5_000;
 /** How many bytes all users together send to a server that may not lead. One batch can exceed this. */
 const maxProbeBytes = 4096;
 
-/** A server answers this request once it is in contact with a leader. */
-const emptyRead = readRequest("linearizable", 0, new Uint8Array());
 const readAnyReply = replyReader((reader) => reader.skip());
 
 /** A dial in progress. */
@@ -80,31 +61,9 @@ interface Dial {
  */
 export type Purpose = "calls" | "urgent" | "polls" | "leaderPolls";
 
-/** A connection and its unanswered requests. */
-export interface Link {
+/** A connection of a channel. */
+export interface Link extends LinkState {
   readonly channel: Channel;
-  /** The server's address. */
-  readonly address: string;
-  /** The connection. */
-  readonly client: ServerConnection;
-  /** The unanswered requests of all users, in the order of sending. */
-  readonly inFlight: LinkedList<Batch>;
-  /** When the connection was opened, in monotonic milliseconds. */
-  readonly openedMs: number;
-  /** The total size of the unanswered requests, in bytes. */
-  inFlightBytes: number;
-  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
-  isConfirmed: boolean;
-  /** Whether that reply was no refusal. A shard group's new leader refuses everything until it has its configuration. */
-  isServing: boolean;
-  /**
-   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
-   * server is in contact with a leader. The initial value is the time at which the connection was opened.
-   */
-  lastProgressMs: number;
-  /** The last known value of `client.progressBytes`, and when it was last seen to grow between two replies. */
-  progressBytes: number;
-  lastBytesMs: number;
 }
 
 /** A client that sends on a {@link Channel}. */
@@ -134,24 +93,20 @@ export class Channel {
   readonly group: ChannelGroup;
   readonly purpose: Purpose;
   readonly users: Set<ChannelUser> = new Set();
+  readonly silence: SilenceDetector;
+  readonly waiting: WaitReport;
   readonly #settings: ClientSettings;
-  readonly #network: Network;
   readonly #servers: ServerList;
   readonly #wrong: WrongAddresses;
   /** Former connections that still have unanswered requests. */
   readonly #draining = new Set<Link>();
   #current: Link | null = null;
-  /** Aborted by {@link close}. */
-  readonly #closing = new AbortController();
+  #isClosed = false;
   readonly #connector: Connector;
   /** The dials in progress, by address. */
   readonly #dials = new Map<string, Dial>();
   /** Idle connections that the search for the leader may use again, by address. */
   readonly #parked = new Map<string, Link>();
-  /** The pending request that asks another server for the leader. */
-  #asking: Promise<void> | null = null;
-  /** How long the client waits for a silent server. */
-  readonly #timeout: AdaptiveTimeout;
   /**
    * How often each address was dialled since the last progress. A host name may resolve to several IP addresses. This
    * count selects the IP address to try first, so that successive dials rotate through them.
@@ -162,42 +117,29 @@ export class Channel {
   readonly #pauses: Backoff;
   /** The leader hint: the server to try next, if any. */
   #hint: string | null = null;
-  /** The number of servers tried since the last progress. */
   #tries = 0;
   /** When the member list was last requested, in monotonic milliseconds. */
   #refreshedMs = 0;
-  /** When {@link checkSilence} last ran, in monotonic milliseconds. */
-  #checkedMs = 0;
-  /** When it last ran after a gap, in monotonic milliseconds. */
-  #resumedMs = 0;
   /** When {@link verify} last sent a request, in monotonic milliseconds. */
   #verifiedMs = -Infinity;
   /** See {@link defers}. */
   #hasDeferred = false;
-  #waitReason: Pick<ClientWaiting, "reason" | "server" | "detail">;
-  /**
-   * An earlier value of `#waitReason`, kept because it explains the wait better than the failures of later attempts do.
-   * Two reasons are kept in this way. One is that a server is waiting to join a cluster. The other is that the leader
-   * is unreachable, for example because only a follower's port is forwarded to the client.
-   */
-  #lastingReason: Pick<ClientWaiting, "reason" | "server" | "detail"> | null = null;
-  /** When `onWaiting` was last called, in monotonic milliseconds. */
-  #notifiedMs = 0;
 
   constructor(group: ChannelGroup, purpose: Purpose, settings: ClientSettings) {
     const addresses = group.members.given;
-    const { random, attemptTimeoutMs } = settings;
+    const { random } = settings;
     this.#settings = settings;
-    this.#network = networkWith(settings.tls, settings.network);
+    const network = networkWith(settings.tls, settings.network);
     this.group = group;
     this.purpose = purpose;
-    this.#waitReason = { reason: "connecting", server: addresses[0] ?? "", detail: "" };
-    this.#timeout = new AdaptiveTimeout(attemptTimeoutMs);
+    // The other channels only repeat or accompany calls, so their reports would be duplicates.
+    this.waiting = new WaitReport(addresses[0] ?? "", purpose === "calls" || purpose === "polls" ? settings : {});
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
     // Clients should not all start with the same server.
     this.#servers = new ServerList(group.members, Math.floor(random.next() * addresses.length));
     this.#wrong = new WrongAddresses(addresses);
-    this.#connector = new Connector(settings, this.#network, this.#servers);
+    this.#connector = new Connector(settings, network, this.#servers);
+    this.silence = new SilenceDetector(this, { ...settings, network }, this.#servers);
   }
 
   /** The connection to send on; null if there is none. */
@@ -205,26 +147,13 @@ export class Channel {
     return this.#current;
   }
 
-  /**
-   * Why calls are waiting, as far as known. "The leader is unreachable" takes precedence over "this server is not the
-   * leader"; see {@link #lastingReason}.
-   */
-  get waitReason(): Pick<ClientWaiting, "reason" | "server" | "detail"> {
-    const isAboutOthers = ["noLeader", "connecting", "unreachable"].includes(this.#waitReason.reason);
-    return isAboutOthers ? this.#lastingReason ?? this.#waitReason : this.#waitReason;
-  }
-
-  /** The part of {@link waitReason} that belongs in the error of a call that timed out; "" if there is none. */
-  get timeoutDetail(): string {
-    const { reason, server, detail } = this.waitReason;
-    if (reason === "unreachable" && this.#current?.address !== server) return detail;
-    // The client opens a session before it sends a command. If a server refuses to open the session, the command is
-    // never sent, and its `Call.lastRefusal` stays empty. So report the server's reason here.
-    return reason === "unavailable" ? `${server} says: ${detail}` : "";
+  /** The number of servers tried since the last progress. */
+  get tries(): number {
+    return this.#tries;
   }
 
   /** The current connection and all other connections that may have unanswered calls. */
-  get #links(): readonly Link[] {
+  get links(): readonly Link[] {
     const current = this.#current === null ? [] : [this.#current];
     return this.#draining.size === 0 ? current : [...current, ...this.#draining];
   }
@@ -267,11 +196,11 @@ export class Channel {
     link.lastProgressMs = nowMs;
     if (link !== this.#current) return;
     if (this.purpose !== "polls") this.group.leader = link.address;
-    this.#timeout.answered(tookMs, nowMs);
+    this.silence.timeout.answered(tookMs, nowMs);
     this.#tries = 0;
     if (this.#dialCounts.size > 0) this.#dialCounts.clear();
     if (this.#dials.size + this.#parked.size > 0) this.#endSearch("the client has found another server");
-    this.#lastingReason = null;
+    this.waiting.clearLasting();
     this.#pauses.reset();
     this.#servers.found();
   }
@@ -279,7 +208,7 @@ export class Channel {
   /** Records any reply, and refreshes the member list when that is due. */
   answered(link: Link, nowMs: number): void {
     const { address, client } = link;
-    // Any further bytes belong to the next reply. If `checkSilence` sees a higher count, it knows that the server is
+    // Any further bytes belong to the next reply. If the silence check sees a higher count, it knows that the server is
     // still sending.
     link.progressBytes = client.progressBytes;
     if (nowMs - this.#refreshedMs < refreshMs || this.group.members.isComplete) return;
@@ -331,80 +260,25 @@ export class Channel {
     for (const user of this.users) user.onReady();
   }
 
-  /**
-   * Handles a server that has been silent for `silentMs`. Asks another server who the leader is. If the leader has
-   * changed, connects to the new leader.
-   */
-  #suspect(link: Link, silentMs: number, nowMs: number): void {
-    const { server } = link.client;
-    if (silentMs < this.#timeout.suspicionMs(nowMs) || link !== this.#current) return;
-    // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
-    if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
-    this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => this.#asking = null);
-  }
-
-  /**
-   * Closes the connections to servers that have not answered for too long. The calls in flight on those connections are
-   * treated as if their replies were lost: they may have been executed.
-   */
-  checkSilence(nowMs: number): void {
-    // If this process is too busy to check on time, replies may be waiting unread.
-    if (nowMs - this.#checkedMs >= 2 * timeoutScanMs) this.#resumedMs = nowMs;
-    const isOnTime = nowMs - this.#resumedMs >= timeoutScanMs / 2;
-    this.#checkedMs = nowMs;
-    for (const link of this.#links) {
-      const { oldest } = link.inFlight;
-      if (oldest === null) continue;
-      let { dueMs } = oldest;
-      if (oldest.kind === "wait") { for (const poll of link.inFlight) dueMs = Math.min(dueMs, poll.dueMs); }
-      const lateMs = nowMs - dueMs;
-      const { progressBytes } = link.client;
-      if (progressBytes > link.progressBytes) Object.assign(link, { progressBytes, lastBytesMs: nowMs });
-      const silentMs = Math.min(lateMs, nowMs - Math.max(link.lastProgressMs, link.lastBytesMs));
-      // Any server can answer a long-poll query, but only a leader's failure is known to the others.
-      const isLeader = oldest.kind !== "wait" || link.address === this.group.leader;
-      if (isLeader && isOnTime) this.#suspect(link, silentMs, nowMs);
-      const limitMs = this.#timeout.disconnectMs(nowMs, link.inFlightBytes);
-      if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
-      this.setWaitReason("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
-      this.#timeout.recordDisconnect();
-      link.isConfirmed = false;
-      link.client.close(`no answer for ${Math.round(limitMs)} ms`);
-    }
-  }
-
-  /** Records why calls are waiting. */
-  setWaitReason(reason: WaitingReason, server: string, detail: string): void {
-    this.#waitReason = { reason, server, detail };
-  }
-
-  /**
-   * Reports to the application, about once a second, why calls are waiting. `waitingSinceMs` is the start time of the
-   * oldest call. `sinceMs` is that start time or the time of the last answer, whichever is later.
-   */
-  notify(nowMs: number, waitingSinceMs: number, sinceMs: number): void {
-    if (this.purpose === "urgent" || this.purpose === "leaderPolls") return;
-    if (nowMs - Math.max(sinceMs, this.#notifiedMs) < noticeMs) return;
-    this.#notifiedMs = nowMs;
-    const asked = this.#current?.inFlight.oldest ?? null;
-    if (this.#current !== null && asked !== null && nowMs - asked.dueMs >= noticeMs / 2) {
-      this.setWaitReason("noReply", this.#current.address, "");
-    }
-    notifyWaiting(this.#settings, { ...this.waitReason, attempts: this.#tries, sinceMs: nowMs - waitingSinceMs });
+  /** Leaves the silent member `nodeId`, if it is the current server, now that there is another leader. */
+  replace(nodeId: string, leader: { readonly id: string; readonly address: string }): void {
+    const link = this.#current;
+    if (link?.client.server.nodeId !== nodeId) return;
+    // When a connection closes, the client retries the commands that were in flight on it. Without sessions, those
+    // commands could then be executed twice. So a client without sessions lets the connection drain.
+    if (!this.#settings.sessions && this.purpose !== "polls") return this.leave(link, leader.address);
+    if (this.#prefersLeader) this.#hint = leader.address;
+    link.client.close(`${leader.id} leads`);
   }
 
   /** Closes all connections and stops dialling. */
   async close(): Promise<void> {
-    this.#closing.abort(new Error("the client was closed"));
+    this.#isClosed = true;
     this.#cancelPause();
     this.#endSearch("the client was closed");
-    for (const link of this.#links) link.client.close("the client was closed");
+    for (const link of this.links) link.client.close("the client was closed");
     for (const user of this.users) user.onFailure(0);
-    await Promise.all([...[...this.#dials.values()].map(({ ended }) => ended), this.#asking]);
-  }
-
-  get #isClosed(): boolean {
-    return this.#closing.signal.aborted;
+    await Promise.all([...[...this.#dials.values()].map(({ ended }) => ended), this.silence.close()]);
   }
 
   /** The leader has each change first. But polls spread over all servers, unless shards already spread them. */
@@ -423,41 +297,6 @@ export class Channel {
     return this.#current === null || (this.#current.inFlight.oldest?.kind ?? "stale") !== "stale";
   }
 
-  async #askAnother(link: Link, silent: string, silentMs: number): Promise<void> {
-    const address = this.#servers.nextOther(link.address);
-    if (address === null) return;
-    const { signal } = this.#closing;
-    const { lastProgressMs } = link;
-    const status = await askStatus(address, {
-      ...this.#settings,
-      network: this.#network,
-      signal,
-      timeoutMs: askTimeoutMs,
-      barrier: this.group.wrap(emptyRead),
-    })
-      .catch(() => null);
-    // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.
-    if (link !== this.#current || link.lastProgressMs !== lastProgressMs) return;
-    if (status === null || status.leader === silent || isOtherCluster(status, link)) {
-      return this.#timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
-    }
-    const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
-    if (leader === undefined) return;
-    this.group.leader = null;
-    for (const channel of this.group.channels.values()) channel.#replace(link.client.server.nodeId, leader);
-  }
-
-  /** Leaves the silent member `nodeId`, if it is the current server, now that there is another leader. */
-  #replace(nodeId: string, leader: { readonly id: string; readonly address: string }): void {
-    const link = this.#current;
-    if (link?.client.server.nodeId !== nodeId) return;
-    // When a connection closes, the client retries the commands that were in flight on it. Without sessions, those
-    // commands could then be executed twice. So a client without sessions lets the connection drain.
-    if (!this.#settings.sessions && this.purpose !== "polls") return this.leave(link, leader.address);
-    if (this.#prefersLeader) this.#hint = leader.address;
-    link.client.close(`${leader.id} leads`);
-  }
-
   /** Returns the next server of the round, preferring one that is not being dialled. */
   #nextServer(): string {
     let address = this.#servers.next();
@@ -470,7 +309,7 @@ export class Channel {
     const { clock, attemptTimeoutMs } = this.#settings;
     // Report "connecting" only for the first attempt. On later attempts, the reason for the last failure is more
     // informative.
-    if (this.#tries === 0 && this.#dials.size === 0) this.setWaitReason("connecting", address, "");
+    if (this.#tries === 0 && this.#dials.size === 0) this.waiting.set("connecting", address, "");
     const startedMs = clock.monotonicMs();
     const firstIp = this.#dialCounts.get(address) ?? 0;
     this.#dialCounts.set(address, firstIp + 1);
@@ -494,7 +333,7 @@ export class Channel {
       if (signal.aborted) return;
       if (error instanceof NotInClusterError) {
         this.#reached(address);
-        this.#lastingReason = this.#waitReason = { reason: "unavailable", server: address, detail: error.message };
+        this.waiting.setLasting("unavailable", address, error.message);
         return this.#failed(address, 0);
       }
       fail(messageOf(error));
@@ -521,11 +360,11 @@ export class Channel {
 
   #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
     this.#servers.failed(address, tookMs);
-    this.setWaitReason("unreachable", address, problem);
+    this.waiting.set("unreachable", address, problem);
     this.#failed(address, tookMs);
     if (!isHint) return;
     const detail = `the leader is at ${address}, which this client cannot reach: ${problem}`;
-    this.#lastingReason = this.#waitReason = { reason: "unreachable", server: address, detail };
+    this.waiting.setLasting("unreachable", address, detail);
   }
 
   #failed(address: string, tookMs: number): void {
@@ -539,8 +378,8 @@ export class Channel {
     this.#reached(address);
     this.#refreshedMs = openedMs;
     // A server that was slow in the handshake will be slow to answer. Asking others about it would add more handshakes.
-    this.#timeout.recordFalseAlarm(tookMs, openedMs);
-    if (isHint || this.#lastingReason?.server === address) this.#lastingReason = null;
+    this.silence.timeout.recordFalseAlarm(tookMs, openedMs);
+    this.waiting.clearLasting(isHint ? undefined : address);
     if (this.#current !== null) {
       this.#parked.get(address)?.client.close("the client has a newer connection");
       return void this.#parked.set(address, link);
@@ -585,7 +424,7 @@ export class Channel {
     if (link !== this.#current) return;
     this.#current = null;
     if (this.#isClosed) return;
-    this.setWaitReason("unreachable", link.address, reason);
+    this.waiting.set("unreachable", link.address, reason);
     // The connection may only have been reset, so its server gets one more dial. But by the time an idle client dials,
     // the server may have restarted, and then holds reads until it has a leader. A shard group's client accepts that,
     // because its polls have no other way to find the leader.
@@ -634,9 +473,4 @@ function newLink(channel: Channel, address: string, client: ServerConnection, op
     lastBytesMs: openedMs,
     progressBytes: client.progressBytes,
   };
-}
-
-/** Whether a status comes from a different cluster than the one that a link is connected to. */
-function isOtherCluster({ clusterId }: { readonly clusterId: string }, { client: { server } }: Link): boolean {
-  return clusterId !== "" && clusterId !== server.clusterId;
 }

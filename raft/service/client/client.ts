@@ -513,7 +513,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         return link.channel.leave(link, null);
       case "notLeader":
         this.#retry(batch);
-        link.channel.setWaitReason(
+        link.channel.waiting.set(
           "noLeader",
           address,
           refusal.leader ? `it reports ${refusal.leader} as the leader` : "",
@@ -529,7 +529,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         if (batch.kind !== "open") {
           return this.#failInvalid(batch, "invalid", refusedByServer + refusal.message);
         }
-        link.channel.setWaitReason("unavailable", address, refusal.message);
+        link.channel.waiting.set("unavailable", address, refusal.message);
         return link.channel.leave(link, null);
       case "failed":
         batch.mayHaveRun = true;
@@ -552,14 +552,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       case "diskFull":
         for (const call of batch.calls) call.shortage = refusal.kind;
         this.#retry(batch);
-        link.channel.setWaitReason(refusal.kind, address, refusal.message);
+        link.channel.waiting.set(refusal.kind, address, refusal.message);
         this.#flows[batch.lane].pause(nowMs);
         return this.#scanner.at(this.#flows[batch.lane].pausedUntilMs);
       default:
         if (refusal.kind === "unknown") batch.mayHaveRun = true;
         else for (const call of batch.calls) call.lastRefusal = `${address} says: ${refusal.message}`;
         this.#retry(batch);
-        link.channel.setWaitReason("unavailable", address, refusal.message);
+        link.channel.waiting.set("unavailable", address, refusal.message);
         return link.channel.leave(link, null);
     }
   }
@@ -615,7 +615,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (batch.isInFlight && nowMs < batch.dueMs) return this.#setRefusalDeadline(call, batch.dueMs);
       return call.settle(call.search.last);
     }
-    const cause = this.#options.unavailableReason?.() || call.lastRefusal || this.#route.channel.timeoutDetail;
+    const { channel } = this.#route;
+    const cause = this.#options.unavailableReason?.() || call.lastRefusal ||
+      channel.waiting.timeoutDetail(channel.current);
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
@@ -647,9 +649,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     }
     // The oldest batch may still be at the former group of a shard.
     const former = this.#inFlight.oldest?.link.channel;
-    if (former !== this.#route.channel) former?.checkSilence(nowMs);
-    this.#route.channel.checkSilence(nowMs);
-    if (oldestMs < nowMs) this.#route.channel.notify(nowMs, oldestMs, Math.max(oldestMs, this.#lastProgressMs));
+    if (former !== this.#route.channel) former?.silence.check(nowMs);
+    this.#route.channel.silence.check(nowMs);
+    const { waiting, current, tries } = this.#route.channel;
+    if (oldestMs < nowMs) waiting.notify(current, tries, nowMs, oldestMs, this.#lastProgressMs);
     // While no server can be reached, nothing else removes failed calls from the queue.
     for (const batch of this.#queue.takeSettled()) this.#complete(batch);
     this.#scheduleSending();

@@ -1,5 +1,5 @@
 /**
- * Chooses which server a client tries, and how long it waits for a silent server.
+ * Chooses which server a client tries.
  *
  * The *given* servers are those whose addresses the application passed to the client. A *round* is one pass over the
  * servers in search of the leader. A *successor* is a cluster that was recovered or restored from the data of another
@@ -7,7 +7,6 @@
  *
  * @module
  */
-import { slowestBytesPerMs } from "../../node/timing.ts";
 import { isSameOrSuccessor, type ServerCluster } from "./cluster_scope.ts";
 
 /**
@@ -207,81 +206,5 @@ export class ServerList {
       !this.#known.unreachable.has(address) && !this.#known.skipped.has(address);
     const some = (given.some(isReachable) ? given : all).filter((address) => !this.#known.skipped.has(address));
     return isFull || some.length === 0 ? all : some;
-  }
-}
-
-/** The minimum silence before another server is asked for the leader, in milliseconds. */
-const minSuspicionMs = 200;
-
-/** Decay time, in milliseconds. The weight of a slow answer falls linearly to zero over this time. */
-const decayMs = 20_000;
-
-/** Maximum number of times that the timeout doubles. It doubles whenever a connection is closed without an answer. */
-const maxDoublings = 2;
-
-/** Tracks the longest recent duration. The recorded value shrinks linearly to zero over `decayMs`. */
-class DecayingMaximum {
-  #durationMs = 0;
-  #atMs = 0;
-
-  record(durationMs: number, nowMs: number): void {
-    // Ignore fast answers, which are the common case.
-    if (durationMs < minSuspicionMs / 2 || durationMs < this.at(nowMs)) return;
-    this.#durationMs = durationMs;
-    this.#atMs = nowMs;
-  }
-
-  at(nowMs: number): number {
-    return this.#durationMs * Math.max(0, 1 - (nowMs - this.#atMs) / decayMs);
-  }
-}
-
-/**
- * How long a client waits for a silent server, which may be dead or only busy. The timeouts grow with recent latency.
- * With fixed timeouts, an overloaded cluster would never recover: its slow answers would cause reconnects and retries,
- * which would slow it down further.
- */
-export class AdaptiveTimeout {
-  readonly #attemptTimeoutMs: number;
-  /** Latencies of answers. */
-  readonly #answers = new DecayingMaximum();
-  /** Durations of false alarms: the leader was silent, but another server reported that it was still the leader. */
-  readonly #silences = new DecayingMaximum();
-  /** The number of connections closed since the last answer. */
-  #disconnects = 0;
-
-  /** `attemptTimeoutMs` is the minimum silence after which a connection is closed, in milliseconds. */
-  constructor(attemptTimeoutMs: number) {
-    this.#attemptTimeoutMs = attemptTimeoutMs;
-  }
-
-  /** Returns how many milliseconds a server may be silent before the client asks another server who the leader is. */
-  suspicionMs(nowMs: number): number {
-    return Math.max(minSuspicionMs, 2 * this.#answers.at(nowMs), 2 * this.#silences.at(nowMs));
-  }
-
-  /**
-   * Returns how many milliseconds a server may be silent before the client closes the connection. `bytes` is the size
-   * of the requests in flight.
-   */
-  disconnectMs(nowMs: number, bytes = 0): number {
-    const baseMs = Math.max(this.#attemptTimeoutMs, 2 * this.#answers.at(nowMs));
-    return baseMs * 2 ** Math.min(this.#disconnects, maxDoublings) + bytes / slowestBytesPerMs;
-  }
-
-  /** Records an answer that took `tookMs`. */
-  answered(tookMs: number, nowMs: number): void {
-    this.#disconnects = 0;
-    this.#answers.record(tookMs, nowMs);
-  }
-
-  /** Records that a server was still the leader after being silent for `silentMs`. */
-  recordFalseAlarm(silentMs: number, nowMs: number): void {
-    this.#silences.record(silentMs, nowMs);
-  }
-
-  /** Records that a connection was closed because its server was silent. */
-  recordDisconnect(): void {
-    this.#disconnects++;
   }
 }

@@ -15,7 +15,7 @@
  */
 import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/replicate/connect.ts";
-import { Channel } from "../../../raft/service/client/channel.ts";
+import { WaitReport } from "../../../raft/service/client/wait_report.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
@@ -37,12 +37,12 @@ export type Instrument = <Target extends object>(kind: "node" | "client", target
 
 /** Calls `listener` whenever an overloaded server refuses a client's request, until the result is disposed of. */
 function onOverloaded(listener: () => void): Disposable {
-  const { setWaitReason } = Channel.prototype;
-  Channel.prototype.setWaitReason = function (reason, server, detail) {
+  const { set } = WaitReport.prototype;
+  WaitReport.prototype.set = function (reason, server, detail) {
     if (reason === "overloaded") listener();
-    setWaitReason.call(this, reason, server, detail);
+    set.call(this, reason, server, detail);
   };
-  return { [Symbol.dispose]: () => void (Channel.prototype.setWaitReason = setWaitReason) };
+  return { [Symbol.dispose]: () => void (WaitReport.prototype.set = set) };
 }
 
 class ReplicateScenario implements Scenario {
