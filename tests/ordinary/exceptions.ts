@@ -39,12 +39,11 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
-    cells: /^import\/rolling-restart\/ShardClerk\//,
-    checks: /^(?:release|twin) p99 get$/,
-    factor: 3,
-    reason:
-      "After a lost connection, a ShardClerk dials the same leader again, which saves a redirect after a reset. " +
-      "Here that node restarted 20 ms earlier, and holds one read for 80 ms, until the new leader has dialled it.",
+    cells: /^pool\/reset\/ShardClerk\//,
+    checks: /^release p99 put$/,
+    factor: 1.25,
+    reason: "Like a Clerk, an idle ShardClerk forgets a leader whose connection has closed. That costs a redirect " +
+      "after a reset, but avoids waiting at a node that has just restarted.",
   },
   {
     cells: /^jobs\/longer-route\//,

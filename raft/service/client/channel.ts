@@ -426,10 +426,9 @@ export class Channel {
     if (this.#isClosed) return;
     this.waiting.set("unreachable", link.address, reason);
     // The connection may only have been reset, so its server gets one more dial. But by the time an idle client dials,
-    // the server may have restarted, and then holds reads until it has a leader. A shard group's client accepts that,
-    // because its polls have no other way to find the leader.
+    // the server may have restarted, and then holds requests until it has a leader.
     const mayStillLead = link.isConfirmed && this.group.leader === link.address &&
-      (this.#isWanted || this.group.members.isComplete);
+      this.group.channels.values().some((channel) => channel.#isWanted);
     this.#failed(link.address, 0);
     if (mayStillLead) this.group.leader = link.address;
     this.#tryNext();
