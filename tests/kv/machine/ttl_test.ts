@@ -229,6 +229,26 @@ Deno.test("TTL: a clock that is ahead hides no key, and delays its reads only un
   assertEquals(machine.preflight.overdueAtMs(), null);
 });
 
+Deno.test("TTL: neither an idle log nor a jump of the clock counts as a stall", () => {
+  const replica = new Replica(put("a", 60_000));
+  const { machine } = replica;
+  machine.usesVersion(9);
+  const isStalled = (idleMs: number, aheadMs: number): boolean => {
+    machine.clock = { ...realClock, monotonicMs: () => idleMs, wallMs: () => replica.nowMs + aheadMs };
+    return machine.preflight.isStalledFor(1_000);
+  };
+  assertEquals([isStalled(60_999, 60_999), isStalled(999, 90_000), isStalled(1_000, 61_000)], [false, false, true]);
+});
+
+Deno.test("TTL: a count omits expired keys, whether its range has few or most of the TTLs", () => {
+  const replica = new Replica(...[..."abdef"].map((key) => put(key, 10)), put("c", 11), put("g", 11));
+  replica.machine.usesVersion(9);
+  replica.nowMs += 10;
+  replica.run({ kind: "put", key: "z", value: "" });
+  const { entries } = replica.machine.state.live;
+  assertEquals([entries.count("a", "d"), entries.count("a", "f"), entries.count("b"), entries.count("")], [1, 1, 3, 3]);
+});
+
 Deno.test("TTL: an export skips a mass of expired keys, and a range over them waits for their cleanup", async () => {
   const replica = new Replica();
   const { machine } = replica;
