@@ -69,7 +69,14 @@ export interface LeaderState {
   /** Bytes of uncommitted commands; proposals are refused once this reaches RaftConfig.maxUncommittedBytes. */
   uncommittedBytes: number;
   /** The leadership transfer in progress, if any (thesis section 3.10). */
-  transfer: { readonly to: NodeId; elapsedTicks: number; timeoutNowSent: boolean } | null;
+  transfer: {
+    readonly to: NodeId;
+    /** The last heartbeat round before the transfer. The target's reply to the next one measures the round trip. */
+    readonly afterRound: number;
+    roundTripTicks: number;
+    elapsedTicks: number;
+    timeoutNowSent: boolean;
+  } | null;
   /** Non-null while the leader requests a lease from its followers. */
   lease: LeaderLease | null;
   /**
@@ -237,7 +244,8 @@ export class RaftState {
     this.leadershipTransfer = leadershipTransfer;
     this.leader = null;
     this.votes.clear();
-    this.resetElectionTimer(2 * roundTripTicks);
+    // In a transfer, no PreVote has measured the round trip, so allow for a long one.
+    this.resetElectionTimer(2 * (leadershipTransfer ? this.config.electionTimeoutTicks : roundTripTicks));
   }
 
   /** Figure 2, "Leaders": starts the term with a no-op, and probes all followers. */

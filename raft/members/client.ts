@@ -104,7 +104,7 @@ const membersCheck = new OptionsCheck<MembersClientOptions>((message) => new Mem
   onWaiting: "function",
 }, { ignored: platformNames });
 
-/** Timeout for reaching one node, in milliseconds. */
+/** Timeout for reaching one node, and again for its handshake, in milliseconds. */
 const askTimeoutMs = 1_000;
 /** Polling interval while a change is in progress, in milliseconds. */
 const pollMs = 50;
@@ -244,7 +244,13 @@ export class MembersClient {
   #dial(address: string): ReturnType<typeof NodeClient.dial> {
     const { network, clock, clusterName = "", token } = this.#options;
     const hello = { ...anonymousHello, role: "member", clusterName, token } as const;
-    return NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
+    return NodeClient.dial(address, {
+      network,
+      clock,
+      hello,
+      timeoutMs: askTimeoutMs,
+      handshakeTimeoutMs: askTimeoutMs,
+    });
   }
 
   async #change(change: MemberChange): Promise<void> {
