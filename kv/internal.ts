@@ -46,3 +46,4 @@ export { describeQuota } from "./server/quota.ts";
 export { type PastKeys, pastKeysIn } from "./past_keys.ts";
 export { backupGroup, groupOfCluster } from "./shards/config.ts";
 export { checkShardServer } from "./shards/server/server.ts";
+export { shardsBackupOf } from "./shards/client/backup.ts";

@@ -19,6 +19,8 @@ export {
 } from "./admin/disk.ts";
 export {
   type Backup,
+  BackupError,
+  backupIn,
   type BackupInfo,
   clusterIdOfBackup,
   openBackup,
@@ -34,7 +36,7 @@ export { decodeText, eachLine, TextError } from "./encoding/text.ts";
 export { slowLookupMs } from "./ports/resolver.ts";
 export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
-export { StorageError } from "./ports/file_system.ts";
+export { messageOf, StorageError } from "./ports/file_system.ts";
 export type { LogPoint, ReplayLimit } from "./admin/replay.ts";
 export { splitAddress } from "./ports/split_address.ts";
 export { isCrashCode, pipeReadsHoldThreads } from "./ports/operating_system.ts";

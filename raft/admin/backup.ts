@@ -28,7 +28,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { open as openFile, rename, rm, stat } from "node:fs/promises";
+import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
 import { simpleConfiguration } from "../core/configuration.ts";
 import { type EntryId, nameOf } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
@@ -197,14 +197,22 @@ export interface Backup {
 
 /** Opens a backup, and reads all of it to check for damage. Throws a {@link BackupError}. */
 export async function openBackup(path: string): Promise<Backup> {
+  return await backupIn(path, path);
+}
+
+/** A file's path, or a file that its owner keeps open. */
+type Source = string | FileHandle;
+
+/** Like {@link openBackup}. `name` is used in error messages. */
+export async function backupIn(source: Source, name: string): Promise<Backup> {
   const fail = (reason: string, cause?: unknown): BackupError =>
-    new BackupError(`Cannot use ${path}: ${reason}`, { cause });
+    new BackupError(`Cannot use ${name}: ${reason}`, { cause });
   const damaged = "it is damaged, or an incomplete copy; copy it again, or use another backup";
   try {
-    const stats = await stat(path);
+    const stats = await (typeof source === "string" ? stat(source) : source.stat());
     if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
     const { size } = stats;
-    const { head, headEnd } = await readHead(path);
+    const { head, headEnd } = await readHead(source);
     if (head === null) throw fail("it is not a Balsa backup; create one with: balsa snapshot save FILE");
     const [found, version, clusterName, clusterId] = head;
     if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
@@ -213,11 +221,11 @@ export async function openBackup(path: string): Promise<Backup> {
     }
     const end = size - checksumBytes;
     const hash = createHash("sha256");
-    for await (const bytes of read(path, 0, end)) hash.update(bytes);
-    const [checksum = new Uint8Array()] = await Array.fromAsync(read(path, Math.max(0, end), size));
+    for await (const bytes of read(source, 0, end)) hash.update(bytes);
+    const [checksum = new Uint8Array()] = await Array.fromAsync(read(source, Math.max(0, end), size));
     if (!hash.digest().equals(checksum)) throw fail(damaged);
-    const chunks = (from = 0): AsyncIterable<Uint8Array> => read(path, headEnd + from, end);
-    const snapshot = read(path, headEnd, end);
+    const chunks = (from = 0): AsyncIterable<Uint8Array> => read(source, headEnd + from, end);
+    const snapshot = read(source, headEnd, end);
     const { header } = await openSnapshot(snapshot).finally(() => snapshot.return(undefined));
     const { applied: last, clusterTimeMs } = header;
     return { info: { clusterName, clusterId, last, clusterTimeMs, bytes: size }, chunks };
@@ -236,8 +244,8 @@ export async function clusterIdOfBackup(path: string): Promise<string | null> {
   return typeof clusterId === "string" ? clusterId : null;
 }
 
-async function readHead(path: string): Promise<{ head: readonly CborValue[] | null; headEnd: number }> {
-  const [first = new Uint8Array()] = await Array.fromAsync(read(path, 0, lengthBytes + maxHeadBytes));
+async function readHead(source: Source): Promise<{ head: readonly CborValue[] | null; headEnd: number }> {
+  const [first = new Uint8Array()] = await Array.fromAsync(read(source, 0, lengthBytes + maxHeadBytes));
   const headEnd = lengthBytes +
     (first.length < lengthBytes ? 0 : new DataView(first.buffer, first.byteOffset).getUint32(0));
   return { head: headEnd > first.length ? null : decodeHead(first.subarray(lengthBytes, headEnd)), headEnd };
@@ -254,8 +262,8 @@ function decodeHead(bytes: Uint8Array): readonly CborValue[] | null {
   }
 }
 
-async function* read(path: string, from: number, to: number): AsyncGenerator<Uint8Array> {
-  const file = await openFile(path, "r");
+async function* read(source: Source, from: number, to: number): AsyncGenerator<Uint8Array> {
+  const file = typeof source === "string" ? await openFile(source, "r") : source;
   try {
     for (let at = from; at < to;) {
       const length = Math.min(readBytes, to - at);
@@ -265,7 +273,7 @@ async function* read(path: string, from: number, to: number): AsyncGenerator<Uin
       yield buffer.subarray(0, bytesRead);
     }
   } finally {
-    await file.close();
+    if (file !== source) await file.close();
   }
 }
 

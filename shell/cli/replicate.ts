@@ -15,7 +15,8 @@ import {
   type Replicated,
   type ReplicatedCommand,
 } from "../../mod.ts";
-import { clusterIdOfBackup, openBackup } from "../../raft/internal.ts";
+import { clusterIdOfBackup } from "../../raft/internal.ts";
+import { openInput } from "./backup_pipes.ts";
 import { programIn } from "../../raft/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitUnknown, UsageError } from "../common/failure.ts";
@@ -95,7 +96,7 @@ async function printState(output: Output, flags: Flags, [word = ""]: readonly st
 }
 
 async function stateOfBackup(file: string): Promise<unknown> {
-  const program = await programIn(await openBackup(file));
+  const program = await programIn(await openInput(file));
   if (program !== null) return program.state;
   throw new CommandFailed(
     `Cannot print the state of ${file}: it holds no state of a replicate() program; for a store, use balsa snapshot export`,

@@ -18,13 +18,13 @@ import {
   restoreShardsBackup,
   saveShardsBackup,
   type ShardsBackup,
+  shardsBackupOf,
   type SnapshotOptions,
 } from "../../kv/internal.ts";
 import {
   type Backup,
   type BackupInfo,
   isLoopback,
-  openBackup,
   parseAddress,
   readAddress,
   readPeers,
@@ -42,6 +42,7 @@ import { counted, renderBytes, waitingText } from "../common/render.ts";
 import { localShards, readTarget, targetOptions } from "../common/target.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 import { keyLine, openKvLine } from "../commands/import_formats.ts";
+import { inputName, openInput, saveTemporarily, writeToOutput } from "./backup_pipes.ts";
 
 const controllerOption: Option = [
   "--servers <addresses:string>",
@@ -55,12 +56,16 @@ const tokensNote = "The access tokens are those of the backup. If you have remov
 
 /** The `snapshot` commands. */
 export const snapshotCommands: readonly Command<Output>[] = [
-  { name: "snapshot", description: "Back up a cluster, and start a new one from a backup." },
+  {
+    name: "snapshot",
+    description: "Back up a cluster, and start a new one from a backup. The file - stands for a pipe.",
+  },
   {
     name: "snapshot save",
     arguments: "<file:string>",
     description: "Fetch a point-in-time copy of all keys, leases and locks from a running follower, and save it.",
     options: [...targetOptions.slice(0, 2), jsonOption],
+    examples: [["Save through a pipe", "balsa snapshot save - | gzip > backup.gz"]],
     run: save,
   },
   {
@@ -95,7 +100,7 @@ export const snapshotCommands: readonly Command<Output>[] = [
 export const shardSnapshotCommands: readonly Command<Output>[] = [
   {
     name: "shards snapshot",
-    description: "Back up a sharded store, or restore a backup onto any set of groups.",
+    description: "Back up a sharded store, or restore a backup onto any set of groups. The file - stands for a pipe.",
     examples: [
       ["Save all shards", "balsa shards snapshot save --servers C1,C2,C3 backup"],
       [
@@ -152,10 +157,16 @@ async function save(output: Output, flags: Flags, [file = ""]: readonly string[]
   const saved = await saving(
     output,
     file,
-    (options) => saveBackup(file, servers, { clusterName, tls, token, ...options }),
+    (path, options) => saveBackup(path, servers, { clusterName, tls, token, ...options }),
   );
-  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...saved }));
-  else output.result(`Saved ${describe(saved)} from ${saved.node} in ${file}`);
+  reportSaved(output, flags, file, saved, `${describe(saved)} from ${saved.node}`);
+}
+
+/** Reports a save; on standard error if standard output has the backup. */
+function reportSaved(output: Output, flags: Flags, file: string, summary: object, description: string): void {
+  const json = flags.isSet("json") ? JSON.stringify({ file, ...summary }) : null;
+  if (file === "-") output.note(json ?? `Saved ${description} to standard output`);
+  else output.result(json ?? `Saved ${description} in ${file}`);
 }
 
 /**
@@ -165,12 +176,19 @@ async function save(output: Output, flags: Flags, [file = ""]: readonly string[]
 async function saving<Result>(
   output: Output,
   file: string,
-  run: (options: { readonly signal: AbortSignal; readonly onProgress: (bytes: number) => void }) => Promise<Result>,
+  run: (path: string, options: { signal: AbortSignal; onProgress: (bytes: number) => void }) => Promise<Result>,
 ): Promise<Result> {
   const clear = "\r\x1b[K";
   const show = (text: string): void => void (output.isStderrTerminal && output.control(clear + text));
   const onProgress = (bytes: number): void => show(`${renderBytes(bytes)} saved …`);
-  return await interruptible(`${file} was not saved`, (signal) => run({ signal, onProgress })).finally(() => show(""));
+  const saveIn = (path: string, signal: AbortSignal) => run(path, { signal, onProgress }).finally(() => show(""));
+  if (file !== "-") return await interruptible(`${file} was not saved`, (signal) => saveIn(file, signal));
+  const [result, backup] = await interruptible(
+    "nothing was saved",
+    (signal) => saveTemporarily((path) => saveIn(path, signal)),
+  );
+  await writeToOutput(backup);
+  return result;
 }
 
 async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -183,21 +201,21 @@ async function verify(output: Output, flags: Flags, [file = ""]: readonly string
     : program !== undefined
     ? describeProgram(program)
     : "application state that only its own program can read";
-  output.result(`${file} is intact: ${describe(backup.info)}, with ${held}`);
+  output.result(`${inputName(file)} is intact: ${describe(backup.info)}, with ${held}`);
 }
 
 /** Opens a single cluster's backup. Throws for a sharded store's backup. */
 async function openClusterBackup(file: string): Promise<Backup> {
-  const backup = await openBackup(file);
+  const backup = await openInput(file);
   if (!isOfShards(backup.info)) return backup;
   throw new CommandFailed(
-    `Cannot use ${file} here: it is a backup of a sharded store; see: balsa shards snapshot --help`,
+    `Cannot use ${inputName(file)} here: it is a backup of a sharded store; see: balsa shards snapshot --help`,
   );
 }
 
 function unreadable(file: string, error: Error): never {
   throw new CommandFailed(
-    `Cannot use ${file}: its checksums are correct, but its state cannot be read (${error.message}); use ` +
+    `Cannot use ${inputName(file)}: its checksums are correct, but its state cannot be read (${error.message}); use ` +
       "another backup, and report this",
   );
 }
@@ -214,7 +232,7 @@ function describeProgram({ version, timers, effects, idempotencyKeys }: StoredPr
 
 async function exportKeys(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const backup = await openClusterBackup(file);
-  await printKeys(output, flags, file, (options) => entriesOf(backup, options)).catch(async (error) => {
+  await printKeys(output, flags, inputName(file), (options) => entriesOf(backup, options)).catch(async (error) => {
     if (await programIn(backup) === null) throw error;
     throw new CommandFailed(
       `Cannot print the keys of ${file}: its cluster runs a program, not the key/value store; use balsa state --backup ${file}`,
@@ -302,22 +320,23 @@ function timeOf(clusterTimeMs: number): string {
 
 async function saveShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
   const { servers, tls, token } = await readTarget(flags, output, localShards);
-  await saving(output, file, (options) => saveShardsBackup(file, servers, { tls, token, ...options }));
-  const backup = await openShardsBackup(file);
-  if (flags.isSet("json")) output.result(JSON.stringify({ file, ...summaryOf(backup) }));
-  else output.result(`Saved ${describeShards(backup)} in ${file}`);
+  const backup = await saving(output, file, async (path, options) => {
+    await saveShardsBackup(path, servers, { tls, token, ...options });
+    return await openShardsBackup(path);
+  });
+  reportSaved(output, flags, file, summaryOf(backup), describeShards(backup));
 }
 
 async function verifyShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await openShardsBackup(file);
+  const backup = await shardsBackupOf(await openInput(file), inputName(file));
   const contents = await contentsOfShards(backup).catch((error) => unreadable(file, error));
   if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...summaryOf(backup), contents }));
-  output.result(`${file} is intact: ${describeShards(backup)}, with ${describeContents(contents)}`);
+  output.result(`${inputName(file)} is intact: ${describeShards(backup)}, with ${describeContents(contents)}`);
 }
 
 async function exportShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await openShardsBackup(file);
-  await printKeys(output, flags, file, (options) => entriesOfShards(backup, options));
+  const backup = await shardsBackupOf(await openInput(file), inputName(file));
+  await printKeys(output, flags, inputName(file), (options) => entriesOfShards(backup, options));
 }
 
 async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
@@ -343,7 +362,7 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     );
   }
   const { servers, tls, token } = await readTarget(flags, output, localShards);
-  const backup = await openShardsBackup(file);
+  const backup = await shardsBackupOf(await openInput(file), inputName(file));
   const notice = new WaitingNotice(output);
   const startedMs = performance.now();
   const { shards } = await restoreShardsBackup(backup, servers, {

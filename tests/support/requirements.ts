@@ -28,6 +28,7 @@ const isPosix = Deno.build.os !== "windows";
 
 const checks = {
   "openssl": () => hasProgram("openssl", "version"),
+  "gzip": () => hasProgram("gzip", "--version"),
   // The `bash` of Windows starts a virtual machine, which does not see the test's paths.
   "bash": () => isPosix && hasProgram("bash", "-c", ":"),
   // Git for Windows has these two, but they cannot set limits or make pipes for a native program.
