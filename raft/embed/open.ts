@@ -159,6 +159,7 @@ async function openMonitored<Request>(
     meta: storage.meta,
     version,
     peers,
+    preferredLeaders: options.preferredLeaders,
     random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,

@@ -55,6 +55,11 @@ export interface NodeOptions {
    * authenticate its callers.
    */
   readonly insecure?: boolean | undefined;
+  /**
+   * Names of the nodes that should lead, such as those near the clients. Any other leader transfers leadership to one of
+   * them once that node has been healthy for 5 s, or for longer after a recent transfer. Use the same names on all nodes.
+   */
+  readonly preferredLeaders?: readonly string[] | undefined;
   /** Heartbeat interval and election timeout. Use the same values on all nodes. */
   readonly timing?: Partial<Timing> | undefined;
   /** Limits of the Raft core. */
@@ -104,6 +109,7 @@ export const nodeKinds: Kinds<NodeOptions> = {
   advertise: "string",
   peers: "object",
   join: "strings",
+  preferredLeaders: "strings",
   clusterName: "string",
   tls: tlsKind,
   insecure: tolerantBoolean,
@@ -142,7 +148,7 @@ export function validateNodeOptions(options: NodeOptions): void {
     );
   }
   const names = Object.keys(peers);
-  for (const name of [id, ...names]) {
+  for (const name of [id, ...names, ...options.preferredLeaders ?? []]) {
     if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
       fail(`the name ${quote(name)} must consist of 1 to 48 visible ASCII characters other than "#"`);
     }

@@ -39,6 +39,8 @@ export interface MembersOptions
   readonly version: number;
   /** Addresses in `--peers` by name, including this node's; null for a node started with `--join`. */
   readonly peers: Readonly<Record<string, string>> | null;
+  /** See `NodeOptions.preferredLeaders`. */
+  readonly preferredLeaders?: readonly string[] | undefined;
   /** Returns the inputs from which this node derives its own address: its options and its bound port. */
   readonly addressSources: () => AddressSources;
   /** The source of randomness for new ids. */

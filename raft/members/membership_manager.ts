@@ -7,6 +7,7 @@
 import { isJoint, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { KnownCluster } from "./known_cluster.ts";
+import { LeaderPreference } from "./leader_preference.ts";
 import {
   type CatchUpRound,
   changedMembership,
@@ -32,6 +33,7 @@ export class MembershipManager {
   readonly #node: ManagedNode;
   /** Tracks which members are connected, and at which addresses. */
   readonly #transport: TcpTransport;
+  readonly #preference: LeaderPreference;
   /** Handshake replies, keyed by address. Each came from an unexpected node when this node dialled a member. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
   /**
@@ -58,6 +60,7 @@ export class MembershipManager {
     this.#cluster = cluster;
     this.#node = node;
     this.#transport = transport;
+    this.#preference = new LeaderPreference(cluster.options.preferredLeaders ?? [], cluster.options.tell);
   }
 
   /** Records that this node dialled a member at `address`, and a different node sent `reply`. */
@@ -73,6 +76,7 @@ export class MembershipManager {
     this.#isNewTerm(status);
     if (status.role !== "leader") this.#supportedSinceMs.clear();
     if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
+    this.#transferToPreferred(status);
     this.#advanceRounds(status);
     const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
@@ -227,6 +231,16 @@ export class MembershipManager {
     if (successor !== undefined) this.#node.transferLeadership(successor);
   }
 
+  #transferToPreferred(status: NodeStatus): void {
+    const { voters, version } = status.configuration;
+    const isIdle = isSettled(status) && status.transferTarget === null;
+    const successor = this.#preference.tick(status, this.#cluster.options.clock.monotonicMs(), (id) => {
+      const canLead = isIdle && voters.includes(id) && this.#isHeard(id) && this.#versionOf(id) >= version;
+      return canLead ? this.#transport.connected(id)?.hello.run : undefined;
+    });
+    if (successor !== null) this.#node.transferLeadership(successor);
+  }
+
   /**
    * Checks whether the cluster has a quorum without the requesting node. The check is a ReadIndex, in which a majority
    * must confirm this leader. The requesting node follows no leader, so it cannot be part of that majority. Success
@@ -305,12 +319,15 @@ export class MembershipManager {
       return (this.#isNewTerm(status) ? busy : refused)(`${nameOf(successor)} does not answer`);
     }
     node.transferLeadership(successor);
-    const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
-    while (clock.monotonicMs() < deadlineMs) {
-      if (node.status().leader === successor) return { kind: "done" };
-      await new Promise<void>((resolve) => void clock.after(5, resolve));
+    const startedMs = clock.monotonicMs();
+    for (;; await sleep(clock, retryMs)) {
+      const { leader, transferTarget } = node.status();
+      if (leader === successor) return { kind: "done" };
+      // A transfer and its election take three round trips, each of up to two election timeouts.
+      const timeoutMs = (leader === null || transferTarget !== null ? 8 : 2) * electionTimeoutMs;
+      if (clock.monotonicMs() - startedMs < timeoutMs) continue;
+      return refused(`${nameOf(successor)} has not taken over within ${timeoutMs} ms`);
     }
-    return refused(`${nameOf(successor)} has not taken over within ${2 * electionTimeoutMs} ms`);
   }
 
   /**

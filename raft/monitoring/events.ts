@@ -17,6 +17,7 @@ export const nodeEvents = {
   connectionLimit: ["info", "The number of client connections that the node accepts; logged at startup."],
   waiting: ["info", "The node is not in a cluster yet."],
   leaderChanged: ["info", "The node became the leader, follows a new leader, or lost its leader."],
+  leaderPreferred: ["info", "The leader is transferring leadership to a preferred node."],
   membersChanged: ["info", "The leader is changing the cluster's membership."],
   catchUpStarted: ["info", "The leader has started to send a snapshot to a member."],
   catchUpProgress: ["info", "How much of the snapshot and of the log the member has; reported every 10 s."],
@@ -31,6 +32,7 @@ export const nodeEvents = {
 
   founded: ["warn", "A new, empty cluster was bootstrapped."],
   peersNotMembers: ["warn", "The node's `peers` list nodes that are not members."],
+  preferredNotMember: ["warn", "A preferred leader is not a member."],
   addressUnusable: ["warn", "The cluster has no address for the node, or cannot reach it at the one in `advertise`."],
   peerLost: ["warn", "A connection to or from another member was closed, or cannot be established."],
   connectionRefused: ["warn", "A connection was refused: wrong cluster, wrong protocol, or too many connections."],

@@ -24,6 +24,8 @@ export interface ServerSettings {
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
   readonly join?: readonly string[] | undefined;
+  /** See `NodeOptions.preferredLeaders`. */
+  readonly preferredLeaders?: readonly string[] | undefined;
   /** The node's data directory. */
   readonly dataDir: string;
   /** The cluster's name; nodes of different clusters refuse each other. */
@@ -55,6 +57,7 @@ export const settingNames: readonly string[] = [
   "advertise",
   "peers",
   "join",
+  "preferredLeaders",
   "data",
   "cluster",
   "http",
@@ -85,6 +88,7 @@ export function readNodeSettings(flags: Flags): ServerSettings {
     listen: readAddress("--listen", listen, true),
     advertise: advertise === null ? undefined : readAddress("--advertise", advertise, true),
     ...readContacts(flags.text("peers"), flags.text("join")),
+    preferredLeaders: flags.text("preferredLeaders")?.split(/\s*,\s*/),
     dataDir,
     clusterName: flags.text("cluster") ?? "",
     isInsecure: flags.isSet("insecure"),

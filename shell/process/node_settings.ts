@@ -53,6 +53,7 @@ export const defaultClusterName = "balsa";
 /** The options of every command that runs a server in the foreground. */
 export const serverOptionRows: readonly Option[] = [
   ["--advertise <address:string>", "HOST:PORT at which others reach this node, if it differs from --listen"],
+  ["--preferred-leaders <names:string>", "Nodes that lead while they are healthy: n1,n2,…; the same on all nodes"],
   ["--http <address:string>", "HOST:PORT that serves the status page, /livez, /readyz and /metrics"],
   ["--max-connections <count:string>", "Maximum number of open client connections; 4096 by default"],
   ["--log-format <format:string:log-format>", "Format of the log: text, or json for one object per line"],
@@ -116,6 +117,7 @@ export function toArguments(settings: NodeSettings): string[] {
     cluster: settings.clusterName,
     peers: peers && Object.entries(peers).map((pair) => pair.join("=")),
     join: settings.join,
+    preferredLeaders: settings.preferredLeaders,
     insecure: settings.isInsecure || undefined,
     http: settings.http,
     api: api?.listen,
