@@ -167,7 +167,7 @@ import {
 } from "./operations/mod.ts";
 import { isQuery, type KvQuery, queries } from "./operations/queries.ts";
 import { lockQueuesSince, pollingTurnsSince } from "./version.ts";
-import { noKeys, type Protocol } from "../raft/service/served_machine.ts";
+import { type AuditedCall, noKeys, type Protocol } from "../raft/service/served_machine.ts";
 import type { ServiceStatus } from "../raft/service/status.ts";
 import type { Token } from "../raft/service/tokens.ts";
 
@@ -190,6 +190,7 @@ export const kvProtocol: Protocol<Operation, Outcome, KvQuery, KvAnswer> = {
   scopeOf,
   namespace: electionPrefix,
   denialOf,
+  auditOf,
   sinceOf: (operation) => operations.sinceOf(operation),
   hasFallback,
   waitsAtLeader: (query) => query.kind === "lockGrant",
@@ -220,6 +221,15 @@ function denialOf(operation: Operation, { name, read }: Token): string | null {
     return `the token ${name} cannot use the idempotency keys of another token`;
   }
   return read || !returnsValue(operation) ? null : `the token ${name} lacks the right read`;
+}
+
+function auditOf(operation: Operation): AuditedCall<Outcome> | null {
+  const inner = unwrapped(operation);
+  if (inner.kind !== "deletePrefix") return null;
+  return {
+    action: `delete prefix ${JSON.stringify(inner.prefix)}`,
+    describe: (outcome) => typeof outcome === "number" ? `${outcome} deleted` : outcome.kind,
+  };
 }
 
 /** The status of a server. */

@@ -103,9 +103,9 @@ export interface ClientService<Request> {
   readonly failureReply?: (failure: RequestFailure<Request>) => CborValue;
   /**
    * Authorizes a caller to change the membership. Returns null to allow the change, or else the reason for the refusal.
-   * Without this function, all callers are allowed.
+   * Without this function, all callers are allowed. `action` describes the change.
    */
-  readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
+  readonly authorizeOperator?: (caller: Caller, action: string) => OperatorRefusal | null;
   /** Collects the status of all members for `/status.json`. Returns null while the node is starting. */
   readonly clusterStatus?: ClusterStatusSource;
   /** Returns why the service cannot serve, for `/readyz`; null if it can. */
@@ -149,8 +149,7 @@ async function openMonitored<Request>(
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
   const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
-  const owner = ownerOf(options, fileSystem, random);
-  const storage = await openStorage({ ...shared, ...owner, listen, walLimits, fileSystem });
+  const storage = await openStorage({ ...shared, ...ownerOf(options, fileSystem, random), listen, walLimits });
   const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;
@@ -163,7 +162,7 @@ async function openMonitored<Request>(
     random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
-    authorizeOperator: (caller) => service?.authorizeOperator?.(caller) ?? null,
+    authorizeOperator: (caller, action) => service?.authorizeOperator?.(caller, action) ?? null,
     addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
   });
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
@@ -218,14 +217,14 @@ async function openMonitored<Request>(
   }
 }
 
-/** Returns the options that say whose directory is opened. */
+/** Returns the options that say which directory is opened, and for whom. */
 function ownerOf(
   { id: name, clusterName = "balsa", machineKind = "custom" }: NodeOptions,
   fileSystem: FileSystem,
   random: Random,
-): Pick<OpenStorageOptions, "name" | "clusterName" | "machineKind" | "checkKind" | "mintId"> {
+): Pick<OpenStorageOptions, "name" | "clusterName" | "machineKind" | "checkKind" | "mintId" | "fileSystem"> {
   const checkKind = kindCheck(fileSystem, machineKind, clusterName);
-  return { name, clusterName, machineKind, checkKind, mintId: () => mintMemberId(name, random) };
+  return { fileSystem, name, clusterName, machineKind, checkKind, mintId: () => mintMemberId(name, random) };
 }
 
 function peerTransport(

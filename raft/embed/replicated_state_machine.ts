@@ -164,6 +164,15 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
+   * Like {@link appliedIndex}, but in the callback of an executed command it is the index of that command.
+   *
+   * @internal
+   */
+  get currentIndex(): LogIndex {
+    return this.#driver.currentIndex;
+  }
+
+  /**
    * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
    */
   get clusterTimeMs(): number {

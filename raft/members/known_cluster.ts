@@ -50,7 +50,7 @@ export interface MembersOptions
   /** Timeout for reaching one node, in milliseconds. */
   readonly askTimeoutMs: number;
   /** Returns why a caller may not change members; null if it may. */
-  readonly authorizeOperator?: (caller: Caller) => OperatorRefusal | null;
+  readonly authorizeOperator?: (caller: Caller, action: string) => OperatorRefusal | null;
 }
 
 /** A node's view of its cluster. */

@@ -39,6 +39,7 @@
  */
 import { membersOf } from "../core/configuration.ts";
 import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
+import { quote } from "../encoding/truncate.ts";
 import { MemberClocks } from "./clocks.ts";
 import { continues } from "./continued.ts";
 import { Bootstrap, enterBootstrapped } from "./bootstrap.ts";
@@ -267,7 +268,8 @@ export class Members extends KnownCluster implements MembersPort {
         return { kind: "done" };
       case "change":
       case "upgrade": {
-        const refusal = this.options.authorizeOperator?.(caller) ?? null;
+        const action = request.kind === "upgrade" ? `upgrade to version ${request.version}` : describe(request.change);
+        const refusal = this.options.authorizeOperator?.(caller, action) ?? null;
         if (refusal !== null) return { round: 0, leader: "", ...refusal };
         if (request.kind === "upgrade") return await this.#manager?.finishUpgrade(request.version) ?? notReady;
         return await this.#manager?.change(request.change, requester.nodeId) ?? notReady;
@@ -355,6 +357,11 @@ export class Members extends KnownCluster implements MembersPort {
     if (this.transport?.reachedAt(leader) !== address) return;
     await this.#requestMove(leader, { action: "move", name: nameOf(leader), address });
   }
+}
+
+function describe({ action, name, address }: MemberChange): string {
+  if (action === "lead") return `transfer leadership to ${name === "" ? "any voter" : quote(name)}`;
+  return `${action} member ${quote(name)}${address === "" ? "" : ` at ${quote(address)}`}`;
 }
 
 const notBootstrapping: MemberReply = {

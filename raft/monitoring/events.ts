@@ -28,6 +28,7 @@ export const nodeEvents = {
   timersOverdue: ["info", "A new leader runs the replicate() timers that were due before its term."],
   migrationTrial: ["info", "A newer replicate() program tries its migration on a copy of the state."],
   stateUpgrading: ["info", "The leader fills in new fields of a replicate() state, or migrates it."],
+  audit: ["info", "A caller made an administrative call, or deleted keys by prefix."],
   stopping: ["info", "The node was asked to stop."],
 
   founded: ["warn", "A new, empty cluster was bootstrapped."],
@@ -148,6 +149,7 @@ const maxTracked = 1_000;
  * also when the state returns to an earlier value.
  */
 const stateChanges: ReadonlySet<EventName> = new Set<EventName>([
+  "audit",
   "leaderChanged",
   "membersChanged",
   "catchUpStarted",

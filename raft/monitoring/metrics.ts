@@ -45,6 +45,7 @@ export const nodeMetrics = {
   applyLag: ["gauge", "balsa_apply_lag_entries", "Committed entries that the node has not applied yet."],
   lag: ["gauge", "balsa_lag_seconds", "How far the node's state lags behind the leader's log."],
   pendingCommands: ["gauge", "balsa_pending_commands", "Commands on this node that are waiting to be committed."],
+  calls: ["counter", "balsa_calls_total", "Calls that the node has answered; each call in a batch counts."],
   shedRequests: ["counter", "balsa_requests_shed_total", "Requests that the node refused because it was overloaded."],
   commands: [
     "histogram",

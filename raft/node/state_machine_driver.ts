@@ -85,6 +85,11 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#options.machine.shrunkAt ?? 0;
   }
 
+  /** Index of the entry that is being applied, or else of the last one applied. */
+  get currentIndex(): LogIndex {
+    return this.#appliedIndex;
+  }
+
   /** Whether a snapshot is being written. */
   get isTakingSnapshot(): boolean {
     return this.#snapshotter.isRunning;

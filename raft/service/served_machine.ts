@@ -61,6 +61,12 @@ export interface Protocol<Command, Result, Query, Answer> {
   /** Returns why an access token does not allow a command although it has the right and the prefix; otherwise null. */
   readonly denialOf?: (command: Command, token: Token) => string | null;
   /**
+   * Describes a command for the audit log; returns null if it is not audited.
+   *
+   * @internal
+   */
+  readonly auditOf?: (command: Command) => AuditedCall<Result> | null;
+  /**
    * Returns the first cluster version that supports a command (see `core/version.ts`). The default is 0, which means
    * that all versions support the command.
    */
@@ -316,4 +322,12 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   discard?(): void;
   /** Starts restoring a snapshot. */
   restoring(): Restoring;
+}
+
+/** The wording of a command in the audit log. It must not contain values or secrets. */
+export interface AuditedCall<Result> {
+  /** What the caller asked for. */
+  readonly action: string;
+  /** Returns what came of it. */
+  describe(result: Result): string;
 }

@@ -337,7 +337,7 @@ export class AcceptedConnection {
     this.connection = slot.connection;
     const { isOnlyClient } = slot.connection;
     const isNode = isOnlyClient === undefined ? hello.nodeId !== "" : !isOnlyClient;
-    this.caller = { token: hello.token ?? "", isNode };
+    this.caller = { token: hello.token ?? "", isNode, address: slot.connection.remoteAddress };
     this.version = hello.version;
     this.limits = limits;
     this.#terms = terms;

@@ -395,9 +395,19 @@ export function controllerRules(
       const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
       return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
     },
+    auditOf: (operation) => {
+      const next = nextConfigurationIn(operation);
+      return next && { action: auditAction(next), describe: (outcome) => outcome === 1 ? "done" : "not done" };
+    },
     rights: { queries: null, commands: "admin" },
     tokens: () => settings().tokens,
   };
+}
+
+function auditAction({ number, shards, tokens }: ShardConfiguration): string {
+  const owners = [...Map.groupBy(shards, (group) => group)].map(([group, { length }]) => `${length} in group ${group}`);
+  const names = tokens.map(({ name }) => name).join(", ") || "none";
+  return `write configuration ${number} (shards: ${owners.join(", ")}; tokens: ${names})`;
 }
 
 /** Returns why a request is invalid for the controller regardless of its state; null if it is valid. */

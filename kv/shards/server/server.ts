@@ -237,7 +237,7 @@ export class ShardServer implements AsyncDisposable {
     return {
       server: this,
       handle: (request, respond, client, hold) => service.handle(request, respond, client, hold),
-      authorizeOperator: (caller) => service.authorizeOperator(caller),
+      authorizeOperator: (caller, action) => service.authorizeOperator(caller, action),
       figures: () => {
         const { sessions, figures } = service.figures();
         // `join` checks the capacity of a new group, whose state has no quota until it first serves.

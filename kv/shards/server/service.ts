@@ -118,8 +118,8 @@ export class GroupService {
   }
 
   /** Returns why a caller must not change the group's members; null if it may. */
-  authorizeOperator(caller: Caller): OperatorRefusal | null {
-    return this.#access(caller).authorizeOperator();
+  authorizeOperator(caller: Caller, action: string): OperatorRefusal | null {
+    return this.#access(caller).authorizeOperator(action);
   }
 
   /**
@@ -143,7 +143,8 @@ export class GroupService {
     caller: Caller,
     served: Served<Operation, Outcome, KvQuery, KvAnswer> = this.#served(0, undefined),
   ): Access<Operation, Outcome, KvQuery, KvAnswer> {
-    return new Access({ served, tokens: () => this.#tokenTable, node: this.#options.node.replica.node }, caller);
+    const { replica: { node }, audit } = this.#options.node;
+    return new Access({ served, tokens: () => this.#tokenTable, node, audit }, caller);
   }
 
   get #tokenTable(): TokenTable {

@@ -22,6 +22,7 @@ import type { OperatorRefusal } from "../../embed/open.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import { noKeys, type Waiting } from "../served_machine.ts";
 import type { Refusal } from "../replies.ts";
+import { type AuditLog, type AuditOf, isAudited } from "./audit.ts";
 import { type Backend, withPreflight } from "./preflight.ts";
 import type { Served } from "./requests.ts";
 import { type PresentedToken, presentedToken, type TokenRights, type TokenTable } from "../tokens.ts";
@@ -39,6 +40,10 @@ export interface AccessOptions<Command, Result, Query, Answer> {
   readonly served: Served<Command, Result, Query, Answer>;
   /** Returns this node's current token table. */
   readonly tokens: () => TokenTable;
+  /** The node's audit log. */
+  readonly audit: AuditLog;
+  /** Replaces `Protocol.auditOf`. */
+  readonly auditOf?: AuditOf<Command, Result> | undefined;
   /** The node. */
   readonly node: Pick<
     RaftNode,
@@ -61,6 +66,7 @@ export interface AccessOptions<Command, Result, Query, Answer> {
 /** Cached credentials of a connected caller. */
 interface KnownCaller {
   readonly isNode: boolean;
+  readonly address: string;
   /** The presented token; null if there was none. */
   readonly presented: PresentedToken | null;
 }
@@ -71,7 +77,8 @@ const knownCallers = new WeakMap<Caller, KnownCaller>();
 function knownCaller(caller: Caller): KnownCaller {
   let known = knownCallers.get(caller);
   if (known === undefined) {
-    known = { isNode: caller.isNode, presented: caller.token === "" ? null : presentedToken(caller.token) };
+    const { isNode, address, token } = caller;
+    known = { isNode, address, presented: token === "" ? null : presentedToken(token) };
     knownCallers.set(caller, known);
   }
   return known;
@@ -115,6 +122,7 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const isLeader = node.leader === node.id;
     if (isLeader && this.#isCurrent) {
       const refusal = this.#checkCommand(command);
+      if (isAudited(command, this.#auditOf)) return this.#auditing(refusal).submit(command, entry, callback, timeoutMs);
       if (refusal !== null) return callback({ kind: "done", result: refusal });
       return this.#backend.submit(command, entry, callback, timeoutMs);
     }
@@ -154,16 +162,44 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
 
   /**
    * Returns why the caller may not change the membership, or null. Only the leader performs this check, because no
-   * other node changes the membership.
+   * other node changes the membership. It reports `action` to the audit log.
    */
-  authorizeOperator(): OperatorRefusal | null {
+  authorizeOperator(action: string): OperatorRefusal | null {
     const { node } = this.#options;
     if (node.leader !== node.id) return null;
     if (!this.#isCurrent) {
       return { kind: "busy", reason: "the leader is new and is still applying earlier entries" };
     }
     const reason = this.#denialOf("admin", null);
+    this.#options.audit.request(this.#identity, action, reason);
     return reason === null ? null : { kind: "refused", reason };
+  }
+
+  get #auditOf(): AuditOf<Command, Result> | undefined {
+    return this.#options.auditOf ?? this.machine.protocol.auditOf;
+  }
+
+  /** The caller, for the audit log. A token is named only if its secret is right. */
+  get #identity(): string {
+    const { isNode, presented, address } = this.#caller;
+    if (presented === null) return `${isNode ? "a node" : "no token"} from ${address}`;
+    const token = this.#options.tokens().find(presented);
+    return `${token === null ? "an unknown token" : `token ${token.name}`} from ${address}`;
+  }
+
+  /** Returns a backend that audits the refusal, or else each of the log entries into which a batch is split. */
+  #auditing(refusal: Refusal | null): Pick<Backend<Command, Result, Query, Answer>, "submit"> {
+    const { served, node, audit } = this.#options;
+    const caller = this.#identity; // The command may remove the caller's token.
+    const submit: typeof served.submit = (command, entry, callback, timeoutMs) => {
+      const end: typeof callback = (outcome) => {
+        audit.commands(caller, command, outcome, this.#auditOf);
+        callback(outcome);
+      };
+      if (refusal === null) served.submit(command, entry, end, timeoutMs);
+      else end({ kind: "done", result: refusal });
+    };
+    return refusal === null ? withPreflight({ ...served, submit }, node) : { submit };
   }
 
   /**
@@ -246,7 +282,11 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const refusalOf = (query: Query | undefined): Refusal | null =>
       query === undefined ? this.authorize("admin", null) : this.#checkQueries([query]);
     return {
-      first: async (query) => refusalOf(query) ?? await views.first(query),
+      first: async (query) => {
+        const { audit } = this.#options;
+        if (query === undefined) audit.request(this.#identity, "save a backup", this.#denialOf("admin", null));
+        return refusalOf(query) ?? await views.first(query);
+      },
       next: async (view, query) => refusalOf(query) ?? await views.next(view, query),
     };
   }

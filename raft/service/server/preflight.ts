@@ -49,8 +49,13 @@ export function withPreflight<Command, Result, Query, Answer>(
   return {
     submit(command, entry, callback, timeoutMs) {
       const commands = command.kind === "batch" || command.kind === "plain" ? command.commands : [];
-      if (commands.some(withholds) || commands.some(isTooCostly)) callback({ kind: "done", result: withheld });
-      else submitInParts(served, command, entry, callback, timeoutMs);
+      const { preflight } = machine;
+      const { currentTerm } = node.readableState;
+      for (const one of commands) {
+        const isWithheld = one !== null && (preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one));
+        if (isWithheld) return callback({ kind: "done", result: withheld });
+      }
+      submitInParts(served, command, entry, callback, timeoutMs);
     },
     read(queries, consistency, callback) {
       const isStale = consistency === "stale";

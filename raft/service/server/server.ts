@@ -34,6 +34,12 @@ import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 export interface ServiceRules<Command, Query>
   extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
   /**
+   * Replaces `Protocol.auditOf`.
+   *
+   * @internal
+   */
+  readonly auditOf?: AccessOptions<Command, unknown, Query, unknown>["auditOf"];
+  /**
    * Delay before the cluster switches to speculative execution, in milliseconds. The delay starts once all members
    * support speculative execution, in which only the leader runs commands (`speculation.ts`). This option is ignored
    * for a machine whose commands run on every replica. Defaults to 0.
@@ -198,7 +204,7 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
         else if (refusal !== null) respond(refusalReply(refusal));
         else this.answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
       },
-      authorizeOperator: (caller) => this.#accessOf(caller).authorizeOperator(),
+      authorizeOperator: (caller, action) => this.#accessOf(caller).authorizeOperator(action),
       figures: () => ({
         sessions: this.#sessions.size,
         figures: {
@@ -216,8 +222,9 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     let access = this.#access.get(caller);
     if (access === undefined) {
       const { node } = this.#node.replica;
-      const { tokens = () => this.#sessions.tokens, rights } = this.#rules;
-      access = new Access({ served: this.#served, tokens, node, rights }, caller);
+      const { tokens = () => this.#sessions.tokens, rights, auditOf } = this.#rules;
+      const options = { served: this.#served, tokens, node, rights, auditOf, audit: this.#node.audit };
+      access = new Access<Command, Result, Query, Answer>(options, caller);
       this.#access.set(caller, access);
     }
     return access;

@@ -11,6 +11,7 @@ import type { StateMachine } from "../../node/state_machine.ts";
 import { nodeKinds, type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal } from "../../embed/open.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { Admission, type Demand } from "./admission.ts";
+import { AuditLog } from "./audit.ts";
 import { failureReply, type Refusal, refusalOf, refusalReply } from "../replies.ts";
 import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
@@ -44,7 +45,7 @@ export interface RequestHandler<Request> {
   /** Answers a request. */
   readonly handle: RpcHandler<Request>;
   /** Returns why a caller may not change the membership, or null if it may. */
-  authorizeOperator(caller: Caller): OperatorRefusal | null;
+  authorizeOperator(caller: Caller, action: string): OperatorRefusal | null;
   /** Returns the machine's part of the node's status. */
   figures(): Pick<ServiceStatus, "sessions" | "figures">;
   /** Called when the node's status has changed, for example because the leader has changed. */
@@ -80,6 +81,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly opened: OpenedRaft;
   /** The replicated machine. */
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
+  /** The node's audit log. */
+  readonly audit: AuditLog;
   readonly #options: ServiceOptions;
   readonly #statistics: RequestHandler<never>["figures"];
   readonly #admission: Admission;
@@ -98,6 +101,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     this.opened = opened;
     this.replica = replica;
     this.#statistics = figures;
+    this.audit = new AuditLog(opened.tell, () => replica.currentIndex);
+    opened.metrics?.onRead(({ calls }) => calls.value = this.#calls);
     this.#admission = new Admission(opened.clock, () => opened.metrics?.instruments.shedRequests.add());
   }
 
@@ -129,8 +134,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         else node.#admission.admit(demand, client, respond, (end) => handle(request, end, client, hold));
       },
       failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
-      authorizeOperator: (caller) =>
-        handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller),
+      authorizeOperator: (caller, action) =>
+        handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller, action),
       whyNotReady: () => handler?.whyNotReady?.() ?? null,
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });

@@ -1,7 +1,7 @@
 /** The alerts and the dashboard use only metrics that exist, and docs/monitoring.md lists all metrics and events. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { KvServer, MemoryPlatform, replicate, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
+import { Clerk, KvServer, MemoryPlatform, replicate, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
 import { nodeEvents, nodeMetrics } from "../../../raft/mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
@@ -62,6 +62,18 @@ Deno.test("the nodes of a store export the metrics of the alerts and the dashboa
   await using running = new AsyncDisposableStack();
   for (const node of nodes) running.use(await KvServer.start(node));
   await untilExported(nodes, /^balsa_(?:jobs|shard)/);
+});
+
+Deno.test("the dashboard counts each call of a batch", async () => {
+  const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
+  const [metric] = metricsIn(panels.find(({ title }: { title: string }) => title === "Calls a second").targets[0].expr);
+  const node = twoNodes(new MemoryPlatform())[0]!;
+  await using _server = await KvServer.start({ ...node, peers: { n1: node.listen } });
+  await using clerk = new Clerk([node.listen], node.platform);
+  await Promise.all(Array.from({ length: 500 }, (_, at) => clerk.put(`k${at}`, "v")));
+  await Promise.all([clerk.get("k1"), clerk.get("k2")]);
+  const lines = (await (await fetch(`http://${node.http}/metrics`)).text()).split("\n");
+  assertEquals(lines.filter((line) => line.startsWith(`${metric} `)), [`${metric} 502`]);
 });
 
 Deno.test("the nodes of a shard group export the metrics of the alerts and the dashboard", async () => {
