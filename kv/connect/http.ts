@@ -15,6 +15,7 @@
  *
  * @module
  */
+import { setTimeout } from "node:timers";
 import {
   type AtomicWrite,
   atomicWrite,
@@ -49,6 +50,7 @@ import { realPlatform } from "../../raft/embed/open.ts";
 import { defineThresholds } from "../../raft/ports/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
+import { quote } from "../../raft/encoding/truncate.ts";
 
 // The following limits match Deno's client, and the error messages match denokv, Deno's own KV Connect server. The
 // gateway validates a write before it enters the Raft log. The table does not check these limits again.
@@ -286,6 +288,8 @@ export function connectHandler(
   { accessToken = "" }: ConnectHandlerOptions = {},
 ): (request: Request, origin?: RequestOrigin) => Promise<Response> {
   const watches = new WatchCounts();
+  /** The first two paths that clients have opened. */
+  const paths = new Set<string>();
   return async (request, origin) => {
     const { pathname } = new URL(request.url);
     if (request.method !== "POST") return responseTo({ status: 405, body: "This is the address for Deno.openKv.\n" });
@@ -295,7 +299,18 @@ export function connectHandler(
     if (token === undefined || (accessToken !== "" && token !== accessToken)) {
       return responseTo({ status: 401, body: "Invalid access token." });
     }
-    if (!pathname.startsWith(`${endpoint}/`)) return await metadata(request, token);
+    if (!pathname.startsWith(`${endpoint}/`)) {
+      const response = await metadata(request, token);
+      if (response.ok && paths.size < 2 && paths.add(pathname.replace(/(?<=.)\/$/, "")).size === 2) {
+        console.warn(
+          `Balsa: Deno.openKv() has opened the paths ${
+            [...paths].map((path) => quote(path)).join(" and ")
+          }, which are one database. ` +
+            "To separate their data, use two clusters, or start their keys with different parts",
+        );
+      }
+      return response;
+    }
     const body = await request.bytes();
     const call = pathname.slice(endpoint.length + 1);
     if (call !== "watch") return responseTo(await answer(store, call, body));

@@ -9,7 +9,7 @@
  * @module
  */
 import { binary, bytes, type Field, flag, integer, many, Message, one } from "./protobuf.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { maxCounter, ShapeError } from "../../../raft/encoding/fields.ts";
 
 /** How a value is encoded. */
 export const encodings = { v8: 1, le64: 2, bytes: 3 } as const;
@@ -190,12 +190,13 @@ export function versionstampOf(version: number): Uint8Array {
   return stamp;
 }
 
+/** Returns -1, which fails every check, for a versionstamp that this store cannot have issued. */
 function versionOf(stamp: Uint8Array): number {
   if (stamp.length === 0) return 0;
   if (stamp.length !== 10) throw new ShapeError(`a versionstamp has ${stamp.length} bytes instead of 10`);
   const version = stamp.subarray(0, 8).reduce((sum, byte) => sum * 256 + byte, 0);
   // The npm client, up to version 0.8.1, sends an all-zero versionstamp to check that a key is missing.
-  return stamp[8] !== 0 || stamp[9] !== 0 ? -1 : version;
+  return stamp[8] !== 0 || stamp[9] !== 0 || version > maxCounter ? -1 : version;
 }
 
 function versionstamp(number: number): Field<number> {

@@ -1,6 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
 import { atomicWrite, atomicWriteOutput, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { bytesOf, LocalTable, mutation, write } from "./store.ts";
 
 function post(path: string, body: unknown, authorization: string | null = "Bearer abc"): Request {
@@ -81,4 +82,18 @@ Deno.test("KV Connect over HTTP: a connection that has reached its watch limit c
   const next = await open(1);
   assertEquals([other.status, next.status], [200, 200]);
   for (const { body } of [...watches, other, next]) await body?.cancel();
+});
+
+Deno.test("KV Connect over HTTP: every path works, and the second one causes the only warning", async () => {
+  using warnings = captureWarnings();
+  const handle = connectHandler(new LocalTable());
+  for (const [path, count] of [["/staging", 0], ["/staging/", 0], ["/production", 1], ["/", 1]] as const) {
+    assertEquals([(await handle(post(path, { supportedVersions: [3] }))).status, warnings.lines.length], [200, count]);
+  }
+  assert(warnings.lines[0].includes('"/staging" and "/production"'));
+});
+
+Deno.test("KV Connect: a versionstamp beyond the range of versions becomes a check that fails", () => {
+  const { checks } = atomicWrite.decode(atomicWrite.encode(write([], [{ key: "a", version: 2 ** 60 }])));
+  assertEquals(checks, [{ key: "a", version: -1 }]);
 });
