@@ -47,6 +47,9 @@ const page = `<!doctype html><meta name="viewport" content="width=device-width">
     all.innerText = JSON.parse(data).map(({ name, text }) => (name + ": " + text).replace(/\\s/g, " ")).join("\\n");
 </script>`;
 
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", () => chat.close().then(() => Deno.exit()));
+
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
   if (request.method === "POST") {
     const { name, text } = await request.json();

@@ -48,6 +48,9 @@ const page = (): string =>
   };
 </script>`;
 
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", () => flags.close().then(() => Deno.exit()));
+
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({ method, url }) => {
   const name = decodeURIComponent(new URL(url).pathname.slice(1));
   if (method === "PUT" || method === "DELETE") {

@@ -26,6 +26,9 @@ const limiter = await replicate({
   },
 });
 
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", () => limiter.close().then(() => Deno.exit()));
+
 Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request, { remoteAddr }) => {
   const client = request.headers.get("x-api-key") ?? remoteAddr.hostname;
   // Fails open: without a quorum, all requests pass.

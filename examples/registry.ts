@@ -58,6 +58,9 @@ async function repeat(task: () => Promise<void>): Promise<never> {
   }
 }
 
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", () => server.close().then(() => Deno.exit()));
+
 Deno.serve({ hostname: "127.0.0.1", port }, async () =>
   Response.json({
     leader: (await election.leader())?.value ?? null,

@@ -16,8 +16,7 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
   if (nodes.has(dataDir)) {
     throw new StateError(
       `Cannot start node ${id}: this process is already running ${nodes.get(dataDir)} on ${dataDir}, perhaps from ` +
-        "before a hot reload. Reuse the node with `globalThis.app ??= await replicate(…)`, or close it first with " +
-        "`await app[Symbol.asyncDispose]()`",
+        "before a hot reload. Close it first: `await globalThis.app?.close(); globalThis.app = await replicate(…)`",
     );
   }
   nodes.set(dataDir, id);
@@ -31,6 +30,9 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
 /** Grace period after SIGTERM, in milliseconds. During this time, the server's last requests may still use the node. */
 const gracePeriodMs = 500;
 
+/** How long after SIGTERM a process may go on if it is not known to be `deno serve`, in milliseconds. */
+const exitTimeoutMs = 5000;
+
 /** How often to check whether the main module has been evaluated, in milliseconds. */
 const pollMs = 100;
 
@@ -41,11 +43,27 @@ const pollMs = 100;
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;
+  const subcommand = denoSubcommand();
+  if (subcommand === "run") return;
   const close = (): void => {
     Deno.removeSignalListener("SIGTERM", close);
     setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
+    // If this is `deno run` after all, the listener has kept the signal from ending the process. So send it again.
+    if (subcommand === undefined) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
   };
   isServed().then((isServed) => isServed && Deno.addSignalListener("SIGTERM", close), () => {});
+}
+
+/** Returns "run" or "serve". Deno has no API for that, so it is known only on Linux and with all permissions. */
+function denoSubcommand(): string | undefined {
+  // Reading without the permission would prompt for it.
+  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return undefined;
+  try {
+    const words = Deno.readTextFileSync("/proc/self/cmdline").split("\0");
+    return words.find((word) => word === "run" || word === "serve");
+  } catch {
+    return undefined;
+  }
 }
 
 /** Whether the main module exports a `fetch` handler. */

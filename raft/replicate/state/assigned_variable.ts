@@ -29,7 +29,7 @@ export function assignedVariable(command: string): string | null {
     if (key === "") continue;
     const name = variable.replaceAll("$", "\\$");
     const assigned = `(?<![.\\w$])${name}\\s*(?:\\+\\+|--|(?:[-+*/%&|^]|\\*\\*|\\?\\?|&&|\\|\\|)?=(?![=>]))`;
-    if (new RegExp(`${assigned}|(?:\\+\\+|--)${name}(?![\\w$])`).test(source.slice(source.indexOf("}") + 1))) {
+    if (new RegExp(`${assigned}|(?:\\+\\+|--)${name}(?![\\w$]|\\s*[.[])`).test(source.slice(source.indexOf("}") + 1))) {
       return key;
     }
   }

@@ -178,7 +178,7 @@ Deno.test("replicate: starting a node twice in one process fails with an error t
     await using _first = await replicate(options);
     const error = await assertRejects(() => replicate(options), StateError);
     assertStringIncludes(error.message, "this process is already running n1 on");
-    assertStringIncludes(error.message, "globalThis.app ??=");
+    assertStringIncludes(error.message, "await globalThis.app?.close()");
   }
   await (await replicate(options))[Symbol.asyncDispose]();
   await Deno.remove(dataDir, { recursive: true });
@@ -214,6 +214,8 @@ Deno.test("replicate: a command that assigns to a destructured variable instead 
   const right: ((...values: never[]) => unknown)[] = [
     (state: { visits: number }, by: number) => state.visits += by,
     ({ visits, list }: State) => list[0] = visits,
+    ({ counters }: { counters: { next: number } }) => ++counters.next,
+    ({ pair }: { pair: [number, number] }) => --pair[0],
     ({ visits }: State, list: { visits: number }) => list.visits = visits === 1 ? 2 : 3,
     ({ visits }: State) => [1].map((one) => visits <= one),
     ({ visits }: State) => "/items?visits=" + visits,
