@@ -105,6 +105,7 @@ export {
   type TokenRights,
   TokensClient,
   type TokensClientOptions,
+  type Tracer,
   type UpgradeStatus,
   type WaitingReason,
 } from "./raft/mod.ts";

@@ -160,7 +160,7 @@ export class KvServer implements AsyncDisposable {
     const problem = integerProblem(byMs, { name: "the time", least: 0, most: maxKeyTtlMs });
     if (problem !== null) throw new RangeError(`Cannot advance the clock: ${problem}`);
     await this.service.caughtUp();
-    clock.advance(byMs);
+    clock.advance(byMs, this.service.clusterTimeMs);
     await this.#expireNow();
   }
 

@@ -271,3 +271,4 @@ export type { ClusterOrigin } from "./encoding/origin_codec.ts";
 export type { TornTail } from "./storage/wal_recovery.ts";
 export type { BackupSchedule } from "./admin/scheduled_backups.ts";
 export { type EnvNodeOptions, nodeFromEnv } from "./settings/environment.ts";
+export type { Tracer } from "./service/client/tracing.ts";

@@ -70,7 +70,9 @@ const page: {
 };
 export default page;
 
-// node:timers
+// node:perf_hooks, node:timers
+
+export const { performance, setTimeout, clearTimeout } = globalThis;
 
 const { port1, port2 } = new MessageChannel();
 const waiting: (() => void)[] = [];

@@ -45,3 +45,10 @@ class SmallDisposableStack implements Disposable {
 
 const own = globalThis.DisposableStack ?? SmallDisposableStack;
 export { own as DisposableStack };
+
+// Jest's fake timers hold back microtasks, and drop them after the test. So the real function is saved. If the fake,
+// which has a `clock`, was installed before Balsa was loaded, a promise takes its place.
+const enqueue: typeof queueMicrotask = "clock" in globalThis.queueMicrotask
+  ? (callback) => void Promise.resolve().then(callback)
+  : globalThis.queueMicrotask;
+export { enqueue as queueMicrotask };

@@ -53,6 +53,7 @@ const nodeModules = [
   "fs/promises",
   "http",
   "net",
+  "perf_hooks",
   "process",
   "stream",
   "timers",

@@ -56,6 +56,7 @@ export const clerkKinds: Kinds<ClerkOptions> = {
   idempotency: checkOf<NonNullable<ClerkOptions["idempotency"]>>({ retentionMs: "number" }),
   signal: "signal",
   onWaiting: "function",
+  tracer: "tracer",
   network: "object",
   clock: "object",
   random: "object",

@@ -57,6 +57,8 @@ import type { Routes } from "../../raft/service/client/route.ts";
 import { FetchError, fetchView } from "../../raft/service/client/view_fetch.ts";
 import type { BodyWriter } from "../../raft/wire/rpc.ts";
 import { isWrongAddress } from "../../raft/wire/rpc_client.ts";
+import { tracedCalls } from "./traced_calls.ts";
+import { traceMethods } from "../../raft/service/client/tracing.ts";
 
 /** The options of a Clerk, with all defaults filled in. */
 export interface StoreCallsOptions
@@ -385,6 +387,7 @@ export class Clerk extends StoreCalls implements AsyncDisposable {
     this.#signal = options.signal;
     if (this.#signal?.aborted) this.#onSignal();
     this.#signal?.addEventListener("abort", this.#onSignal, { once: true });
+    traceMethods(this, tracedCalls, options);
   }
 
   /**

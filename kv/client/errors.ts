@@ -9,6 +9,7 @@ import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
 import { type CallError, isPremature, isUnknownKind } from "../../raft/service/client/call_error.ts";
 import { replacedMessage } from "../../raft/service/client/cluster_scope.ts";
+import { shareAcrossCopies } from "../../raft/ports/errors.ts";
 
 /** A machine-readable reason why a call failed. */
 export type ClerkErrorCode =
@@ -74,8 +75,15 @@ export class ClerkError extends Error {
 
   /** Created by the Clerk. */
   constructor(code: ClerkErrorCode, message: string, options?: ErrorOptions) {
+    // The client's own frames can fill the default limit of 10, which would cut off the caller.
+    const isDefault = Error.stackTraceLimit === 10 && Reflect.set(Error, "stackTraceLimit", 20);
     super(message, options);
+    if (isDefault) Error.stackTraceLimit = 10;
     this.code = code;
+  }
+
+  static {
+    shareAcrossCopies(this, "ClerkError");
   }
 }
 
@@ -98,6 +106,10 @@ export class CompactedError extends ClerkError {
       `Cannot watch from index ${index}: ${reason}; watch from ${firstIndex} or later, or ask for a snapshot`,
     );
     this.firstIndex = firstIndex;
+  }
+
+  static {
+    shareAcrossCopies(this, "CompactedError");
   }
 }
 

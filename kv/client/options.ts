@@ -17,6 +17,7 @@ import type { Network } from "../../raft/ports/network.ts";
 import type { TlsOptions } from "../../raft/ports/tls_files.ts";
 import type { ClientWaiting, Connect } from "../../raft/service/client/options.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { Tracer } from "../../raft/service/client/tracing.ts";
 
 /** Default timeout of a call, in milliseconds. */
 export const defaultTimeoutMs = 10_000;
@@ -61,6 +62,8 @@ export interface ClerkOptions {
    * callback must not throw.
    */
   readonly onWaiting?: (state: ClientWaiting) => void;
+  /** Records an OpenTelemetry span for each call; see docs/frameworks.md. */
+  readonly tracer?: Tracer | undefined;
   /** The network to use. Defaults to the real network. */
   readonly network?: Network;
   /** The certificates, if the cluster uses TLS. */

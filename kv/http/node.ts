@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { clearTimeout, setTimeout } from "node:timers";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
 import { checkSites, HttpApi, type HttpApiOptions } from "./api.ts";

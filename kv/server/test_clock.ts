@@ -11,13 +11,18 @@ export class TestClock implements Clock {
   /** For each pending timer, a function that restarts it with the time that it has left. */
   readonly #restarts = new Set<() => void>();
   #aheadMs = 0;
+  #minWallMs = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Moves both the monotonic and the wall-clock time forward. The timers that become due fire soon afterwards. */
-  advance(byMs: number): void {
+  /**
+   * Moves both the monotonic and the wall-clock time forward. The timers that become due fire soon afterwards. The
+   * wall-clock time starts from `clusterTimeMs` if that is ahead, as it is after a test has removed its fake timers.
+   */
+  advance(byMs: number, clusterTimeMs = 0): void {
+    this.#minWallMs = Math.max(this.#minWallMs, clusterTimeMs) + byMs;
     this.#aheadMs += byMs;
     for (const restart of this.#restarts) restart();
   }
@@ -27,7 +32,7 @@ export class TestClock implements Clock {
   }
 
   wallMs(): number {
-    return this.#clock.wallMs() + this.#aheadMs;
+    return Math.max(this.#clock.wallMs() + this.#aheadMs, this.#minWallMs);
   }
 
   after(delayMs: number, callback: () => void): Timer {

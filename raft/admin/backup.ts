@@ -53,6 +53,7 @@ import { FetchError, fetchView } from "../service/client/view_fetch.ts";
 import { finishRestoring, restoringName } from "../storage/directory.ts";
 import { FileStorage } from "../storage/file_storage.ts";
 import { realDisk } from "./disk.ts";
+import { isError, shareAcrossCopies } from "../ports/errors.ts";
 
 const magic = "balsa-backup";
 const formatVersion = 1;
@@ -69,6 +70,10 @@ const maxAttempts = 3;
 export class BackupError extends Error {
   /** The class name, for logs. */
   override readonly name = "BackupError";
+
+  static {
+    shareAcrossCopies(this, "BackupError");
+  }
 }
 
 /** Source cluster, time and size of a backup. */
@@ -308,7 +313,7 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const { random, clock } = platform;
   const fileSystem = platform.fileSystem(dataDir);
   const names = await fileSystem.list().catch((error): string[] => {
-    if (error instanceof Error && "code" in error && error.code === "ENOENT") return [];
+    if (isError(error) && "code" in error && error.code === "ENOENT") return [];
     throw new BackupError(`Cannot restore into ${dataDir}: ${messageOf(error)}`, { cause: error });
   });
   if (names.length > 0 && !names.includes(restoringName)) {

@@ -23,6 +23,7 @@ import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_sys
 import { nameIn, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
 import { namesHosts, problemOfHost } from "../ports/tls_network.ts";
 import { checkDirectory } from "../storage/directory.ts";
+import { isError } from "../ports/errors.ts";
 
 /** The result of checking a node's options against its host. */
 export interface NodeFindings {
@@ -157,11 +158,11 @@ async function checkDataDirectory({ id, dataDir, clusterName = "balsa", machineK
  */
 async function writableFolder(path: string, wanted = path): Promise<string> {
   const found = await stat(path).catch((error) => error);
-  const isMissing = found instanceof Error && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
+  const isMissing = isError(found) && "code" in found && /^(?:ENOENT|ENOTDIR)$/.test(String(found.code));
   if (isMissing && folderOf(path) !== path) return await writableFolder(folderOf(path), wanted);
   // A failed `stat` is not reported as a problem. Deno's permissions may cover only the directory to be created, in
   // which case this process cannot inspect the ancestors.
-  if (found instanceof Error) return path;
+  if (isError(found)) return path;
   if (!found.isDirectory()) throw new Error(`${path} is not a directory; give another one`);
   const problem = await whyNotWritable(wanted, path);
   if (problem === null) return path;

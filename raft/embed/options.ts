@@ -12,6 +12,7 @@ import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/
 import type { TlsOptions } from "../ports/tls_files.ts";
 import { type Kinds, OptionsCheck, tlsKind, tolerantBoolean } from "../encoding/arguments.ts";
 import { quote } from "../encoding/truncate.ts";
+import { shareAcrossCopies } from "../ports/errors.ts";
 
 /** Options of one node of a cluster. */
 export interface NodeOptions {
@@ -96,6 +97,10 @@ export interface NodeOptions {
 export class NodeOptionsError extends Error {
   /** The class name, for logs. */
   override readonly name = "NodeOptionsError";
+
+  static {
+    shareAcrossCopies(this, "NodeOptionsError");
+  }
 }
 
 /** Creates the error for an invalid option of a node. */

@@ -64,6 +64,7 @@ const kindNames = {
   array: "an array",
   strings: "an array of strings",
   signal: "an AbortSignal",
+  tracer: "an OpenTelemetry tracer",
 } as const;
 
 type NamesOf<Options> = Options extends unknown ? keyof Options & string : never;
@@ -327,6 +328,8 @@ function hasKind(value: unknown, kind: keyof typeof kindNames): boolean {
       return Array.isArray(value);
     case "strings":
       return Array.isArray(value) && value.every((item) => typeof item === "string");
+    case "tracer":
+      return typeof Object(value).startSpan === "function";
     case "signal":
       // Not `instanceof`: a signal may come from a polyfill or another realm.
       return typeof (value as Partial<AbortSignal> | undefined)?.addEventListener === "function";

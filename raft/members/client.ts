@@ -13,6 +13,7 @@ import type { TlsOptions } from "../ports/tls_files.ts";
 import { networkWith } from "../ports/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
 import { OptionsCheck, platformNames, tlsKind } from "../encoding/arguments.ts";
+import { shareAcrossCopies } from "../ports/errors.ts";
 
 /** One member of a cluster. */
 export interface Member {
@@ -89,6 +90,10 @@ export class MembersError extends Error {
   constructor(message: string, outcome: MembersError["outcome"] = "notDone") {
     super(message);
     this.outcome = outcome;
+  }
+
+  static {
+    shareAcrossCopies(this, "MembersError");
   }
 }
 

@@ -9,6 +9,7 @@
  */
 import { nameOf, type NodeId } from "../core/types.ts";
 import type { RefusalReason } from "../core/message.ts";
+import { shareAcrossCopies } from "../ports/errors.ts";
 
 /** Why a command was not executed, or a read not served. */
 export type NotDoneReason =
@@ -106,6 +107,10 @@ export class NotDoneError extends Error {
     this.reason = reason;
     this.leader = leader;
   }
+
+  static {
+    shareAcrossCopies(this, "NotDoneError");
+  }
 }
 
 /** The command may have been executed already, or may be executed later. Retrying may execute it twice. */
@@ -119,6 +124,10 @@ export class UnknownOutcomeError extends Error {
   constructor(reason: UnknownReason, options?: ErrorOptions) {
     super(`Cannot tell whether the command was executed: ${unknownMessages[reason]}`, options);
     this.reason = reason;
+  }
+
+  static {
+    shareAcrossCopies(this, "UnknownOutcomeError");
   }
 }
 
@@ -138,5 +147,9 @@ export class LostDataError extends Error {
       `Cannot continue as ${name}: its data directory lacks data that it has acknowledged (${reason}). Move the directory ` +
         `away and start ${name} with an empty one. It then catches up from the other members.`,
     );
+  }
+
+  static {
+    shareAcrossCopies(this, "LostDataError");
   }
 }

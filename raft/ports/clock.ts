@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { monotonicMs, startTimer } from "./host_time.ts";
 
 /** A timer. */
 export interface Timer {
@@ -57,27 +58,15 @@ const longestTimerMs = 2 ** 31 - 1;
 /** The clock of this machine. */
 export const realClock: Clock = {
   isRunning: true,
-  monotonicMs: () => performance.now(),
+  monotonicMs,
   wallMs: () => Date.now(),
   after(delayMs, callback) {
-    let handle: ReturnType<typeof setTimeout>;
-    const wait = (restMs: number): void => {
-      const partMs = Math.min(Math.max(0, restMs), longestTimerMs);
-      handle = setTimeout(() => restMs > partMs ? wait(restMs - partMs) : callback(), partMs);
-    };
-    wait(delayMs);
-    return { cancel: () => clearTimeout(handle), unref: () => unref(handle) };
+    if (!(delayMs > longestTimerMs)) return startTimer(Math.max(0, delayMs), callback);
+    let rest: Timer | undefined;
+    const first = startTimer(longestTimerMs, () => rest = realClock.after(delayMs - longestTimerMs, callback));
+    return { cancel: () => (rest ?? first).cancel(), unref: () => (rest ?? first).unref?.() };
   },
 };
-
-/**
- * Lets the process exit while a timer is pending. Timer handles are objects in Node, Bun and recent Deno, and numbers
- * in older Deno.
- */
-function unref(handle: unknown): void {
-  if (typeof handle === "number") globalThis.Deno?.unrefTimer(handle);
-  else (handle as { unref(): void }).unref();
-}
 
 /**
  * A single timer shared by all periodic checks that have the same period. Sharing matters because timer wake-ups

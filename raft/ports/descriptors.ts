@@ -9,6 +9,7 @@
  */
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
+import { isError } from "./errors.ts";
 
 /**
  * Counting opens at most this many descriptors. If all of them can be opened, the number is unknown. This finds the
@@ -56,7 +57,7 @@ function probe(directory: string, enough: number): number {
 
 /** Whether a call has failed because the process or the system has no free descriptor. */
 export function isOutOfDescriptors(error: unknown): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   return ("code" in error && (error.code === "EMFILE" || error.code === "ENFILE")) ||
     /too many open files/i.test(error.message);
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { isError, shareAcrossCopies } from "./errors.ts";
 
 /** An open file that is read and written at given offsets. */
 export interface StorageFile {
@@ -144,11 +145,15 @@ export class StorageError extends Error {
     this.code = code;
     this.place = place;
   }
+
+  static {
+    shareAcrossCopies(this, "StorageError");
+  }
 }
 
 /** Returns the message of a thrown value. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }
 
 /** Returns the error for a corrupt file. Its message names the file, the offset and the next step. */

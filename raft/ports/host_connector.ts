@@ -24,6 +24,7 @@ import {
 } from "./network.ts";
 import { addressStaggerMs, discardSocket, race, socketOrError } from "./race.ts";
 import { describeLookupError, type Resolver } from "./resolver.ts";
+import { isError } from "./errors.ts";
 
 /**
  * Timeout of a shared attempt, in milliseconds. It is long enough for a lookup to wait for two dead name servers and
@@ -92,11 +93,11 @@ export class HostConnector {
         clock: this.#options.clock,
         staggerMs: addressStaggerMs,
         signal,
-        wins: (result) => !(result instanceof Error),
+        wins: (result) => !isError(result),
         discard: discardSocket,
       },
     );
-    for (const result of results) if (!(result instanceof Error)) return result;
+    for (const result of results) if (!isError(result)) return result;
     signal?.throwIfAborted();
     // Prefer "connection refused", which is the most informative error. The other addresses may have failed only
     // because this machine cannot use their IP version.
@@ -110,7 +111,7 @@ export class HostConnector {
     } catch (error) {
       signal?.throwIfAborted();
       // Deno gives this error no code.
-      const isLookup = error instanceof Error && /failed to lookup|getaddrinfo/.test(error.message);
+      const isLookup = isError(error) && /failed to lookup|getaddrinfo/.test(error.message);
       throw connectError(address, isLookup ? new Error(describeLookupError(host, error)) : error);
     }
   }
@@ -122,7 +123,7 @@ export class HostConnector {
       const finish = (result: Socket | Error): void => {
         waiters.delete(finish);
         signal?.removeEventListener("abort", onAbort);
-        if (result instanceof Error) reject(result);
+        if (isError(result)) reject(result);
         else resolve(result);
       };
       const onAbort = (): void => {
@@ -151,7 +152,7 @@ export class HostConnector {
       const result = await socketOrError(this.#open(address, parseAddress(address).hostname, attempt.signal));
       timer.cancel();
       const [oldest = discardSocket] = waiters;
-      for (const finish of result instanceof Error ? [...waiters] : [oldest]) finish(result);
+      for (const finish of isError(result) ? [...waiters] : [oldest]) finish(result);
     }
     if (waiters.size > 0) resolver.schedule(() => this.#serve(address, waiters));
     else this.#waiting.delete(address);

@@ -8,6 +8,7 @@
  * @module
  */
 import { splitAddress } from "./split_address.ts";
+import { isError } from "./errors.ts";
 
 /**
  * The callbacks of a {@link Socket}'s owner. The owner gets the socket in one turn of the event loop, and the callbacks
@@ -183,7 +184,7 @@ export function isLoopback(hostname: string): boolean {
 
 /** Returns the operating system's error code, which is the same in Deno, Node and Bun. */
 function codeOf(error: unknown): unknown {
-  return error instanceof Error && "code" in error ? error.code : undefined;
+  return isError(error) && "code" in error ? error.code : undefined;
 }
 
 /** Returns the error to throw when connecting to `address` has failed. */
@@ -198,7 +199,7 @@ export function describeSocketError(error: unknown): string {
   if (codeOf(error) === "ECONNRESET") return "connection reset by the other side";
   // Node throws an AggregateError with an empty message if a name resolves to several addresses and all of them fail.
   if (error instanceof AggregateError) return [...new Set(error.errors.map(describeSocketError))].join("; ");
-  return (error instanceof Error ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
+  return (isError(error) ? error.message || String(codeOf(error) ?? error.name) : "") || String(error);
 }
 
 /** Why listening failed. A parent process, which sees only the output of its child, searches that for this string. */
@@ -206,7 +207,7 @@ export const portInUse = "the port is in use; choose another, or stop the proces
 
 /** Whether {@link Network.listen} of the real network failed because the port is in use. */
 export function isPortInUse(error: unknown): boolean {
-  return error instanceof Error && codeOf(error.cause) === "EADDRINUSE";
+  return isError(error) && codeOf(error.cause) === "EADDRINUSE";
 }
 
 /** Returns why listening on an address of `hostname` failed. */

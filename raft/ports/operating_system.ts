@@ -6,6 +6,7 @@
  */
 import process from "node:process";
 import type { StrictIdentity } from "./file_system.ts";
+import { isError } from "./errors.ts";
 
 /** Whether a directory can be fsynced. Windows has no such call, but preserves the order of metadata changes. */
 export const syncsDirectories: boolean = process.platform !== "win32";
@@ -69,7 +70,7 @@ export function isHeld(error: unknown, platform: string = process.platform): boo
  * the message. The errors of a program's own `FileSystem` may also have the name only there.
  */
 function hasCode(error: unknown, names: readonly string[], numbers: readonly number[]): boolean {
-  if (!(error instanceof Error)) return false;
+  if (!isError(error)) return false;
   const code = "code" in error ? String(error.code) : "";
   const found = /^E[A-Z]+$/.test(code) ? [code] : error.message.split(/\W+/);
   const number = /\b(?:os|system) error -?(\d+)\b/.exec(error.message)?.[1];

@@ -6,6 +6,7 @@
  */
 import type { Clock, Timer } from "./clock.ts";
 import type { Socket } from "./network.ts";
+import { isError } from "./errors.ts";
 
 /** Delay before the next IP address of a host is tried, in milliseconds. RFC 8305 recommends this value. */
 export const addressStaggerMs = 250;
@@ -76,12 +77,12 @@ export function race<Result>(
 
 /** Resolves to the socket, or to the error if connecting fails. An attempt in a {@link race} must not reject. */
 export function socketOrError(connecting: Promise<Socket>): Promise<Socket | Error> {
-  return connecting.catch((error) => error instanceof Error ? error : new Error(String(error)));
+  return connecting.catch((error) => isError(error) ? error : new Error(String(error)));
 }
 
 /** Closes a socket that was never started. Does nothing for an error. */
 export function discardSocket(result: Socket | Error, reason = "the connection is no longer needed"): void {
-  if (result instanceof Error) return;
+  if (isError(result)) return;
   result.start({ data() {}, closed() {} });
   result.close(reason);
 }

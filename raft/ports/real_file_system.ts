@@ -27,6 +27,7 @@ import {
   type StorageFile,
   type StrictIdentity,
 } from "./file_system.ts";
+import { isError } from "./errors.ts";
 
 /** Name of the lock file, which contains the id of the process that holds the lock. */
 export const lockFileName = "lock";
@@ -423,7 +424,7 @@ async function syncDirectory(path: string): Promise<void> {
   try {
     await promisify<void>((done) => fs.fsync(directory, done));
   } catch (error) {
-    if (!(error instanceof Error && "code" in error && noSyncCodes.has(error.code))) throw error;
+    if (!(isError(error) && "code" in error && noSyncCodes.has(error.code))) throw error;
     const problem =
       `Cannot keep data in ${path}: its file system cannot sync directories, so files may be gone after a power cut`;
     throw new NoDirectorySyncError("io", `${problem}. Choose a directory on a local disk.`, error);
@@ -443,7 +444,7 @@ function holderIn(path: string): string {
 
 /** Describes why access was denied. */
 function reasonOf(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   if (error.name === "NotCapable") return `Deno was not given the permission (${error.message})`;
   return "code" in error && error.code === "EACCES" ? "permission denied" : error.message;
 }

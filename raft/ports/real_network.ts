@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { clearTimeout, setTimeout } from "node:timers";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
 import { isOutOfDescriptors } from "./descriptors.ts";

@@ -13,6 +13,7 @@
  */
 import type { Clock } from "./clock.ts";
 import { describeSocketError, type Resolution } from "./network.ts";
+import { isError } from "./errors.ts";
 
 /**
  * A lookup timeout, in milliseconds, for callers that do not retry. It is long enough for a lookup to wait 5 s for each
@@ -157,7 +158,7 @@ export class Resolver {
 
 /** Returns why a lookup failed, as a sentence fragment. */
 export function describeLookupError(hostname: string, error: unknown): string {
-  const code = error instanceof Error && "code" in error ? String(error.code) : "";
+  const code = isError(error) && "code" in error ? String(error.code) : "";
   const reason = /NOTFOUND|NODATA|NONAME/.test(code)
     ? "no such name; check its spelling and its DNS record"
     : /AGAIN|TIMEOUT|SERVFAIL|REFUSED/.test(code)

@@ -8,6 +8,7 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { createSecureContext, type SecureContext } from "node:tls";
+import { isError, shareAcrossCopies } from "./errors.ts";
 
 /** Files for TLS, all in PEM format. */
 export interface TlsOptions {
@@ -26,6 +27,10 @@ export interface TlsOptions {
 export class TlsFilesError extends Error {
   /** The class name, for logs. */
   override readonly name = "TlsFilesError";
+
+  static {
+    shareAcrossCopies(this, "TlsFilesError");
+  }
 }
 
 /** A trusted certificate authority. */
@@ -202,10 +207,10 @@ function readBytes(what: string, path: string): Uint8Array {
   try {
     return readFileSync(path);
   } catch (error) {
-    const isMissing = error instanceof Error && "code" in error && error.code === "ENOENT";
+    const isMissing = isError(error) && "code" in error && error.code === "ENOENT";
     const reason = isMissing
       ? "there is no such file; create it with balsa tls init"
-      : `${error instanceof Error ? error.message : error}; give a file that this user may read`;
+      : `${isError(error) ? error.message : error}; give a file that this user may read`;
     throw new TlsFilesError(`Cannot read the ${what} ${path}: ${reason}`, { cause: error });
   }
 }

@@ -9,7 +9,7 @@
  */
 import { X509Certificate } from "node:crypto";
 import { Duplex } from "node:stream";
-import { setImmediate } from "node:timers";
+import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { checkServerIdentity, connect, Server, type TLSSocket } from "node:tls";
 import { isDenoBefore } from "./real_network.ts";
 import {
@@ -27,6 +27,7 @@ import {
 } from "./network.ts";
 import { Admissions } from "./tls_admissions.ts";
 import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOptions } from "./tls_files.ts";
+import { isError } from "./errors.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
 const handshakeTimeoutMs = 5_000;
@@ -529,7 +530,7 @@ export function verifyPeer(
     return `was signed by ${nameIn(certificate.issuer)}, which is not a trusted authority here`;
   } catch (error) {
     // A malformed peer certificate must not crash this process.
-    return `cannot be checked: ${error instanceof Error ? error.message : error}`;
+    return `cannot be checked: ${isError(error) ? error.message : error}`;
   }
 }
 
@@ -558,7 +559,7 @@ export function namesHosts({ subjectAltName }: X509Certificate): boolean {
 
 /** Returns why a TLS connection failed, as a sentence fragment. */
 export function describeTlsError(error: unknown): string {
-  if (!(error instanceof Error)) return String(error);
+  if (!isError(error)) return String(error);
   const code = "code" in error ? String(error.code) : "";
   if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return "the other side does not use TLS; give it a certificate, too";
   if (code === "ECONNRESET") return "the other side closed the connection in the TLS handshake; does it use TLS?";

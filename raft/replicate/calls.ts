@@ -19,6 +19,8 @@ import {
   type ServiceReadOptions,
 } from "../service/client/options.ts";
 import { isRecord, OptionsCheck, TolerantKind, warnAbout } from "../encoding/arguments.ts";
+import { shareAcrossCopies } from "../ports/errors.ts";
+import { inSpan, type TracingOptions } from "../service/client/tracing.ts";
 
 /** Thrown to the caller when a command threw an error. The state is unchanged. */
 export class CommandError extends Error {
@@ -36,6 +38,10 @@ export class CommandError extends Error {
   constructor(message?: string, options?: ErrorOptions & { readonly code?: string | number | undefined }) {
     super(message, options);
     this.code = options?.code;
+  }
+
+  static {
+    shareAcrossCopies(this, "CommandError");
   }
 }
 
@@ -119,10 +125,10 @@ function optionsOf(name: string, second: unknown, third: unknown): ReplicatedCal
 }
 
 /** Returns the commands as callers see them. */
-export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
+export function callsOf<Commands>(execute: Execute, tracing: TracingOptions = {}): ReplicatedCalls<Commands> {
   // Warnings about arguments go to the console, because the caller's process may have no node and so no event log.
   const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
-  const call = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
+  const untraced = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
     callCheck.assert("a command", options);
     const command = { kind: "call", name, argument: encodeArgument(argument, observer) } as const;
     const key = options.idempotencyKey ?? null;
@@ -138,6 +144,9 @@ export function callsOf<Commands>(execute: Execute): ReplicatedCalls<Commands> {
     const cause = details && errorFrom(details);
     throw new CommandError(message, { code, ...cause && { cause } });
   };
+  const call: typeof untraced = tracing.tracer
+    ? (name, ...rest) => inSpan(tracing, name, () => untraced(name, ...rest))
+    : untraced;
   return new Proxy({}, {
     // "then" is not a command, because `await` would otherwise treat this object as a promise.
     get: (_, name) =>

@@ -34,12 +34,23 @@ import { StateCopy } from "./feed/state_copy.ts";
 import { Viewers } from "./feed/viewers.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";
-import { serviceClientCheck, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
+import { serviceClientKinds, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
+import { OptionsCheck, platformNames } from "../encoding/arguments.ts";
+import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 
 /** Options of {@link connect}. */
 export type ConnectOptions =
   & Pick<ServiceClientOptions, "clusterName" | "tls" | "token" | "timeoutMs" | "onWaiting">
-  & Partial<Pick<ServiceClientOptions, "network" | "clock" | "random">>;
+  & Partial<Pick<ServiceClientOptions, "network" | "clock" | "random">>
+  & {
+    /** Records an OpenTelemetry span for each call; see docs/frameworks.md. */
+    readonly tracer?: Tracer | undefined;
+  };
+
+const connectCheck = new OptionsCheck<ServiceClientOptions & ConnectOptions>(TypeError, {
+  ...serviceClientKinds,
+  tracer: "tracer",
+}, { ignored: platformNames });
 
 /**
  * A replicated state as seen from a process that is not a member. It has the same API as a node, except for `status`.
@@ -54,7 +65,7 @@ export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],
   options: ConnectOptions = {},
 ): Connected<App> {
-  serviceClientCheck.assert("connect()", options);
+  connectCheck.assert("connect()", options);
   const { network = realPlatform.network, clock = realPlatform.clock, random = realPlatform.random } = options;
   const settings = settingsOf({ ...options, network, clock, random });
   const client = new ServiceClient(addresses, objectProtocol, settings);
@@ -67,7 +78,7 @@ export function connect<App extends { readonly call: unknown }>(
     nextChange: (signal) => copy.nextChange(signal),
   });
   const connected: Connected<Replicated<unknown, unknown>> = {
-    call: callsOf((call, callOptions) => client.execute(call, callOptions)),
+    call: callsOf((call, callOptions) => client.execute(call, callOptions), options),
     read: async (selector, readOptions) => {
       readCheck.assert("read()", readOptions ?? {}, { selector: [selector, "function"] });
       if (readOptions?.consistency !== "stale" || !copy.hasState) await copy.update(readOptions);
@@ -80,5 +91,5 @@ export function connect<App extends { readonly call: unknown }>(
       await client[Symbol.asyncDispose]();
     },
   };
-  return connected as unknown as Connected<App>;
+  return traceMethods(connected, ["read"], options) as unknown as Connected<App>;
 }

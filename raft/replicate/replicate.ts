@@ -63,6 +63,7 @@ import { Service, type ServiceRules } from "../service/server/server.ts";
 import { serviceKinds, type ServiceOptions } from "../service/server/serving_node.ts";
 import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
 import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
+import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 
 export {
   CommandError,
@@ -129,6 +130,8 @@ export interface ReplicateOptions<State extends object, Commands>
   readonly upgradeAfterMs?: number | undefined;
   /** Saves backups periodically; off by default. */
   readonly backups?: BackupSchedule | undefined;
+  /** Records an OpenTelemetry span for each call; see docs/frameworks.md. */
+  readonly tracer?: Tracer | undefined;
 }
 
 const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(invalidNodeOption, {
@@ -137,6 +140,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
   commands: "unchecked",
   upgradeAfterMs: tolerantNumber,
   backups: backupsKind,
+  tracer: "tracer",
   version: "unchecked",
   migrations: "unchecked",
   migrate: "unchecked",
@@ -239,14 +243,13 @@ export async function replicate<
         `{ ${variable} } with state, and assign to state.${variable}`,
     );
   }
-  if (platform !== undefined) return await serveObject(machine, options);
-  const claim = claimProcess(options);
+  const claim = platform === undefined ? claimProcess(options) : undefined;
   try {
     const node = await serveObject<State, Commands>(machine, options, claim);
-    closeWithServer(node);
-    return node;
+    if (platform === undefined) closeWithServer(node);
+    return traceMethods(node, ["read"], options);
   } catch (error) {
-    claim[Symbol.dispose]();
+    claim?.[Symbol.dispose]();
     throw error;
   }
 }
@@ -264,7 +267,9 @@ function upgradeRules(
 /** Starts one node. `machine` must be in its initial state. Closing the node also disposes of `claim`. */
 export async function serveObject<State extends object, Commands>(
   machine: ObjectMachine<State>,
-  options: ServiceOptions & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups">>,
+  options:
+    & ServiceOptions
+    & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups" | "tracer">>,
   claim?: Disposable,
 ): Promise<Replicated<State, Commands>> {
   const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
@@ -327,7 +332,7 @@ export async function serveObject<State extends object, Commands>(
       await readiness.initialize(callOptions);
       if (service.node.clusterVersion < speculativeEntriesSince && !programs.isShared(name)) await programs.check(name);
       return await client.execute(call, callOptions);
-    }),
+    }, options),
     async read(selector, readOptions) {
       readCheck.assert("read()", readOptions ?? {}, { selector: [selector, "function"] });
       await readiness.upToDate(readOptions);

@@ -10,6 +10,7 @@
  */
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { LatencyFigures } from "../monitoring/metrics.ts";
+import { shareAcrossCopies } from "../ports/errors.ts";
 
 /** The disk is full. Nothing has changed, and the call can be retried once there is free space. */
 export class DiskFullError extends Error {
@@ -19,6 +20,10 @@ export class DiskFullError extends Error {
   /** `cause` is the operating system's error. */
   constructor(message: string, cause?: unknown) {
     super(message, cause === undefined ? undefined : { cause });
+  }
+
+  static {
+    shareAcrossCopies(this, "DiskFullError");
   }
 }
 

@@ -24,6 +24,7 @@ import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import { isHttpResponse } from "./http_hint.ts";
 import type { WireLimits } from "./limits.ts";
+import { isError } from "../ports/errors.ts";
 
 /** The timing of a dial, in milliseconds. */
 export interface DialTiming {
@@ -219,7 +220,7 @@ class Dialler {
     const attempts = Array.from({ length: Math.ceil(timeoutMs / reconnectMs) }, () => attempt);
     const options = { clock, staggerMs: reconnectMs, signal, wins: () => true, discard: discardSocket };
     return race(attempts, { ...options, isAdvancing: () => isReached })
-      .then(([first]) => first === undefined || first instanceof Error ? Promise.reject(first) : first);
+      .then(([first]) => first === undefined || isError(first) ? Promise.reject(first) : first);
   }
 
   async #handshake(socket: Socket, signal: AbortSignal): Promise<DialOutcome> {

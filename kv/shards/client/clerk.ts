@@ -65,6 +65,8 @@ import { type Clock, type Random, realClock, realRandom } from "../../../raft/po
 import { defineThresholds } from "../../../raft/ports/thresholds.ts";
 import { networkWith } from "../../../raft/ports/tls_network.ts";
 import { notifyWaiting, type ServiceWaitOptions, settingsOf } from "../../../raft/service/client/options.ts";
+import { tracedCalls } from "../../client/traced_calls.ts";
+import { traceMethods } from "../../../raft/service/client/tracing.ts";
 
 const thresholds = defineThresholds("shardClerk", {
   /** Maximum number of shards that a cross-shard call queries concurrently. */
@@ -112,8 +114,10 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
   constructor(controllers: readonly string[], options: ClerkOptions = {}) {
     super();
     checks.clerk.assert("new ShardClerk()", options);
-    const { network: below = realPlatform.network, tls, clock = realClock, random = realRandom, signal, ...rest } =
-      options;
+    const { network: below = realPlatform.network, tls, clock = realClock, random = realRandom, signal, ...rest } = {
+      ...options,
+      tracer: undefined,
+    }; // The inner clients record no spans.
     const network = networkWith(tls, below);
     const { attemptTimeoutMs = defaultAttemptTimeoutMs, timeoutMs = defaultTimeoutMs } = options;
     const ports = { network, clock, random };
@@ -141,6 +145,7 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
     this.#signal = signal;
     if (signal?.aborted) this.#onSignal();
     signal?.addEventListener("abort", this.#onSignal, { once: true });
+    traceMethods(this, tracedCalls, options);
   }
 
   /** Returns the newest configuration, that is, the current assignment of shards to groups. */

@@ -11,11 +11,16 @@ import { Buffer } from "node:buffer";
 import { types } from "node:util";
 import { entriesOf, type Properties } from "./container.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
+import { shareAcrossCopies } from "../../ports/errors.ts";
 
 /** An invalid command, argument or result. Every replica rejects it in the same way, and the state is unchanged. */
 export class StateError extends Error {
   /** The class name, for logs. */
   override readonly name = "StateError";
+
+  static {
+    shareAcrossCopies(this, "StateError");
+  }
 }
 
 /** The errors that reject a function as a value. */

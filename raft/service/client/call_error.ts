@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { shareAcrossCopies } from "../../ports/errors.ts";
 
 /** Why a call has failed. */
 export type CallErrorReason =
@@ -43,6 +44,10 @@ export class CallError extends Error {
     this.outcome = outcome;
     this.reason = reason;
   }
+
+  static {
+    shareAcrossCopies(this, "CallError");
+  }
 }
 
 /** A client's error message has this before the server's reason for refusing a request. */
@@ -66,4 +71,21 @@ export function isUndecodable(message: string): boolean {
 /** Whether an error message says that the cluster version is too old for the request. */
 export function isPremature(message: string): boolean {
   return /^(it needs cluster|this operation requires all members to support) version \d/.test(refusalIn(message));
+}
+
+/**
+ * Rejects with the result of `createError`. Resolve a call's promise with this one, and the error's stack names the
+ * functions that await the call. An error from the callback of a socket or timer would name none of them.
+ */
+export async function rejectInCaller(createError: () => unknown): Promise<never> {
+  // V8 finds the callers along the chain of promises, which is linked after the first of these microtasks.
+  await undefined;
+  await undefined;
+  throw createError();
+}
+
+/** Replaces an error's stack with the current one. */
+export function withNewStack(error: unknown): unknown {
+  if (error instanceof Error && Object.isExtensible(error)) Error.captureStackTrace?.(error, withNewStack);
+  return error;
 }

@@ -33,7 +33,7 @@ import { expectAddresses } from "../../ports/network.ts";
 import { BatchCodec, type BatchReply } from "./batch_codec.ts";
 import { batchesIn, BatchQueue } from "./batch_queue.ts";
 import { Batch, type BatchKind, Call, type Lane, lanes } from "./calls.ts";
-import { CallError, refusedByServer } from "./call_error.ts";
+import { CallError, refusedByServer, rejectInCaller, withNewStack } from "./call_error.ts";
 import { ClientSession } from "./client_session.ts";
 import { FlowControl } from "./flow_control.ts";
 import { SessionRelease } from "./session_release.ts";
@@ -262,12 +262,16 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
         // when the last query ends, or its timer would keep the process alive.
         if (--this.#pendingCount === 0 && kind === "wait") this.#scanner.stop();
-        if (outcome instanceof CallError) return reject(this.#options.explain?.(outcome, item) ?? outcome);
+        // The first check spares successful calls the slower, custom `instanceof` of CallError.
+        if (outcome instanceof Error && outcome instanceof CallError) {
+          const { explain = withNewStack } = this.#options;
+          return resolve(rejectInCaller(() => explain(outcome, item)));
+        }
         if (convert === undefined) return resolve(outcome);
         try {
           resolve(convert(outcome as Out, item, isRepeated && !this.#options.sessions));
         } catch (error) {
-          reject(error);
+          resolve(rejectInCaller(() => withNewStack(error)));
         }
       });
       batch.waitMs = options.waitMs ?? 0;

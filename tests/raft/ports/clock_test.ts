@@ -28,9 +28,23 @@ Deno.test("a timer waits for its full delay, even beyond the limit of setTimeout
     assertEquals(delaysOf(() => realClock.after(delayMs, () => fired++)), [...expected]);
     assertEquals(fired, 1);
   }
-  assertEquals(delaysOf(() => realClock.after(Infinity, () => {})), Array(5).fill(longest));
+  assertEquals(delaysOf(() => realClock.after(Infinity, () => {}).cancel()), Array(5).fill(longest));
 });
 
 Deno.test("a negative delay counts as zero", () => {
   assertEquals(delaysOf(() => realClock.after(-5, () => {})), [0]);
+});
+
+Deno.test("a timer fires once, whether a fake setTimeout drops its callback or calls it late", async () => {
+  const real = globalThis.setTimeout;
+  const held: (() => void)[] = [];
+  let fired = 0;
+  await new Promise((resolve) => {
+    Object.assign(globalThis, { setTimeout: (callback: () => void) => held.push(callback) });
+    realClock.after(0, () => fired++).cancel();
+    realClock.after(1, () => resolve(fired++));
+    Object.assign(globalThis, { setTimeout: real });
+  });
+  for (const callback of held) callback();
+  assertEquals([held.length, fired], [2, 1]);
 });

@@ -1,0 +1,77 @@
+/**
+ * Records calls as OpenTelemetry spans, by the semantic conventions for database clients. A span has no keys, values or
+ * error messages, because a key may be a secret, such as a session id, and messages quote keys.
+ *
+ * A client that has a tracer replaces its own methods, so the path of other clients has no code for tracing.
+ *
+ * @module
+ */
+import type { ServiceCallOptions } from "./options.ts";
+
+/** The part of an OpenTelemetry tracer that Balsa uses. Get one with `trace.getTracer("balsa")`. */
+export interface Tracer {
+  /** Starts a span under the active one. */
+  startSpan(name: string, options: { kind: number; attributes: Record<string, string> }): {
+    setAttribute(name: string, value: string): unknown;
+    setStatus(status: { code: number }): unknown;
+    end(): void;
+  };
+}
+
+/** The options of a client that concern its spans. */
+export interface TracingOptions {
+  readonly tracer?: Tracer | undefined;
+  readonly clusterName?: string | undefined;
+}
+
+/** `SpanKind.CLIENT` and `SpanStatusCode.ERROR` of the OpenTelemetry API. */
+const clientKind = 2, errorStatus = 2;
+
+/** Runs `call` in a span. */
+export async function inSpan<Result>(
+  { tracer, clusterName }: TracingOptions,
+  operation: string,
+  call: () => Promise<Result>,
+): Promise<Result> {
+  const attributes: Record<string, string> = { "db.system.name": "balsa", "db.operation.name": operation };
+  if (clusterName) attributes["db.namespace"] = clusterName;
+  const span = tracer?.startSpan(clusterName ? `${operation} ${clusterName}` : operation, {
+    kind: clientKind,
+    attributes,
+  });
+  try {
+    return await call();
+  } catch (error) {
+    const { code, reason, name } = Object(error);
+    span?.setAttribute("error.type", String(code ?? (name === "CallError" ? reason : name) ?? "_OTHER"));
+    span?.setStatus({ code: errorStatus });
+    throw error;
+  } finally {
+    span?.end();
+  }
+}
+
+/** If there is a tracer, gives a span to each call of those methods in `names` that `client` has. Returns `client`. */
+export function traceMethods<Client extends object>(
+  client: Client,
+  names: readonly string[],
+  tracing: TracingOptions,
+): Client {
+  if (!tracing.tracer) return client;
+  let isInCall = false;
+  for (const name of names) {
+    const method = Reflect.get(client, name);
+    if (typeof method !== "function") continue;
+    const value = (...values: unknown[]): Promise<unknown> => {
+      // The parts of a larger call get no span. They start synchronously, or carry that call's start time or scope.
+      const { sinceMs, scope }: ServiceCallOptions = Object(values.slice(method.length).at(-1));
+      if (isInCall || sinceMs !== undefined || scope !== undefined) return method.apply(client, values);
+      isInCall = true;
+      const result = inSpan(tracing, name, () => method.apply(client, values));
+      isInCall = false;
+      return result;
+    };
+    Object.defineProperty(client, name, { value, configurable: true, writable: true });
+  }
+  return client;
+}
