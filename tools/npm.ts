@@ -71,6 +71,24 @@ export async function buildCommand(file: string): Promise<void> {
   await run(Deno.execPath(), args, rootPath);
 }
 
+/**
+ * Writes the CommonJS modules, for loaders that cannot `require` an ES module, such as Jest's. esbuild cannot split
+ * this format, so one file has all the code, and the entry points share its classes.
+ */
+async function buildCommonJs(entryPoints: Record<string, string>, folder: string): Promise<void> {
+  const contents = Object.entries(entryPoints).map(([name, path]) => `export * as ${name} from "./${path}";`).join("");
+  await build({
+    ...forNode,
+    format: "cjs",
+    banner: { js: '"use strict";' },
+    stdin: { contents, resolveDir: rootPath },
+    outfile: `${folder}/all.cjs`,
+  });
+  for (const name of Object.keys(entryPoints)) {
+    await Deno.writeTextFile(`${folder}/${name}.cjs`, `module.exports = { ...require("./all.cjs").${name} };\n`);
+  }
+}
+
 /** Writes the package's modules, their types and the command into a folder. */
 async function buildModules(target: string): Promise<void> {
   // Delete the chunks of an earlier build. Their names are content hashes, so this build would not overwrite them, and
@@ -85,6 +103,7 @@ async function buildModules(target: string): Promise<void> {
     await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
   }
   await build({ ...forNode, entryPoints, outdir: target, splitting: true });
+  await buildCommonJs(entryPoints, `${target}/cjs`);
   await build({ ...forLauncher, entryPoints: ["tools/launcher.ts"], outfile: `${target}/bin/launcher.js` });
   await stop();
   await buildCommand(`${target}/bin/command.js`);

@@ -4,7 +4,7 @@
  *
  * | file        | for                                                                              |
  * | ----------- | -------------------------------------------------------------------------------- |
- * | `mod.js`    | `import … from "https://…/mod.js"`, with types; `testing.js`, `raft.js` and `kv.js` re-export parts of it |
+ * | `mod.js`    | `import … from "https://…/mod.js"`, with types; the other modules re-export parts of it |
  * | `balsa.js`  | the command, for `deno install --global`                                         |
  * | `balsa.tgz` | the package for `npm install` and `npm publish`                                  |
  * | `site/`     | the README, the guides, the API reference and the playground                     |
@@ -16,6 +16,7 @@ import { rollup } from "npm:rollup@^4.50.0";
 import { dts } from "npm:rollup-plugin-dts@^6.2.0";
 // rollup-plugin-dts needs the compiler API, which TypeScript 7 does not have.
 import "npm:typescript@^5.9.0";
+import * as adapters from "../kv/adapters/mod.ts";
 import * as kv from "../kv/mod.ts";
 import * as raft from "../raft/mod.ts";
 import * as testing from "../raft/testing/mod.ts";
@@ -32,6 +33,7 @@ const parts = {
   testing: { path: "raft/testing/mod.ts", names: Object.keys(testing) },
   raft: { path: "raft/mod.ts", names: Object.keys(raft) },
   kv: { path: "kv/mod.ts", names: Object.keys(kv) },
+  adapters: { path: "kv/adapters/mod.ts", names: Object.keys(adapters) },
 };
 
 /** Writes `mod.js`, which contains all the code, and a re-exporting module for each entry of {@link parts}. */

@@ -11,7 +11,7 @@ import type { Content, Link } from "./site_markdown.ts";
 /** The order of the guides, by file name. A guide that is not named here is listed under "Reference". */
 const groups: Readonly<Record<string, readonly string[]>> = {
   "Start": ["install", "node", "shell", "playground"],
-  "Develop": ["store", "locks", "http", "deno_kv", "embedding", "state_machine", "mapreduce"],
+  "Develop": ["store", "locks", "frameworks", "http", "deno_kv", "embedding", "state_machine", "mapreduce"],
   "Operate": ["deploy", "members", "upgrades", "backups", "monitoring", "memory", "tls", "access", "shards"],
   "Understand": ["guarantees", "architecture", "proof", "figures"],
 };

@@ -1,0 +1,52 @@
+/**
+ * Runs each tick of a schedule on at most one instance: the first that creates the tick's key. A lock would not do,
+ * because a late instance would acquire it after the job has finished.
+ *
+ * @module
+ */
+import { type AdapterOptions, checkedPrefix, validTtl } from "./common.ts";
+import { checks } from "../client/checks.ts";
+import type { KeyCalls } from "../client/key_calls.ts";
+
+/** A run coordinator for node-cron. */
+export interface CronCoordinator {
+  /** Returns true to the first caller for `tick`. The claim lasts for an hour, or for `ttlMs` if that is longer. */
+  shouldRun(tick: string, ttlMs?: number): Promise<boolean>;
+}
+
+/** An instance whose clock is behind by more than this would run a tick again. */
+const minClaimMs = 3_600_000;
+
+/** How early a scheduler's timer may fire, in milliseconds. */
+const earlyMs = 1000;
+
+/** Returns the argument for node-cron's `setRunCoordinator`. The default prefix is "cron/". */
+export function cronCoordinator(clerk: KeyCalls, options: AdapterOptions = {}): CronCoordinator {
+  const prefix = checkedPrefix("cronCoordinator()", clerk, options, "cron/");
+  return {
+    shouldRun: (tick, ttlMs = 0) =>
+      clerk.compareAndSet(prefix + tick, null, "claimed", { ttlMs: validTtl(Math.max(ttlMs, minClaimMs)) }),
+  };
+}
+
+/**
+ * Returns a handler for `Deno.cron`, or another scheduler that fires on whole minutes. Among the handlers with this
+ * `name` that are called in the same minute, at most one runs `job`. The default prefix is "cron/".
+ */
+export function oncePerTick(
+  clerk: KeyCalls,
+  name: string,
+  job: () => unknown,
+  options: AdapterOptions = {},
+): () => Promise<void> {
+  const { shouldRun } = cronCoordinator(clerk, { prefix: checkedPrefix("oncePerTick()", clerk, options, "cron/") });
+  checks.call.assert("oncePerTick()", {}, { name: [name, "string"], job: [job, "function"] });
+  return async () => {
+    const tick = `${name}:${
+      new Date(clerk.clock.wallMs() + earlyMs).toISOString().slice(0, "2000-01-01T00:00".length)
+    }`;
+    // Throwing would make the scheduler retry, perhaps in a later minute, and repeat the run of another instance.
+    const isClaimed = await shouldRun(tick).catch((error) => console.error(`Balsa: skipped ${tick}. ${error.message}`));
+    if (isClaimed === true) await job();
+  };
+}

@@ -1,0 +1,46 @@
+/**
+ * The adapter for Keyv. It has the interface of Keyv 5, which Keyv 6 also accepts.
+ *
+ * @module
+ */
+import { type AdapterOptions, checkedPrefix, read, write } from "./common.ts";
+import type { KeyCalls } from "../client/key_calls.ts";
+import type { Value } from "../values.ts";
+
+/** A storage adapter for Keyv. Only Keyv calls its methods. */
+export interface KeyvStore {
+  /** Set by Keyv, so each Keyv instance needs its own adapter. */
+  namespace: string | undefined;
+}
+
+/** Returns the `store` for `new Keyv({ store })`. The default prefix is "keyv/". */
+export function keyvStore(clerk: KeyCalls, options: AdapterOptions = {}): KeyvStore {
+  const root = checkedPrefix("keyvStore()", clerk, options, "keyv/");
+  const keyOf = (key: string): string => `${root}${encodeURIComponent(store.namespace ?? "")}/${key}`;
+  const get = async (key: string) => await read(clerk, keyOf(key)) ?? undefined;
+  const has = async (key: string) => await get(key) !== undefined;
+  const set = (key: string, value: Value, ttl?: number) =>
+    write(clerk, keyOf(key), value, ttl || undefined).then(() => true);
+  const remove = (key: string) => clerk.delete(keyOf(key));
+  const store = {
+    namespace: undefined as string | undefined,
+    // Keyv 5 offers its iterator only for a fixed list of dialects.
+    opts: { dialect: "etcd" },
+    get,
+    has,
+    set,
+    delete: remove,
+    // The Clerk batches concurrent calls. Unlike its getMany(), they have no limit.
+    getMany: (keys: string[]) => Promise.all(keys.map(get)),
+    hasMany: (keys: string[]) => Promise.all(keys.map(has)),
+    setMany: (entries: { key: string; value: Value; ttl?: number }[]) =>
+      Promise.all(entries.map(({ key, value, ttl }) => set(key, value, ttl))),
+    deleteMany: async (keys: string[]) => (await Promise.all(keys.map(remove))).every(Boolean),
+    clear: async () => void await clerk.deletePrefix(keyOf("")),
+    async *iterator() {
+      const prefix = keyOf("");
+      for await (const { key, value } of clerk.scan({ prefix })) yield [key.slice(prefix.length), value];
+    },
+  };
+  return store;
+}

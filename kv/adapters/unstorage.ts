@@ -1,0 +1,73 @@
+/**
+ * The adapter for unstorage, which is the storage layer of Nitro and Nuxt.
+ *
+ * @module
+ */
+import { type AdapterOptions, checkedPrefix, read, write } from "./common.ts";
+import type { KeyCalls } from "../client/key_calls.ts";
+import type { KeyAndVersion, Page } from "../client/options.ts";
+import type { Value } from "../values.ts";
+
+/** The methods that unstorage requires of a driver. This one also writes, clears and watches. */
+export interface UnstorageDriver {
+  /** Whether a key exists. */
+  hasItem(key: string): Promise<boolean>;
+  /** Returns a value as a string, or null if the key is missing. */
+  getItem(key: string): Promise<string | null>;
+  /** Returns the keys that start with `base`. */
+  getKeys(base?: string): Promise<string[]>;
+}
+
+/** Returns the `driver` for `createStorage({ driver })`. The default prefix is "unstorage/". */
+export function unstorageDriver(clerk: KeyCalls, options: AdapterOptions = {}): UnstorageDriver {
+  const prefix = checkedPrefix("unstorageDriver()", clerk, options, "unstorage/");
+  const watches = new Set<AsyncDisposable>();
+  const getItemRaw = (key: string) => read(clerk, prefix + key);
+  const setItem = (key: string, value: Value, { ttl: seconds = 0 } = {}) =>
+    write(clerk, prefix + key, value, seconds > 0 ? seconds * 1000 : undefined);
+  const unwatch = async (watch: AsyncDisposable): Promise<void> => {
+    if (watches.delete(watch)) await watch[Symbol.asyncDispose]();
+  };
+  const driver = {
+    name: "balsa",
+    flags: { ttl: true },
+    hasItem: async (key: string) => await getItemRaw(key) !== null,
+    async getItem(key: string) {
+      const value = await getItemRaw(key);
+      return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
+    },
+    getItemRaw,
+    setItem,
+    setItemRaw: setItem,
+    removeItem: (key: string) => clerk.delete(prefix + key),
+    clear: (base = "") => clerk.deletePrefix(prefix + base),
+    async getKeys(base = "") {
+      const keys: string[] = [];
+      for (let cursor: string | null = null;;) {
+        const page: Page<KeyAndVersion> = await clerk.keys({ prefix: prefix + base, cursor });
+        keys.push(...page.entries.map(({ key }) => key.slice(prefix.length)));
+        if (page.cursor === null) return keys;
+        cursor = page.cursor;
+      }
+    },
+    async watch(notify: (event: "update" | "remove", key: string) => void) {
+      const watch = clerk.watch({ prefix });
+      await watch.started;
+      watches.add(watch);
+      const forward = async (): Promise<void> => {
+        for await (const event of watch) {
+          if (event.kind !== "snapshot") {
+            notify(event.kind === "put" ? "update" : "remove", event.key.slice(prefix.length));
+          }
+        }
+      };
+      // unstorage has no way to report the error.
+      forward().catch((error) =>
+        error?.code === "closed" || console.error("Balsa: unstorage's watch has ended:", error)
+      );
+      return () => unwatch(watch);
+    },
+    dispose: () => Promise.all([...watches].map(unwatch)),
+  };
+  return driver;
+}

@@ -1,0 +1,175 @@
+/**
+ * Installs the packed tarball beside real packages from npm. Then runs Jest and Vitest on the files in `project/`, and
+ * the programs of docs/frameworks.md.
+ *
+ * @module
+ */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { cpSync } from "node:fs";
+import { buildPackage } from "../../tools/npm.ts";
+import { Clerk } from "../../mod.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { until } from "../support/until.ts";
+import { Program } from "./program.ts";
+
+const dependencies = {
+  "@balsa/balsa": "file:balsa.tgz",
+  "@keyv/test-suite": "2.1.2",
+  "@opentelemetry/api": "1.9.1",
+  "@types/express-session": "1.19.0",
+  "express": "5.3.0",
+  "express-rate-limit": "8.7.6",
+  "express-session": "1.19.0",
+  "hono": "4.13.28",
+  "jest": "30.5.2",
+  "keyv": "5.6.0",
+  "keyv6": "npm:keyv@6.2.0",
+  "node-cron": "4.6.0",
+  "pino": "10.4.0",
+  "typescript": "5.9.3",
+  "unstorage": "1.17.6",
+  "vitest": "4.1.12",
+};
+
+const typedProgram = `
+  import { Clerk, ShardClerk } from "@balsa/balsa";
+  import * as adapters from "@balsa/balsa/adapters";
+  import { trace } from "@opentelemetry/api";
+  import { rateLimit } from "express-rate-limit";
+  import session from "express-session";
+  import Keyv from "keyv";
+  import Keyv6 from "keyv6";
+  import { setRunCoordinator } from "node-cron";
+  import { createStorage } from "unstorage";
+  for (const clerk of [new Clerk([], { tracer: trace.getTracer("balsa") }), new ShardClerk([])]) {
+    new Keyv({ store: adapters.keyvStore(clerk) });
+    new Keyv6({ store: adapters.keyvStore(clerk) });
+    createStorage({ driver: adapters.unstorageDriver(clerk) });
+    session({ secret: "", store: adapters.sessionStore(clerk, session) });
+    rateLimit({ store: adapters.rateLimitStore(clerk) });
+    setRunCoordinator(adapters.cronCoordinator(clerk));
+  }
+  // @ts-expect-error: not a client
+  adapters.keyvStore({});`;
+
+/** Creates the project in `cwd`, and returns the path of Node. */
+async function install(cwd: string): Promise<string> {
+  cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
+  const guide = await Deno.readTextFile(new URL("../../docs/frameworks.md", import.meta.url));
+  for (const [, name, text = ""] of guide.matchAll(/`([\w.]+)`:\n\n```js\n([^]*?)^```/gm)) {
+    await Deno.writeTextFile(`${cwd}/${name}`, text);
+  }
+  await Deno.writeTextFile(`${cwd}/typed.mts`, typedProgram);
+  await Deno.writeTextFile(`${cwd}/package.json`, JSON.stringify({ dependencies }));
+  await buildPackage(`${cwd}/balsa.tgz`);
+  // Keyv's suite depends on sqlite3, which it does not load, and whose script would compile it.
+  await new Program(["npm", "install", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"], cwd)
+    .succeeds();
+  const found = await new Program(["npx", "--yes", "--prefer-offline", "node@22.24.0", "-p", "process.execPath"], cwd)
+    .succeeds();
+  return /^\/.*/m.exec(found)?.[0] ?? "";
+}
+
+/** Returns the variables of each instance of a new cluster. */
+function instances(count: number): Record<string, string>[] {
+  const ports = freePorts(2 * count);
+  const addresses = ports.slice(count).map((port) => `127.0.0.1:${port}`);
+  return addresses.map((address, at) => ({
+    BALSA_ID: `n${at}`,
+    BALSA_LISTEN: address,
+    BALSA_PEERS: addresses.map((address, at) => `n${at}=${address}`).join(),
+    BALSA_DATA: `data/${crypto.randomUUID()}`,
+    PORT: String(ports[at]),
+    SESSION_SECRET: "secret",
+  }));
+}
+
+async function killOneOfThree(node: string, cwd: string): Promise<void> {
+  await using stack = new AsyncDisposableStack();
+  const settings = instances(3);
+  const apps = settings.map((env) => stack.use(new Program([node, "--import", "./cron.mjs", "express.mjs"], cwd, env)));
+  const ticks = () => apps.flatMap((app) => app.output.match(/^tick .*Z$/gm) ?? []);
+  const moreTicks = (count = ticks().length + 3) =>
+    until("three ticks", () => ticks().length >= count, { details: () => apps.map((app) => app.output).join("\n") });
+  await Promise.all(apps.map((app) => app.listens()));
+  await moreTicks();
+
+  const addresses = settings.map((env) => env.BALSA_LISTEN);
+  await using clerk = new Clerk(addresses);
+  let roles: string[] = [];
+  await until("a leader with two followers", async () => {
+    const all = await Promise.all(addresses.map((address) => clerk.status(address, { timeoutMs: 30_000 })));
+    roles = all.map(({ role }) => role);
+    return roles.toSorted().join() === "follower,follower,leader";
+  });
+  const leader = apps[roles.indexOf("leader")];
+  const others = apps.filter((app) => app !== leader);
+  const cookie = (await leader.fetch("/login/ada", { method: "POST" })).headers.getSetCookie()[0].split(";")[0];
+  const requests = (apps: Program[], count: number) =>
+    Array.from({ length: count }, (_, at) => apps[at % apps.length].fetch("/api"));
+
+  const before = await Promise.all(requests(apps, 6));
+  const during = requests(others, 10);
+  await Promise.race(during);
+  await leader.stop("SIGKILL");
+  const replies = [...before, ...await Promise.all([...during, ...requests(others, 14)])];
+  assertEquals(replies.map(({ status }) => status).sort(), [...Array(20).fill(200), ...Array(10).fill(429)]);
+  for (const app of others) assertEquals((await app.fetch("/me", { headers: { cookie } })).text, '"ada"');
+  await moreTicks();
+  assertEquals(ticks(), [...new Set(ticks())]);
+  assertEquals(await others[0].stop("SIGTERM"), 0);
+}
+
+Deno.test("the npm package works with test runners, frameworks and the libraries that it adapts", async (test) => {
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const node = await install(cwd);
+  const deno = [Deno.execPath(), "run", "-A"];
+  const run = (...args: string[]) => new Program([node, ...args], cwd, instances(1)[0]).succeeds();
+
+  await test.step("Jest, without configuration", async () => {
+    const flags = ["--runInBand", "--testTimeout=60000", "--cacheDirectory=cache"];
+    assertMatch(await run("node_modules/.bin/jest", ...flags, "jest.spec", "codes.test"), /Tests: +12 passed/);
+  });
+  await test.step("Vitest, with the adapters and Keyv's own suite", async () => {
+    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +56 passed/);
+  });
+  await test.step("require() gives the same copy as import, where Node supports that", async () => {
+    const program = 'import("@balsa/balsa").then(({ Clerk }) => console.log(Clerk === require("@balsa/balsa").Clerk))';
+    assertMatch(await run("-e", program), /^true$/m);
+    assertMatch(await run("--no-experimental-require-module", "-e", program), /^false$/m);
+  });
+  await test.step("the adapters and the tracer have the types that the libraries expect", async () => {
+    await run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "typed.mts");
+  });
+  await test.step("three Express processes share logins, a rate limit and ticks while the leader is killed", () =>
+    killOneOfThree(node, cwd));
+  await test.step("the guide's programs for caches and pino", async () => {
+    assertMatch(await run("cache.mjs"), /^\{ age: 36 \}$[^]*^Hello$/m);
+    assertMatch(await run("logging.mjs"), /^\{"level":30,.*"node":"n0".*"msg":/m);
+  });
+  await test.step("the guide's hot reload runs an edited command", async () => {
+    await Deno.writeTextFile(`${cwd}/edited.mjs`, Deno.readTextFileSync(`${cwd}/counter.mjs`).replace("+= 1", "+= 10"));
+    const program = `const visit = async (file) => (await (await import(file)).getCounter()).call.visit();
+      console.log(await visit("./counter.mjs"), await visit("./edited.mjs"));
+      await (await globalThis.counter).close();`;
+    assertMatch(await run("--input-type=module", "-e", program), /^1 11$/m);
+  });
+  for (const command of [[...deno, "hono.mjs"], [node, "workers.mjs"]]) {
+    await test.step(`the guide's ${command.at(-1)} serves, and exits on SIGTERM`, async () => {
+      await using app = new Program(command, cwd, instances(1)[0]);
+      await app.listens();
+      assertEquals((await app.fetch("/")).text, '{"visits":1}');
+      assertEquals(await app.stop("SIGTERM"), 0);
+    });
+  }
+  await test.step("in Deno's OpenTelemetry, a call's span is a child of the request's span", async () => {
+    const telemetry = { OTEL_DENO: "true", OTEL_EXPORTER_OTLP_PROTOCOL: "console", OTEL_BSP_SCHEDULE_DELAY: "100" };
+    await using app = new Program([...deno, "traced.mjs"], cwd, { ...instances(1)[0], ...telemetry });
+    await app.listens();
+    await app.fetch("/");
+    const request = () => /SPAN GET \[\w+\/(\w+)\]/.exec(app.output)?.[1];
+    await until("the request's span", () => request() !== undefined, { details: () => app.output });
+    assert(new RegExp(`SPAN increment balsa .* Client .*\\s+parent: ${request()}`).test(app.output), app.output);
+  });
+});

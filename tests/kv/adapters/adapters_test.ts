@@ -1,0 +1,46 @@
+/** The adapters over a sharded store, in virtual time. `tests/ecosystem/` runs them with the real libraries. */
+import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
+import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
+import { realClock } from "../../../raft/ports/clock.ts";
+import { inWorld } from "../shards/in_world.ts";
+
+Deno.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {
+  let nowMs = 59_700;
+  await using server = await KvServer.inMemory({ clock: { ...realClock, wallMs: () => nowMs } });
+  await using clerk = server.clerk();
+  const runs: string[] = [];
+  const tick = (name: string) => oncePerTick(clerk, name, () => runs.push(name))();
+  await Promise.all([tick("a"), tick("a")]);
+  nowMs = 115_000;
+  await Promise.all([tick("a"), tick("b")]);
+  nowMs = 120_000;
+  await tick("a");
+  await clerk.close();
+  const { error } = console;
+  let logged = "";
+  console.error = (line) => logged += line;
+  await tick("c").finally(() => console.error = error);
+  assertStringIncludes(logged, "skipped c:");
+  assertEquals(runs, ["a", "b", "a"]);
+});
+
+Deno.test("adapters list and clear their own keys in all shards", () =>
+  inWorld({ groups: [1], servers: 1 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    const [keyv, driver] = [keyvStore(clerk), unstorageDriver(clerk, { prefix: "own/" })].map(Object);
+    const keys = [..."abcdefgh"];
+    await Promise.all(keys.flatMap((key) => [keyv.set(key, ""), driver.setItem(key, "")]));
+    assertEquals(await Array.fromAsync(keyv.iterator()), keys.map((key) => [key, ""]));
+    await keyv.clear();
+    assertEquals([await driver.getKeys(), await clerk.count(), await clerk.count({ prefix: "own/" })], [keys, 8, 8]);
+  }));
+
+Deno.test("adapters reject wrong arguments at once", () => {
+  const clerk = new Clerk(["n1:1"]);
+  assertThrows(() => keyvStore({ clerk } as never), ClerkError, "give a Clerk");
+  assertThrows(() => rateLimitStore(clerk, { prefix: 1 as never }), ClerkError, "prefix");
+  assertThrows(() => sessionStore(clerk, undefined as never), ClerkError, "express-session");
+  assertThrows(() => oncePerTick(clerk, "a", undefined as never), ClerkError, "job");
+});
