@@ -7,12 +7,14 @@ RUN deno task build:bundle
 
 FROM denoland/deno:2.9.6
 COPY --from=build /balsa/balsa.js /balsa.js
+# With exec, Deno replaces the shell, so that the node receives the stop signal.
+RUN printf '#!/bin/sh\nexec deno run --no-prompt --allow-all %s /balsa.js "$@"\n' \
+  --v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300 \
+  > /usr/local/bin/balsa && chmod 755 /usr/local/bin/balsa
 RUN mkdir /data && chown deno:deno /data && chmod 700 /data
 USER deno
 ENV BALSA_DATA=/data/node NO_COLOR=1
 VOLUME /data
 EXPOSE 7001
-# The exec form runs Deno without a shell, so that the node receives the stop signal.
-ENTRYPOINT ["deno", "run", "--no-prompt", "--allow-all", \
-  "--v8-flags=--heap-growing-percent=50,--initial-heap-size=192,--invocation-count-for-turbofan=300", "/balsa.js"]
+ENTRYPOINT ["balsa"]
 CMD ["node"]

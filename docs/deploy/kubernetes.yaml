@@ -30,6 +30,9 @@ spec:
   replicas: 3
   # Bootstrapping the cluster requires all nodes, so a pod must not wait for the previous one to be ready.
   podManagementPolicy: Parallel
+  # A RollingUpdate ignores the disruption budget, and would stop a pod while another one is unready. Use rollout.sh.
+  # The null lets this file be applied to a StatefulSet that had a RollingUpdate.
+  updateStrategy: { type: OnDelete, rollingUpdate: null }
   selector:
     matchLabels: { app: balsa }
   template:
@@ -39,7 +42,13 @@ spec:
       # Otherwise a Service called "balsa" may set BALSA_PORT, which the node would interpret as a flag.
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
-      securityContext: { runAsNonRoot: true, runAsUser: 1993, runAsGroup: 1993, fsGroup: 1993 }
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1993
+        runAsGroup: 1993
+        fsGroup: 1993
+        seccompProfile: { type: RuntimeDefault }
       topologySpreadConstraints:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
@@ -50,6 +59,13 @@ spec:
         - name: balsa
           # Set this to the image that you pushed. A name without a registry would pull an unrelated image from Docker Hub.
           image: registry.example.com/balsa:0.3.0
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities: { drop: [ALL] }
+          # The memory limit determines the store's quota: 554 MiB for 2 GiB; see ../memory.md. A CPU limit would delay heartbeats.
+          resources:
+            requests: { cpu: 500m, memory: 2Gi }
+            limits: { memory: 2Gi }
           env:
             - name: BALSA_ID
               valueFrom:
@@ -58,6 +74,9 @@ spec:
             - name: BALSA_PEERS
               value: >-
                 balsa-0=balsa-0.balsa.default.svc:7001,balsa-1=balsa-1.balsa.default.svc:7001,balsa-2=balsa-2.balsa.default.svc:7001
+            # For commands such as: kubectl exec balsa-0 -- balsa status
+            - name: BALSA_SERVERS
+              value: balsa-0.balsa.default.svc:7001,balsa-1.balsa.default.svc:7001,balsa-2.balsa.default.svc:7001
             - { name: BALSA_HTTP, value: "0.0.0.0:7080" }
             - { name: BALSA_TLS_CERT, value: /tls/tls.crt }
             - { name: BALSA_TLS_KEY, value: /tls/tls.key }
