@@ -39,6 +39,13 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
+    cells: /^import\/narrow-peers\/HTTP\//,
+    checks: /^release p99 get$/,
+    factor: 1.1,
+    reason: "A peer link's window oscillates, and the 12 reads during the import missed its peaks in the recording " +
+      "of 0.2.0. With a read every 20 ms, p99 is 149 ms, and 163 ms with 0.2.0.",
+  },
+  {
     cells: /^pool\/reset\/ShardClerk\//,
     checks: /^release p99 put$/,
     factor: 1.25,
