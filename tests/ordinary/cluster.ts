@@ -54,6 +54,8 @@ export class Cluster implements Disposable {
   readonly random: SeededRandom;
   /** Called when the program runs a job's effect. */
   onJob: (job: number) => void = () => {};
+  /** Further options of the nodes. */
+  options: Partial<NodeOptions> = {};
   readonly #service: Service;
   readonly #servers = new Map<string, AsyncDisposable & { status(): { readonly role: string } }>();
   readonly #clientPlatform: Platform;
@@ -101,7 +103,7 @@ export class Cluster implements Disposable {
     // Each node has its own part of the range of election timeouts, so votes are not split by chance.
     const level = (nodes.indexOf(id) + this.random.stream(id).next() / 2) / nodes.length;
     const platform = withFixedJitter(this.simulation.process(id).start(), level);
-    const options = { id, peers, listen: peers[id]!, dataDir: "data", platform, onEvent() {} };
+    const options = { ...this.options, id, peers, listen: peers[id]!, dataDir: "data", platform, onEvent() {} };
     const start = {
       store: () => this.library.KvServer.start({ ...options, quotaBytes }),
       shards: () => this.library.ShardServer.start({ ...options, quotaBytes, group: 1, controllers: [controller] }),
