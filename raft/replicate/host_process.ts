@@ -60,7 +60,8 @@ function denoSubcommand(): string | undefined {
   if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return undefined;
   try {
     const words = Deno.readTextFileSync("/proc/self/cmdline").split("\0");
-    return words.find((word) => word === "run" || word === "serve");
+    // The last words are the program's own arguments, and an empty one.
+    return words.slice(0, -Deno.args.length - 1).find((word) => word === "run" || word === "serve");
   } catch {
     return undefined;
   }
