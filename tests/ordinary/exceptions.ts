@@ -32,6 +32,12 @@ export const exceptions: readonly Exception[] = [
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
   },
   {
+    cells: /^ttls\/reset\//,
+    checks: /^twin p99 put$/,
+    factor: 1.05,
+    reason: "Opening it takes a round trip of 21 ms.",
+  },
+  {
     cells: /^import\/(?:slow-disks|uneven-disks)\//,
     checks: /^release p99 put$/,
     factor: 1.8,
