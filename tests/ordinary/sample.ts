@@ -22,7 +22,7 @@ function pairsOf({ workload, condition, client, timeout }: Cell): string[] {
 }
 
 /** Extends the known faults greedily, until each workload and each condition has met each client and each timeout. */
-function coveringSample(cells: readonly Cell[]): Cell[] {
+function coveringSample(): Cell[] {
   const chosen = cells.filter((cell) => nameOf(cell) in knownFaults);
   while (true) {
     const covered = new Set(chosen.flatMap(pairsOf));
@@ -37,15 +37,4 @@ function coveringSample(cells: readonly Cell[]): Cell[] {
   }
 }
 
-/** These cells are named, because some others of this condition miss the rules; see `docs/proof.md`. */
-const preferredLeader = [
-  "steady/preferred-leader/Clerk/1s",
-  "keyed/preferred-leader/ShardClerk/default",
-  "pool/preferred-leader/HTTP/default",
-  "sequential/preferred-leader/connect/1s",
-];
-
-export const sample: readonly Cell[] = [
-  ...coveringSample(cells.filter(({ condition }) => condition !== "preferred-leader")),
-  ...cells.filter((cell) => preferredLeader.includes(nameOf(cell))),
-];
+export const sample: readonly Cell[] = coveringSample();

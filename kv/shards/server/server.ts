@@ -273,6 +273,7 @@ export class ShardServer implements AsyncDisposable {
     this.#watch.wake();
     this.#addresses.wake();
     this.#mover.wake();
+    this.#service.wake();
   }
 
   /** Stops the server: answers pending requests, and closes the port and the data directory. */

@@ -12,6 +12,7 @@ import { WatchSets } from "../../server/watch_sets.ts";
 import type { WatchReading } from "../../state/watches.ts";
 import { gradualMovesSince } from "../../version.ts";
 import type { Connections } from "../connections.ts";
+import { OpeningQueue } from "./opening_queue.ts";
 import { prefixPoll } from "./prefix_poll.ts";
 import { encodeForShard, type GroupCommand } from "../commands.ts";
 import type { Elsewhere } from "../machine/results.ts";
@@ -71,6 +72,7 @@ export class GroupService {
   readonly #copies: CopyReaders;
   readonly #views: Views<KvQuery>;
   readonly #watchSets: WatchSets;
+  readonly #opening: OpeningQueue;
   /** The access tokens of the group's configuration, cached with the number of that configuration. */
   #tokens = { number: -1, table: new TokenTable() };
 
@@ -84,10 +86,20 @@ export class GroupService {
       registryOf: (shard) => options.machine.state.serving.get(shard)?.store.watches,
       remainingChanges: (shard, query) => this.#remainingChanges(shard, query),
     });
+    this.#opening = new OpeningQueue(
+      clock,
+      () => replica.leader === replica.id && !this.#isOpen ? replica.node.readableState.currentTerm : null,
+    );
+  }
+
+  /** Call this when the group's state or leader has changed. */
+  wake(): void {
+    this.#opening.wake();
   }
 
   /** Releases the resources held for clients. */
   close(): void {
+    this.#opening.release();
     this.#views.close();
   }
 
@@ -103,7 +115,8 @@ export class GroupService {
       case "badRequest":
         return respond(refusalReply(refusalOfInvalid(request.problem, this.#served(0, undefined))));
       case "shard":
-        return this.#forShard(request, respond, client, hold);
+        if (request.request.kind === "wait") return this.#forShard(request, respond, client, hold);
+        return this.#opening.run(() => this.#forShard(request, respond, client, hold), respond);
       case "fetch":
         return this.#fetch(request, respond);
       case "drop":
