@@ -78,6 +78,7 @@ async function warmUp(cluster: Cluster, cell: Cell): Promise<Load> {
   const { count = 1, prepare } = workloads[cell.workload]!;
   const open = (options = {}) => clients[cell.client].open(cluster, { ...cluster.clientPorts(), ...options });
   await cluster.start();
+  await conditions[cell.condition]!.onStarted?.(cluster);
   const loader = open();
   await Promise.all(keys.map((key) => loader.put(key, "")));
   const opened = Array.from({ length: count }, () => open(cell.timeout === "1s" ? { timeoutMs: 1_000 } : {}));

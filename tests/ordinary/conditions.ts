@@ -8,6 +8,8 @@ import { addresses, type Cluster, nodes } from "./cluster.ts";
 export interface Condition {
   /** Applies before the nodes connect. */
   readonly setUp?: (cluster: Cluster) => void;
+  /** Applies before the clients connect. */
+  readonly onStarted?: (cluster: Cluster) => Promise<void>;
   /** Applies when the workload starts. `bytesPerSecond` is the width of a link that is narrow for that workload. */
   readonly begin?: (cluster: Cluster, bytesPerSecond: number) => unknown;
   /** Happens once, under load. */
@@ -74,17 +76,17 @@ export const conditions: Record<string, Condition> = {
   },
   "dead-follower": { begin: (cluster) => cluster.cutPower(cluster.followers[0]!) },
   "wrong-clock": { begin: ({ simulation, leader }) => simulation.process(leader).time.jumpWall(3_600_000) },
-  // The leader moves to a distant site. Releases before 0.4.0 ignore the option, so their leader stays there.
+  // The leader starts at a distant site. Releases before 0.4.0 ignore the option, so their leader stays there.
   "preferred-leader": {
     setUp(cluster) {
       cluster.options = { preferredLeaders: ["n1", "n2"] };
       cluster.setRoundTrip(["n3"], 80);
     },
-    async disturb({ library, simulation }) {
-      const operator = new library.MembersClient(addresses, simulation.process("operator").start());
-      // Earlier releases give a transfer up during a burst of writes, so the operator repeats it.
-      while (await operator.lead("n3").then(() => false, () => true)) await simulation.sleep(300);
-    },
+    onStarted: ({ library, simulation }) =>
+      new library.MembersClient(addresses, simulation.process("operator").start()).lead("n3"),
+    // The disturbance is the leader's own transfer, about 5 s after it took over.
+    disturb() {},
+    settlesLike: "lan",
     reconnects: true,
   },
 };

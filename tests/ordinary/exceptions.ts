@@ -26,7 +26,7 @@ export const exceptions: readonly Exception[] = [
     reason: "An effect waits until that entry is committed.",
   },
   {
-    cells: /^ttls\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
+    cells: /^ttls\/(?:slow-disks|uneven-disks|distant|longer-route|preferred-leader)\//,
     checks: /^twin p99 put$/,
     factor: 2.4,
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
@@ -91,5 +91,18 @@ export const exceptions: readonly Exception[] = [
     checks: /^twin bytes$/,
     factor: 1.15,
     reason: "Opening a session in each shard takes log entries.",
+  },
+  {
+    cells: /^(?:import|watches)\/preferred-leader\//,
+    checks: /^(?:recovery p99 get|(?:recovery|release) p99 event)$/,
+    factor: 5,
+    reason: "Followers serve reads and watches, so a client that does not write stays with the former leader, which " +
+      "is 80 ms from the new one.",
+  },
+  {
+    cells: /\/preferred-leader\//,
+    checks: /^(?:release p99 \w+|twin p99 increment)$/,
+    factor: 2.2,
+    reason: "A call that meets the transfer waits up to two more round trips. The releases make no transfer.",
   },
 ];
