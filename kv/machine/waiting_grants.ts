@@ -24,7 +24,7 @@ export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
 
   constructor(state: ReadableState, clock: Clock, others: Waiting<KvQuery, KvAnswer>) {
     this.#state = state;
-    this.#polls = new LongPolls(clock, maxWaitingGrants);
+    this.#polls = new LongPolls(clock, () => maxWaitingGrants);
     this.#others = others;
     this.restored();
   }

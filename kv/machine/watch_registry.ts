@@ -104,7 +104,7 @@ export class WatchRegistry implements WatchListener {
   constructor(options: WatchRegistryOptions) {
     this.history = options.history;
     this.#clock = options.clock;
-    this.#polls = new LongPolls(options.clock, options.maxWaiting ?? maxWaitingWatches);
+    this.#polls = new LongPolls(options.clock, () => options.maxWaiting ?? maxWaitingWatches);
   }
 
   /** Number of waiting watches. */

@@ -69,7 +69,7 @@ export class WatchSets {
   constructor(shards: WatchedShards) {
     this.#shards = shards;
     // The limits on connections and on watches bound the sets.
-    this.#waiting = new LongPolls(shards.clock, Infinity);
+    this.#waiting = new LongPolls(shards.clock, () => Infinity);
   }
 
   /** Answers a poll, now or later. */

@@ -66,7 +66,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */
   constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
-    this.#polls = new LongPolls(clock, thresholds.maxWaiting);
+    this.#polls = new LongPolls(clock, () => thresholds.maxWaiting);
     this.#transfers = new Transfers(clock, random, freeze);
   }
 

@@ -51,7 +51,7 @@ interface Timeout {
 /** The long polls of one kind, such as watches. */
 export class LongPolls {
   readonly #clock: Clock;
-  readonly #maxSize: number;
+  readonly #maxSize: () => number;
   readonly #held = new Map<LongPoll, Timeout | null>();
   /** The held polls whose answers are scheduled. */
   readonly #woken = new Set<LongPoll>();
@@ -66,7 +66,8 @@ export class LongPolls {
   /** By how much the last timeout was shortened, from 0 to 1. Steps of the golden ratio spread any number evenly. */
   #jitter = 0;
 
-  constructor(clock: Clock, maxSize: number) {
+  /** `maxSize` is a function, because the simulator changes thresholds during a run. */
+  constructor(clock: Clock, maxSize: () => number) {
     this.#clock = clock;
     this.#maxSize = maxSize;
   }
@@ -78,8 +79,8 @@ export class LongPolls {
 
   /** Holds a poll. Returns false if there are too many. */
   hold(poll: LongPoll): boolean {
-    if (this.size >= this.#maxSize) this.#removeAbandoned();
-    if (this.size >= this.#maxSize) return false;
+    if (this.size >= this.#maxSize()) this.#removeAbandoned();
+    if (this.size >= this.#maxSize()) return false;
     const timeout = poll.waitMs === Infinity ? null : this.#timeoutAfter(poll.waitMs);
     timeout?.polls.add(poll);
     this.#held.set(poll, timeout);
