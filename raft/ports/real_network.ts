@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { clearTimeout, setTimeout } from "node:timers";
+import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
 import { isOutOfDescriptors } from "./descriptors.ts";
@@ -482,9 +482,19 @@ function openNodeSocket(host: string, port: number, signal?: AbortSignal): Promi
   });
 }
 
+/** Saved, because a test runner's fake timers may patch the module later. */
+const afterSocketEvents = setImmediate;
+
 class NodeSocket extends RuntimeSocket {
+  /**
+   * The sockets with unread bytes. Node and Bun run microtasks after each socket's event, so every client's request
+   * would become a batch of its own. Instead, all sockets are read in one callback, as in Deno.
+   */
+  static readonly #readable: NodeSocket[] = [];
   readonly remoteAddress: string;
   readonly #socket: TcpSocket;
+  #handler: SocketHandler | null = null;
+  #isPaused = false;
 
   constructor(socket: TcpSocket) {
     super();
@@ -495,7 +505,8 @@ class NodeSocket extends RuntimeSocket {
 
   start(handler: SocketHandler): void {
     const socket = this.#socket;
-    socket.on("data", (bytes: Uint8Array) => this.deliver(handler, plainBytes(bytes)));
+    this.#handler = handler;
+    socket.on("readable", () => this.#readSoon());
     let isFinished = false;
     socket.on("end", () => {
       isFinished = this.state === "open";
@@ -508,8 +519,30 @@ class NodeSocket extends RuntimeSocket {
   }
 
   setPaused(paused: boolean): void {
-    if (paused) this.#socket.pause();
-    else this.#socket.resume();
+    this.#isPaused = paused;
+    if (!paused) this.#readSoon();
+  }
+
+  #readSoon(): void {
+    if (NodeSocket.#readable.push(this) === 1) afterSocketEvents(NodeSocket.#readAll);
+  }
+
+  static #readAll(): void {
+    const sockets = NodeSocket.#readable.splice(0).values();
+    try {
+      for (const socket of sockets) socket.#read();
+    } finally {
+      // If a handler has thrown, the remaining sockets must still be read.
+      for (const socket of sockets) socket.#readSoon();
+    }
+  }
+
+  #read(): void {
+    while (this.#handler !== null && !this.#isPaused) {
+      const bytes: Uint8Array | null = this.#socket.read();
+      if (bytes === null) return;
+      this.deliver(this.#handler, plainBytes(bytes));
+    }
   }
 
   unref(): void {

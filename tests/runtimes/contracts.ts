@@ -24,6 +24,7 @@ import "../raft/monitoring/http_test.ts";
 import "../raft/ports/host_names_test.ts";
 import "../raft/replicate/state/plain_state_test.ts";
 import "../raft/service/tokens_test.ts";
+import "./batching.ts";
 import "./cluster.ts";
 import { runTests } from "./register.ts";
 
