@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { X509Certificate } from "node:crypto";
+import { constants, X509Certificate } from "node:crypto";
 import { Duplex } from "node:stream";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import { checkServerIdentity, connect, Server, type TLSSocket } from "node:tls";
@@ -26,7 +26,15 @@ import {
   type SocketHandler,
 } from "./network.ts";
 import { Admissions } from "./tls_admissions.ts";
-import { type Authority, nameIn, problemOf, TlsFiles, TlsFilesError, type TlsOptions } from "./tls_files.ts";
+import {
+  type Authority,
+  nameIn,
+  problemOf,
+  type TlsContents,
+  TlsFiles,
+  TlsFilesError,
+  type TlsOptions,
+} from "./tls_files.ts";
 import { isError } from "./errors.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
@@ -41,6 +49,8 @@ const maxSilent = 1_024;
  * closed, and their clients retry later. After a leader's crash, all its clients arrive at once.
  */
 const maxHandshakes = 4_096;
+/** Maximum number of TLS servers that a listener keeps for later handshakes. */
+const maxIdleServers = 64;
 
 /**
  * The number of handshake steps that a listener takes in one turn of the event loop. Turns must be short, because Deno
@@ -212,6 +222,23 @@ export function networkWith(tls: TlsOptions | undefined, network: Network): Netw
 /** Receives a connection whose peer's certificate was signed by `authority`. */
 type Admit = (socket: TlsSocket, authority: Authority) => void;
 
+/** A late error of one of these sockets must not fail the next handshake of its server. */
+const securedSockets = new WeakSet<TLSSocket>();
+
+function newServer({ cert, key, ca }: TlsContents): Server {
+  return new Server({
+    cert,
+    key,
+    ca,
+    requestCert: true,
+    // A connection without a valid certificate also completes the handshake, to receive the reason for the refusal.
+    rejectUnauthorized: false,
+    handshakeTimeout: handshakeTimeoutMs,
+    // A resumed session may lack the intermediate certificates, which `verifyPeer` needs.
+    secureOptions: constants.SSL_OP_NO_TICKET,
+  });
+}
+
 /** Manages accepted connections until their handshake is complete. */
 class Handshakes {
   readonly #files: TlsFiles;
@@ -223,6 +250,11 @@ class Handshakes {
   readonly #handshaking = new Set<Socket>();
   /** Queued handshake steps, in the order in which they will run. A step processes one chunk of received bytes. */
   readonly #steps: (() => void)[] = [];
+  /**
+   * Servers whose last handshake has succeeded, kept because a new one parses the key again. A server does one
+   * handshake at a time, because its events do not identify the connection.
+   */
+  readonly #idleServers = new WeakMap<TlsContents, Server[]>();
 
   constructor(files: TlsFiles, accept: Admit, refuse: Refuse, limits: ListenLimits | undefined) {
     this.#limits = limits;
@@ -308,29 +340,24 @@ class Handshakes {
 
   #startHandshake(socket: Socket, untrack: () => void): EncryptedStream {
     const below = new EncryptedStream(socket);
-    const { cert, key, ca, authorities } = this.#files.contents;
-    // Connections without a valid certificate also complete the handshake, so that they can receive the reason for the
-    // refusal.
-    const options = {
-      cert,
-      key,
-      ca,
-      requestCert: true,
-      rejectUnauthorized: false,
-      handshakeTimeout: handshakeTimeoutMs,
-    };
-    // One server per connection, because a server's events do not identify the connection.
-    const server = new Server(options, (tls) => {
-      const peer = verifyPeer(tls, authorities);
+    const { contents } = this.#files;
+    const idle = this.#idleServers.get(contents) ?? [];
+    this.#idleServers.set(contents, idle);
+    const server = idle.pop() ?? newServer(contents);
+    server.once("secureConnection", (tls) => {
+      const peer = verifyPeer(tls, contents.authorities);
       const secured = new TlsSocket(tls, below, typeof peer === "string" || !namesHosts(peer.certificate));
       if (typeof peer === "string") {
         secured.start({ data() {}, closed() {} });
         return this.#reject(secured, `the client's certificate ${peer}`);
       }
       untrack();
+      securedSockets.add(tls);
+      if (idle.length < maxIdleServers) idle.push(server.removeAllListeners("tlsClientError"));
       this.#accept(secured, peer.authority);
     });
-    server.on("tlsClientError", (error) => {
+    server.on("tlsClientError", (error, tls) => {
+      if (securedSockets.has(tls)) return;
       this.#refuse(socket.remoteAddress, describeTlsError(error));
       socket.close("the handshake has failed", { flush: true });
     });
