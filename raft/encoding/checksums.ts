@@ -21,6 +21,20 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return zlib.crc32(bytes, previous);
 }
 
+/** Up to this many bytes, a table is faster than creating a view and calling native code. */
+const maxTableBytes = 80;
+
+/** The remainder of each byte, without the inversions before and after a checksum. */
+const remainders = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffff_ffff));
+
+/** Returns the CRC-32 of the bytes from `start` up to `end`. */
+export function crc32OfRange(bytes: Uint8Array, start: number, end: number): number {
+  if (end - start > maxTableBytes) return crc32(bytes.subarray(start, end));
+  let state = -1;
+  for (let at = start; at < end; at++) state = (remainders[(state ^ (bytes[at] ?? 0)) & 0xff] ?? 0) ^ (state >>> 8);
+  return ~state >>> 0;
+}
+
 /** Returns the CRC-32 of a string's UTF-8 bytes. */
 export function checksumOfText(text: string): number {
   return crc32(new TextEncoder().encode(text));

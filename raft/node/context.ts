@@ -41,8 +41,8 @@ export interface MachineContext {
   readonly node: () => {
     /** Index of the last applied entry. */
     readonly appliedIndex: LogIndex;
-    /** See `RaftNode.storageStatus`. */
-    storageStatus(): Pick<StorageStatus, "logBytes" | "snapshotBytes">;
+    /** See `RaftNode.storageSizes`. */
+    storageSizes(): Pick<StorageStatus, "logBytes" | "snapshotBytes">;
     /** See `RaftNode.logBytesThrough`. */
     logBytesThrough(index: LogIndex): number;
     /** See `RaftNode.saveSnapshot`. */

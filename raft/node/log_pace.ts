@@ -101,7 +101,7 @@ export class LogPace implements LogQuota {
   /** See {@link LogQuota.bytes}. */
   bytes(unwrittenBytes: number): number {
     const { maxRaftStateBytes, clock, node } = this.#machine;
-    const { snapshotBytes, logBytes: writtenBytes } = node().storageStatus();
+    const { snapshotBytes, logBytes: writtenBytes } = node().storageSizes();
     const logBytes = writtenBytes + unwrittenBytes;
     const urgentBytes = urgentLogBytes(maxRaftStateBytes, snapshotBytes);
     const nowMs = clock.monotonicMs();
@@ -126,14 +126,14 @@ export class LogPace implements LogQuota {
   /** See {@link LogQuota.maxPinnedBytes}; `catch_ups.ts` explains the amount. */
   get maxPinnedBytes(): number {
     const { maxRaftStateBytes, node } = this.#machine;
-    return Math.min(node().storageStatus().snapshotBytes + 2 * maxRaftStateBytes, thresholds.pinnedBytes);
+    return Math.min(node().storageSizes().snapshotBytes + 2 * maxRaftStateBytes, thresholds.pinnedBytes);
   }
 
   /** See {@link LogQuota.isExceeded}. */
   get isExceeded(): boolean {
     if (!this.#snapshots.isRunning) return false;
     const { maxRaftStateBytes, node } = this.#machine;
-    const { logBytes, snapshotBytes } = node().storageStatus();
+    const { logBytes, snapshotBytes } = node().storageSizes();
     return logBytes > followerFactor * logBoundBytes(maxRaftStateBytes, snapshotBytes);
   }
 }

@@ -127,7 +127,7 @@ export class Snapshotter {
   check(): void {
     if (this.#running !== null || this.#isHeld || this.#retry !== null || !this.#isDue()) return;
     const { maxRaftStateBytes, clock, node } = this.#machine;
-    const { logBytes, snapshotBytes } = node().storageStatus();
+    const { logBytes, snapshotBytes } = node().storageSizes();
     const pauseMs = this.#pauseUntilMs - clock.monotonicMs();
     if (pauseMs <= 0 || logBytes > urgentLogBytes(maxRaftStateBytes, snapshotBytes)) return this.#start();
     // Set a timer, because there may be no further entry to trigger check().
@@ -147,7 +147,7 @@ export class Snapshotter {
 
   #isLogLong(): boolean {
     const { maxRaftStateBytes: limit, node } = this.#machine;
-    return node().storageStatus().logBytes > limit && node().logBytesThrough(node().appliedIndex) * 2 >= limit;
+    return node().storageSizes().logBytes > limit && node().logBytesThrough(node().appliedIndex) * 2 >= limit;
   }
 
   #start(): void {

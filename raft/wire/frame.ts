@@ -50,7 +50,7 @@
 import { CborError } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
-import { crc32 } from "../encoding/checksums.ts";
+import { crc32OfRange } from "../encoding/checksums.ts";
 
 /** Size in bytes of the length prefix that precedes every item. */
 export const frameHeaderBytes = 4;
@@ -235,12 +235,12 @@ export class FrameAssembler {
  * The checksum covers all preceding bytes of the item.
  */
 export function writeChecksum(writer: CborWriter, start: number): void {
-  writer.integer(crc32(writer.view().subarray(start)));
+  writer.integer(crc32OfRange(writer.view(), start, writer.length));
 }
 
 /** Reads and verifies the checksum at the end of `item`. Throws {@link CborError} on a mismatch. */
 export function readChecksum(reader: CborReader, item: Uint8Array): void {
-  const computed = crc32(item.subarray(0, reader.offset));
+  const computed = crc32OfRange(item, 0, reader.offset);
   if (reader.unsigned() !== computed) throw new CborError("wrong checksum: it was damaged in transit");
   reader.end();
 }

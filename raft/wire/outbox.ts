@@ -254,13 +254,13 @@ export class Outbox {
     const partBytes = Math.max(minPartBytes, Math.floor(Math.min(this.#windowBytes / partsPerWindow, maxBurstBytes)));
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       if (this.#sentBytes - this.#arrivedBytes >= this.#windowBytes) return;
-      const item = next.frame.subarray(frameHeaderBytes);
-      const isWhole = next.sentBytes === 0 && item.length <= partBytes;
-      const end = isWhole ? item.length : Math.min(item.length, next.sentBytes + partBytes);
+      const itemBytes = next.frame.length - frameHeaderBytes;
+      const isWhole = next.sentBytes === 0 && itemBytes <= partBytes;
+      const end = isWhole ? itemBytes : Math.min(itemBytes, next.sentBytes + partBytes);
       if (this.#burstBytes + end - next.sentBytes > maxBurstBytes) return;
-      const frame = isWhole ? next.frame : encodePart(item, next.sentBytes, end);
+      const frame = isWhole ? next.frame : encodePart(next.frame.subarray(frameHeaderBytes), next.sentBytes, end);
       next.sentBytes = end;
-      if (end === item.length) {
+      if (end === itemBytes) {
         this.#waiting.shift();
         this.#waitingBytes -= next.frame.length;
       }

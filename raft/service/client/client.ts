@@ -635,7 +635,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Returns the calls of those batches that have no outcome. */
   #pendingCalls(): Call[] {
-    return this.#pendingBatches().flatMap(({ calls }) => calls.filter(({ isSettled }) => !isSettled));
+    const pending: Call[] = [];
+    for (const { calls } of this.#pendingBatches()) for (const call of calls) if (!call.isSettled) pending.push(call);
+    return pending;
   }
 
   /** Fails calls that have timed out, and disconnects from unresponsive servers. */

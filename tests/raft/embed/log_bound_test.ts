@@ -26,7 +26,7 @@ class Bench {
     clock: this.clock,
     node: () => ({
       appliedIndex: 1,
-      storageStatus: () => ({ logBytes: this.logBytes, snapshotBytes: 0 }),
+      storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: 0 }),
       logBytesThrough: () => 0,
       saveSnapshot: () => Promise.resolve(true),
       fail: () => {},

@@ -1,6 +1,6 @@
 /** Checks CRC-32 against its published check value and against a bitwise reference implementation. */
 import { assertEquals } from "@std/assert";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
+import { crc32, crc32OfRange } from "../../../raft/encoding/checksums.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 
 Deno.test("crc32: the checksum of '123456789' is the standard check value", () => {
@@ -33,5 +33,14 @@ Deno.test("crc32: computing a checksum in two parts gives the same result", () =
   const bytes = Uint8Array.from({ length: 100 }, (_, at) => at * 7);
   for (let cut = 0; cut <= bytes.length; cut++) {
     assertEquals(crc32(bytes.subarray(cut), crc32(bytes.subarray(0, cut))), crc32(bytes));
+  }
+});
+
+Deno.test("crc32: the checksum of a range equals that of its bytes, for short and long ranges", () => {
+  const bytes = Uint8Array.from({ length: 300 }, (_, at) => at * 167);
+  for (let start = 0; start < 100; start += 7) {
+    for (let end = start; end <= bytes.length; end++) {
+      assertEquals(crc32OfRange(bytes, start, end), crc32(bytes.slice(start, end)));
+    }
   }
 });

@@ -33,7 +33,7 @@ class Bench {
     clock: this.clock,
     node: () => ({
       appliedIndex: 1,
-      storageStatus: () => ({ logBytes: this.logBytes, snapshotBytes: this.snapshotBytes }),
+      storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: this.snapshotBytes }),
       logBytesThrough: () => this.freeableBytes,
       saveSnapshot: async (_snapshot, chunks) => {
         for await (const _ of chunks) this.times.push(this.clock.monotonicMs());
