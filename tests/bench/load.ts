@@ -3,6 +3,7 @@
  *
  * @module
  */
+import process from "node:process";
 import type { Clerk, TlsOptions } from "../../mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { measure, type Measurement, type Operation } from "./measure.ts";
@@ -115,10 +116,21 @@ export function runCount(concurrency: number, count: number, operation: Operatio
   return promise;
 }
 
+/**
+ * Makes enough calls for V8 to compile the code of this load, since real nodes run for months. V8 counts calls of a
+ * function, not time, and a client's batch is one call for most functions. Measurements under 2 s warm up less.
+ */
+export async function warmUp(inFlight: number, seconds: number, operation: Operation, clients = 1): Promise<void> {
+  const calls = Math.max(10_000, clients > 1 ? 40_000 : 300 * inFlight);
+  await runCount(inFlight, Math.ceil(calls * Math.min(1, seconds / 2) ** 2), operation);
+}
+
 /** The result of {@link measureCost}. */
 export interface Cost extends Measurement {
   /** CPU time per call in microseconds. This is NaN on systems other than Linux. */
   readonly cpuMicroseconds: number;
+  /** The same for this process, which makes the calls. */
+  readonly clientCpuMicroseconds: number;
 }
 
 /** Measures an operation, including the CPU time that the processes `pids` spend on it. */
@@ -128,13 +140,18 @@ export async function measureCost(
   seconds: number,
   operation: Operation,
 ): Promise<Cost> {
-  const beforeMs = cpuMsOf(pids);
+  const [beforeMs, clientBefore] = [cpuMsOf(pids), process.cpuUsage()];
   let calls = 0;
   const measurement = await measure(concurrency, seconds, (done) => {
     calls++;
     operation(done);
   });
-  return { ...measurement, cpuMicroseconds: 1000 * (cpuMsOf(pids) - beforeMs) / calls };
+  const { user, system } = process.cpuUsage(clientBefore);
+  return {
+    ...measurement,
+    cpuMicroseconds: 1000 * (cpuMsOf(pids) - beforeMs) / calls,
+    clientCpuMicroseconds: (user + system) / calls,
+  };
 }
 
 /**

@@ -75,7 +75,8 @@ export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FI
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
                 [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
-Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.`;
+Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.
+The variable RUNTIME names a Node or Bun for the nodes of the part "releases".`;
 
 /** The parsed command line. */
 export interface BenchArguments {

@@ -7,15 +7,15 @@
  *
  * @module
  */
-import { Clerks, cpuMsOf, LoadedCluster, measureCost, runCount, value } from "../load.ts";
-import { measure, type Measurement, median } from "../measure.ts";
+import { Clerks, type Cost, cpuMsOf, LoadedCluster, measureCost, runCount, value, warmUp } from "../load.ts";
+import { type Measurement, median, type Operation } from "../measure.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, type Packages } from "../peers/processes.ts";
 import { compileC, compileGo, measureLibrary, measureRedis } from "../peers/programs.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
 import type { PeerName, Sizes } from "../sizes.ts";
 
-const levels = [1, 16, 64, 256, 1000];
+const levels = [1, 16, 256, 1000];
 const keys = 10_000;
 
 const titles = {
@@ -134,13 +134,17 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   await using cluster = await LoadedCluster.start();
   // Give every key a value before the first get.
   await runCount(256, keys, cluster.puts(keys));
+  const warmed = async (level: number, operation: Operation, clients = 1): Promise<Cost> => {
+    await warmUp(level, seconds, operation, clients);
+    return await measureCost(cluster.pids, level, seconds, operation);
+  };
   const found = await measureCluster("Balsa", seconds, {
-    put: (level, seconds) => measureCost(cluster.pids, level, seconds, cluster.puts(keys)),
-    get: withGetsAndCpu ? (level, seconds) => measure(level, seconds, cluster.gets(keys)) : null,
+    put: (level) => warmed(level, cluster.puts(keys)),
+    get: withGetsAndCpu ? (level) => warmed(level, cluster.gets(keys)) : null,
   });
   await using clerks = new Clerks(cluster);
   const points = [];
-  for (const level of levels) points.push(await measure(level, seconds, await clerks.puts(level, keys)));
+  for (const level of levels) points.push(await warmed(level, await clerks.puts(level, keys), level));
   return [...found, putSeries("Balsa, one client per call", points)];
 }
 
@@ -148,7 +152,7 @@ async function measureEtcd(seconds: number): Promise<Series[]> {
   await using cluster = await EtcdCluster.start();
   const flags = { keys, "value-bytes": value.length };
   await cluster.load("put", { ...flags, "in-flight": 256, "seconds": 0, "min-calls": keys });
-  return await measureCluster(cluster.name, seconds, {
+  const found = await measureCluster(cluster.name, seconds, {
     async put(level, seconds) {
       const beforeMs = cpuMsOf(cluster.pids);
       const rate = await cluster.load("put", { ...flags, "in-flight": level, seconds });
@@ -156,6 +160,11 @@ async function measureEtcd(seconds: number): Promise<Series[]> {
     },
     get: (level, seconds) => cluster.load("get", { ...flags, "in-flight": level, seconds }),
   });
+  const points = [];
+  for (const level of levels) {
+    points.push(await cluster.load("put", { ...flags, "clients": level, "in-flight": level, seconds }));
+  }
+  return [...found, putSeries(`${cluster.name}, one client per call`, points)];
 }
 
 /** Measures a store with `level` calls in flight. */
@@ -167,8 +176,6 @@ async function measureCluster(
   seconds: number,
   { put, get }: { readonly put: Measure<{ readonly cpuMicroseconds: number }>; readonly get: Measure | null },
 ): Promise<Series[]> {
-  // Warm up first. Real nodes run for months, so JIT compilation should not count.
-  await put(16, 2 * seconds);
   const costs = [];
   for (const level of levels) costs.push(await put(level, seconds));
   const puts = putSeries(`${name}, one client`, costs);

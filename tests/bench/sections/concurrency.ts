@@ -5,7 +5,7 @@
  * @module
  */
 import { BareAppend } from "../bare_client.ts";
-import { LoadedCluster } from "../load.ts";
+import { LoadedCluster, warmUp } from "../load.ts";
 import { measure, type Measurement, type Operation } from "../measure.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
@@ -19,10 +19,11 @@ interface Series {
 }
 
 async function series(name: string, seconds: number, operation: Operation): Promise<Series> {
-  // Warm up first. Real nodes run for months, so JIT compilation should not count.
-  await measure(16, 2 * seconds, operation);
   const measurements: Measurement[] = [];
-  for (const concurrency of concurrencies) measurements.push(await measure(concurrency, seconds, operation));
+  for (const concurrency of concurrencies) {
+    await warmUp(concurrency, seconds, operation);
+    measurements.push(await measure(concurrency, seconds, operation));
+  }
   return { name, measurements };
 }
 

@@ -2,47 +2,70 @@
  * Compares this code with earlier releases, which it takes from the Git history. Each version runs its own nodes and
  * its own Clerk. The versions take turns, so that a change in the machine's speed affects all of them.
  *
+ * If the environment variable `RUNTIME` names a Node (24 or later) or a Bun, the nodes run on that program, and only
+ * the last release is compared.
+ *
  * @module
  */
 import { existsSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Clerk } from "../../../mod.ts";
-import type { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { comparedReleases } from "../../releases/releases.ts";
-import { ProcessCluster } from "../../support/process_cluster.ts";
-import { until } from "../../support/until.ts";
-import { type Cost, fail, measureCost, value } from "../load.ts";
-import { measure, median, type Operation } from "../measure.ts";
-import type { Findings } from "../report.ts";
+import { ProcessCluster, type ProcessClusterOptions } from "../../support/process_cluster.ts";
+import { BareAppend, untilListening } from "../bare_client.ts";
+import { type Cost, fail, measureCost, value, warmUp } from "../load.ts";
+import { median, type Operation } from "../measure.ts";
+import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
+const runtime = Deno.env.get("RUNTIME");
+const keys = 10_000;
 
-/** One version of Balsa, and its results so far. */
+/** One version of Balsa. */
 interface Version {
   readonly name: string;
   readonly Clerk: typeof Clerk;
-  readonly commandLine: typeof nodeCommandLine;
-  readonly startMs: number[];
-  readonly puts: Puts[];
+  readonly options: ProcessClusterOptions;
 }
 
-/** The result of one trial. */
-interface Puts {
+/** A kind of load. `inFlight` counts the calls of all clients. */
+interface Shape {
+  readonly name: string;
+  readonly call: "put" | "get";
+  readonly clients: number;
   readonly inFlight: number;
-  readonly perSecond: number;
-  readonly cpuMicroseconds: number;
 }
 
-const callsInFlight = [1, 1000];
+/** The first shape gives the keys their values. */
+const shapes: readonly Shape[] = [
+  { name: "1,000 puts of one client", call: "put", clients: 1, inFlight: 1000 },
+  { name: "one put", call: "put", clients: 1, inFlight: 1 },
+  { name: "one get", call: "get", clients: 1, inFlight: 1 },
+  { name: "64 clients, one put each", call: "put", clients: 64, inFlight: 64 },
+  { name: "256 clients, one put each", call: "put", clients: 256, inFlight: 256 },
+];
+
+/** A running system, and one call to it. */
+interface Subject {
+  readonly name: string;
+  readonly pids: readonly number[];
+  readonly operation: Operation;
+}
 
 async function load(name: string, directory: string): Promise<Version> {
+  const url = pathToFileURL(`${directory}/mod.ts`).href;
+  const { Clerk } = await import(url);
+  if (runtime !== undefined) {
+    const script = fileURLToPath(new URL("../embedded_node.ts", import.meta.url));
+    const commandLine = (settings: object): string[] => [script, url, JSON.stringify(settings)];
+    return { name, Clerk, options: { program: () => runtime, commandLine } };
+  }
   const settings = ["shell/process/node_settings.ts", "shell/node_settings.ts"].find((path) =>
     existsSync(`${directory}/${path}`)
   );
-  const { Clerk } = await import(pathToFileURL(`${directory}/mod.ts`).href);
   const { nodeCommandLine: commandLine } = await import(pathToFileURL(`${directory}/${settings}`).href);
-  return { name, Clerk, commandLine, startMs: [], puts: [] };
+  return { name, Clerk, options: { commandLine } };
 }
 
 /** Unpacks a commit into a new directory. Returns null if the history lacks the commit. */
@@ -53,84 +76,107 @@ async function checkOut(commit: string): Promise<string | null> {
   return success ? directory : null;
 }
 
-/** Returns the milliseconds from the start of a node's process until it leads. */
-async function timeToStart({ commandLine }: Version): Promise<number> {
-  await using nodes = new ProcessCluster({ count: 1, commandLine });
-  const port = Number(nodes.addresses[0]?.split(":")[1]);
-  const isListening = (): Promise<boolean> =>
-    Deno.connect({ hostname: "127.0.0.1", port }).then((connection) => (connection.close(), true), () => false);
+/** Returns the milliseconds from the launch of three new nodes until they listen, and until they acknowledge a put. */
+async function timeToStart({ Clerk, options }: Version): Promise<{ listenMs: number; putMs: number }> {
   const sinceMs = performance.now();
-  nodes.start("n1");
-  // A client would back off while the port is closed.
-  await until("the node to listen", isListening, { intervalMs: 1 });
+  await using nodes = ProcessCluster.start(options);
+  // A client would back off while the ports are closed.
+  for (const address of nodes.addresses) await untilListening(Number(address.split(":")[1]));
+  const listenMs = performance.now() - sinceMs;
   await nodes.leader();
-  return performance.now() - sinceMs;
+  await using clerk = new Clerk(nodes.addresses);
+  await clerk.put("first", value);
+  return { listenMs, putMs: performance.now() - sinceMs };
+}
+
+async function startTable(versions: readonly Version[], trials: number): Promise<Table> {
+  // The first start fills the runtime's caches.
+  for (const version of versions) await timeToStart(version);
+  const starts = [];
+  for (let trial = 0; trial < trials; trial++) {
+    for (const version of versions) starts.push({ name: version.name, ...await timeToStart(version) });
+  }
+  return {
+    title: "Time to start, beside earlier releases",
+    note: `three new nodes; medians of ${trials} trials`,
+    columns: ["version", "ms until all listen", "ms until the first put"],
+    rows: [...Map.groupBy(starts, ({ name }) => name)].map(([name, own]) => [
+      name,
+      median(own.map(({ listenMs }) => listenMs)),
+      median(own.map(({ putMs }) => putMs)),
+    ]),
+  };
 }
 
 /** The length of a turn. The speed of a virtual machine changes within seconds. */
 const turnSeconds = 0.25;
 
-/** Starts a cluster of each version. Each gets `seconds` of puts to warm up, and as many again that are measured. */
-async function measurePuts(versions: readonly Version[], inFlight: number, seconds: number): Promise<void> {
-  await using stack = new AsyncDisposableStack();
-  const clusters = [];
-  for (const version of versions) {
-    const nodes = stack.use(ProcessCluster.start({ commandLine: version.commandLine }));
-    const clerk = stack.use(new version.Clerk(nodes.addresses, { timeoutMs: 60_000 }));
-    await clerk.put("warm", value);
-    let serial = 0;
-    const put: Operation = (done) => void clerk.put(`key${serial++ % 10_000}`, value).then(done, fail);
-    await measure(inFlight, seconds, put);
-    clusters.push({ version, put, pids: nodes.ids.map((id) => nodes.pid(id)), turns: [] as Cost[] });
-  }
+/** Returns a row for each subject. Its ratios compare it with the first subject, turn by turn. */
+async function compare(shape: Shape, subjects: readonly Subject[], seconds: number): Promise<Table["rows"]> {
+  for (const { operation } of subjects) await warmUp(shape.inFlight, seconds, operation, shape.clients);
+  const runs = subjects.map((subject) => ({ ...subject, turns: [] as Cost[] }));
   for (let turn = 0; turn < seconds / turnSeconds; turn++) {
-    for (const { put, pids, turns } of clusters) turns.push(await measureCost(pids, inFlight, turnSeconds, put));
+    for (const { pids, operation, turns } of turn % 2 === 0 ? runs : runs.toReversed()) {
+      turns.push(await measureCost(pids, shape.inFlight, turnSeconds, operation));
+    }
   }
-  for (const { version, turns } of clusters) {
-    const mean = (name: keyof Cost): number => turns.reduce((sum, turn) => sum + turn[name], 0) / turns.length;
-    version.puts.push({ inFlight, perSecond: mean("perSecond"), cpuMicroseconds: mean("cpuMicroseconds") });
-  }
+  return runs.map(({ name, turns }) => {
+    const ratio = (of: (turn: Cost) => number): number =>
+      median(turns.map((turn, at) => of(runs[0]?.turns[at] ?? turn) / of(turn)));
+    const metrics = ["perSecond", "p99Ms", "cpuMicroseconds", "clientCpuMicroseconds"] as const;
+    return [
+      shape.name,
+      name,
+      ...metrics.map((metric) => median(turns.map((turn) => turn[metric]))),
+      ratio((turn) => turn.perSecond),
+      ratio((turn) => turn.cpuMicroseconds + turn.clientCpuMicroseconds),
+    ];
+  });
 }
 
-/** Measures the time to start and the rate of puts, `trials` times each but at most seven. */
+async function callsTable(versions: readonly Version[], seconds: number): Promise<Table> {
+  await using servers = new AsyncDisposableStack();
+  const bare = servers.use(await BareAppend.start());
+  const clusters = versions.map((one) => ({ ...one, nodes: servers.use(ProcessCluster.start(one.options)) }));
+  const rows = [];
+  for (const shape of shapes) {
+    await using clients = new AsyncDisposableStack();
+    const subjects = clusters.map(({ name, Clerk, nodes }): Subject => {
+      const newClerk = (): Clerk => clients.use(new Clerk(nodes.addresses, { timeoutMs: 60_000 }));
+      const clerks = Array.from({ length: shape.clients }, newClerk);
+      // A client appears once for each call that it may still start.
+      const free = clerks.flatMap((clerk) => Array<Clerk>(shape.inFlight / shape.clients).fill(clerk));
+      let serial = 0;
+      const operation: Operation = (done) => {
+        const [clerk, key] = [free.pop() as Clerk, `key${serial++ % keys}`];
+        (shape.call === "put" ? clerk.put(key, value) : clerk.get(key)).then(() => {
+          free.push(clerk);
+          done();
+        }, fail);
+      };
+      return { name, pids: nodes.ids.map((id) => nodes.pid(id)), operation };
+    });
+    if (shape.call === "put" && shape.clients === 1) {
+      subjects.push({ name: "bare append", pids: bare.pids, operation: bare.append });
+    }
+    rows.push(...await compare(shape, subjects, seconds));
+  }
+  return {
+    title: "Calls, beside earlier releases",
+    note: `three nodes on ${runtime ?? "Deno"}; medians of alternating turns; CPU time is per call`,
+    columns: ["load", "version", "calls/s", "p99 ms", "nodes' µs", "client's µs", "this code's speed", "and CPU time"],
+    rows,
+  };
+}
+
+/** Measures each shape for `seconds`, and the time to start `trials` times but at most seven. */
 export async function releases({ seconds, trials }: Sizes): Promise<Findings> {
-  const current = await load("this code", root);
-  const versions = [current];
-  for (const { name } of comparedReleases) {
+  const versions = [await load("this code", root)];
+  for (const { name } of comparedReleases.slice(runtime === undefined ? 0 : -1)) {
     const directory = await checkOut(name);
     if (directory === null) {
       console.error(`Skipping ${name}, which is not in the Git history; run: git fetch --unshallow`);
     } else versions.push(await load(name, directory));
   }
-  // The first start fills Deno's caches.
-  for (const version of versions) await timeToStart(version);
-  const rounds = Math.min(trials, 7);
-  for (let round = 0; round < rounds; round++) {
-    for (const version of versions) version.startMs.push(await timeToStart(version));
-    for (const inFlight of callsInFlight) await measurePuts(versions, inFlight, seconds);
-  }
-  const medianOf = ({ puts }: Version, inFlight: number, name: keyof Puts): number =>
-    median(puts.filter((one) => one.inFlight === inFlight).map((one) => one[name]));
-  return {
-    tables: [{
-      title: "Time to start, beside earlier releases",
-      note: `a new single node until it leads; medians of ${rounds} trials`,
-      columns: ["version", "ms", "speed of this code"],
-      rows: versions.map(({ name, startMs }) => [name, median(startMs), median(startMs) / median(current.startMs)]),
-    }, {
-      title: "Puts, beside earlier releases",
-      note: `three nodes; medians of ${rounds} trials`,
-      columns: ["version", "in flight", "puts/s", "speed of this code", "nodes' CPU µs per put"],
-      rows: callsInFlight.flatMap((inFlight) =>
-        versions.map((version) => [
-          version.name,
-          inFlight,
-          medianOf(version, inFlight, "perSecond"),
-          medianOf(current, inFlight, "perSecond") / medianOf(version, inFlight, "perSecond"),
-          medianOf(version, inFlight, "cpuMicroseconds"),
-        ])
-      ),
-    }],
-    charts: [],
-  };
+  return { tables: [await startTable(versions, Math.min(trials, 7)), await callsTable(versions, seconds)], charts: [] };
 }
