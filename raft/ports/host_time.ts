@@ -65,9 +65,10 @@ function timerOf(source: Omit<typeof real, "now">, delayMs: number, callback: ()
   const { setTimeout, clearTimeout } = source;
   const handle = setTimeout(callback, delayMs);
   return {
-    // A fake that has been uninstalled no longer knows the handle, or has given it to another timer.
-    cancel: () => source.setTimeout === setTimeout && clearTimeout(handle),
-    // Browsers and some fakes return a number, and a stub may return nothing.
-    unref: () => handle?.unref?.(),
+    // A fake that has been uninstalled no longer knows the handle, or has given it to another timer. But a spy's
+    // timer is real, and must not keep the process alive.
+    cancel: () => source.setTimeout === setTimeout ? clearTimeout(handle) : handle?.unref?.(),
+    // Deno 2.7, browsers and some fakes return a number, and a stub may return nothing.
+    unref: () => typeof handle === "number" ? globalThis.Deno?.unrefTimer(handle) : handle?.unref?.(),
   };
 }

@@ -48,3 +48,21 @@ Deno.test("a timer fires once, whether a fake setTimeout drops its callback or c
   for (const callback of held) callback();
   assertEquals([held.length, fired], [2, 1]);
 });
+
+Deno.test("a timer of another setTimeout does not keep the process alive once it is unreferenced or cancelled", () => {
+  const [{ setTimeout }, { unrefTimer }] = [globalThis, Deno];
+  const released: unknown[] = [];
+  const timerWith = (handle: unknown) => {
+    Object.assign(globalThis, { setTimeout: () => handle });
+    const timer = realClock.after(60_000, () => {});
+    Object.assign(globalThis, { setTimeout });
+    return timer;
+  };
+  const [ofOlderDeno, ofRemovedSpy] = [timerWith(7), timerWith({ unref: () => released.push("spy") })];
+  Object.assign(Deno, { unrefTimer: (id: number) => released.push(id) });
+  ofOlderDeno.unref?.();
+  Object.assign(Deno, { unrefTimer });
+  ofOlderDeno.cancel();
+  ofRemovedSpy.cancel();
+  assertEquals(released, [7, "spy"]);
+});
