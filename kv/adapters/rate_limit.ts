@@ -33,10 +33,11 @@ export function rateLimitStore(clerk: KeyCalls, options: AdapterOptions = {}): R
     },
     increment: async (key: string) => await usage(key, await clerk.increment(prefix + key, 1, { ttlMs })),
     async decrement(key: string) {
-      // Once the window has ended, a plain decrement would create a counter that never expires.
+      // A request may outlast its window, and a negative count would raise the limit of the next one.
+      if (await read(clerk, prefix + key) === null) return;
       await clerk.transaction({
-        compare: [{ key: prefix + key, absent: true }],
-        else: [{ kind: "increment", key: prefix + key, by: -1 }],
+        compare: [{ key: prefix + key, value: "0" }],
+        else: [{ kind: "increment", key: prefix + key, by: -1, ttlMs }],
       });
     },
     resetKey: async (key: string) => void await clerk.delete(prefix + key),

@@ -44,3 +44,13 @@ Deno.test("adapters reject wrong arguments at once", () => {
   assertThrows(() => sessionStore(clerk, undefined as never), ClerkError, "express-session");
   assertThrows(() => oncePerTick(clerk, "a", undefined as never), ClerkError, "job");
 });
+
+Deno.test("rateLimitStore: taking back the requests of an earlier window gives no credit", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const store = rateLimitStore(clerk);
+  await store.decrement("ada");
+  assertEquals((await store.increment("ada")).totalHits, 1);
+  await Promise.all([1, 2, 3].map(() => store.decrement("ada")));
+  assertEquals((await store.increment("ada")).totalHits, 1);
+});
