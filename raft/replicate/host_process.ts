@@ -61,7 +61,10 @@ function denoSubcommand(): string | undefined {
   try {
     const words = Deno.readTextFileSync("/proc/self/cmdline").split("\0");
     // The last words are the program's own arguments, and an empty one.
-    return words.slice(0, -Deno.args.length - 1).find((word) => word === "run" || word === "serve");
+    const own = words.slice(0, -Deno.args.length - 1);
+    // Deno also runs a program without a subcommand, as in `deno -A FILE`.
+    const implied = own.includes("-A") || own.includes("--allow-all") ? "run" : undefined;
+    return own.find((word) => word === "run" || word === "serve") ?? implied;
   } catch {
     return undefined;
   }

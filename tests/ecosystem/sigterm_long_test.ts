@@ -17,10 +17,11 @@ const program = `
     if (new Error().stack.includes("host_process")) console.log("Balsa listens");
   };
   const app = { fetch: async () => Response.json(await node.call.visit()) };
-  if (Deno.args[0] === "run") Deno.serve({ hostname: "127.0.0.1", port: Number(Deno.env.get("PORT")) }, app.fetch);
+  if (Deno.args[0] !== "serve") Deno.serve({ hostname: "127.0.0.1", port: Number(Deno.env.get("PORT")) }, app.fetch);
   export default app;`;
 
-for (const [subcommand, code] of [["run", 143], ["serve", 0]] as const) {
+// Without a subcommand, Deno runs the program.
+for (const [subcommand, code] of [["run", 143], ["--quiet", 143], ["serve", 0]] as const) {
   for (const permissions of ["-A", "-RWNES"]) {
     Deno.test(`SIGTERM ends a web app under deno ${subcommand} ${permissions}`, async () => {
       using stack = new DisposableStack();
@@ -36,6 +37,7 @@ for (const [subcommand, code] of [["run", 143], ["serve", 0]] as const) {
       const needsListener = subcommand === "serve" || permissions !== "-A";
       await until(() => app.output.includes("Balsa listens") === needsListener);
       assertEquals(await app.stop("SIGTERM"), code, app.output);
+      assertEquals(app.output.includes("Balsa listens"), needsListener);
     });
   }
 }
