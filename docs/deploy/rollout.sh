@@ -10,7 +10,8 @@ while :; do
   kube wait statefulset/balsa --for "jsonpath={.status.observedGeneration}=$(field .metadata.generation)" >/dev/null
   revision=$(field .status.updateRevision)
   pods=$(kube get pods --selector "app=balsa,controller-revision-hash!=$revision" --output 'jsonpath={.items[*].metadata.name}')
-  [ -n "$pods" ] || break
+  ready=$(field .status.readyReplicas)
+  if [ -z "$pods" ] && [ "${ready:-0}" = "$(field .spec.replicas)" ]; then break; fi
   for pod in $pods; do
     if printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' "$pod" |
       kube create --raw "/api/v1/namespaces/$namespace/pods/$pod/eviction" --filename - >/dev/null; then
@@ -20,4 +21,3 @@ while :; do
   done
   sleep 5
 done
-kube wait statefulset/balsa --for "jsonpath={.status.readyReplicas}=$(field .spec.replicas)" --timeout 1h

@@ -15,6 +15,7 @@ Deno.test("Kubernetes: all pods are restricted, have requests, and share their i
     assertEquals(shared(file), shared(nodes));
   }
   assertStringIncludes(nodes, "updateStrategy: { type: OnDelete, rollingUpdate: null }");
+  assertMatch(nodes, /kind: PodDisruptionBudget\s.*maxUnavailable: 1\s/s);
 });
 
 testNeeding("sh")(
@@ -48,5 +49,34 @@ testNeeding("sh")(
     assertEquals(await run(`balsa snapshot restore ${names().at(-1)}`, settings), 0);
     machines.start("n1", { env: { BALSA_SERVERS: machines.peers.n1! } });
     assertEquals(await machines.get("color", "n1"), "blue");
+  },
+);
+
+/**
+ * Stands in for kubectl. Each `sleep` is one step: the budget refuses at step 0, the last pod is evicted at 1, and its
+ * replacement is unready at 2. A corrected file outdates it at 3, and all pods are ready at 5.
+ */
+const kubectl = `
+  step=0
+  sleep() { step=$((step + 1)); [ $step -lt 9 ]; }
+  trap 'echo "Ended at $step"' EXIT
+  kubectl() {
+    case "$step $*" in
+      *wait*observedGeneration*) ;;
+      [013]*"get pods"*) echo balsa-2 ;;
+      *"get pods"*) ;;
+      [0-4]*get*readyReplicas*) echo 2 ;;
+      *"get statefulset"*) echo 3 ;;
+      [13]*/namespaces/default/pods/balsa-2/eviction*) grep -q '"name":"balsa-2"' ;;
+      *) return 1 ;;
+    esac
+  }`;
+
+testNeeding("sh")(
+  "Kubernetes: rollout.sh waits for the budget, and picks up a correction after the last pod",
+  async () => {
+    const { code, stdout } = await new Deno.Command("sh", { args: ["-c", `${kubectl}\n${read("rollout.sh")}`] })
+      .output();
+    assertEquals([code, new TextDecoder().decode(stdout)], [0, "Evicted balsa-2\nEvicted balsa-2\nEnded at 5\n"]);
   },
 );
