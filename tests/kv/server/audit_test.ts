@@ -13,6 +13,8 @@ import {
 } from "../../../mod.ts";
 import { pastKeysIn } from "../../../kv/internal.ts";
 import { fetchView } from "../../../raft/service/client/view_fetch.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
 import { freePorts } from "../../support/free_ports.ts";
 
 function recorder() {
@@ -99,3 +101,17 @@ for (const isSharded of [false, true]) {
     assertEquals([await keysBefore(index), await keysBefore(index + 1)], [["a/1", "a/2"], []]);
   });
 }
+
+Deno.test("audit: a leader that loses its majority during a deletion reports an unknown outcome", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const { onEvent, summary } = recorder();
+  const cluster = new KvCluster(simulation, { onEvent });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await using clerk = cluster.client();
+    await clerk.put("a/1", "");
+    for (const id of cluster.ids.filter((id) => id !== cluster.leader())) cluster.kill(id);
+    await assertRejects(() => clerk.deletePrefix("a/"));
+    assertEquals(summary(), ['no token: delete prefix "a/": outcome unknown']);
+  });
+});
