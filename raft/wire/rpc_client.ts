@@ -220,8 +220,9 @@ export class RpcClient {
           if (this.receivedBytes === receivedBytes) this.close(reason);
         });
       };
-      let timer = startTimer();
+      // This throws if the body cannot be encoded, which must leave no timer behind.
       const cancel = this.call(body, end, readBody);
+      let timer = startTimer();
       if (signal?.aborted) abort();
       else signal?.addEventListener("abort", abort);
     });

@@ -228,3 +228,12 @@ Deno.test("rpc: a damaged or oversized reply closes the connection", async () =>
     assertMatch(socket.closeReason ?? "", /wrong checksum|8388609 bytes/);
   }
 });
+
+Deno.test("rpc: a request that cannot be encoded rejects, and leaves no timer behind", async () => {
+  await using server = await EchoServer.start();
+  const clock = new ManualClock();
+  const asked = server.client.ask(() => JSON.parse("{"), readAnyBody, { clock, timeoutMs: 100 });
+  await assertRejects(() => asked, SyntaxError);
+  await clock.advance(200);
+  assert(server.client.isOpen);
+});
