@@ -232,7 +232,10 @@ class DeploysScenario implements Scenario {
 
   /** Stops all nodes, and starts them with the newest edition. Their first reads must wait for the migration. */
   async #deployAtOnce(): Promise<void> {
-    await this.#cluster.stopAll();
+    for (const [id, app] of this.#cluster.servers) {
+      this.#attempts.allowRepeats(app.status());
+      await this.#cluster.stop(id);
+    }
     await Promise.all(this.names.map((id) => this.#start(id, lastEdition)));
     // With a slow disk, a follower applies the migration well after the leader has answered.
     const { disk } = this.simulation.process(this.#random.pick(this.names));
