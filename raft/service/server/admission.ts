@@ -276,8 +276,9 @@ class Lane {
     const gapMs = sinceFullMs < 2 * tookMs ? 0 : Math.min(openMs, nowMs - this.#endedAtMs, maxGapMs);
     if (gapMs >= Math.max(this.#gapMs, minGapMs)) [this.#gapMs, this.#gapAtMs] = [gapMs, nowMs];
     this.#endedAtMs = nowMs;
-    const baseMs = Math.max(this.#idleLatencyMs, this.#gapMs);
-    this.#window.remove(cost, tookMs > 2 * baseMs + toleranceMs ? "late" : "prompt");
+    const excessMs = tookMs - 2 * Math.max(this.#idleLatencyMs, this.#gapMs);
+    // Doubling the window up to the tolerance would overshoot it by as much, and renewals wait behind that backlog.
+    this.#window.remove(cost, excessMs > toleranceMs ? "late" : excessMs > toleranceMs / 2 ? "slow" : "prompt");
     if (this.#isStartDue || this.#queues.size === 0) return;
     // Requests end while the node applies entries, which is no time to start others.
     this.#isStartDue = true;
