@@ -236,3 +236,14 @@ Deno.test("a seed produces the same run regardless of the heap limit", async () 
   }));
   assertEquals(traces[0], traces[1]);
 });
+
+for (
+  const [seed, what] of [
+    [21, "a short lease survives overload"],
+    [30, "a read that arrives before the log is replayed sees no expired key"],
+  ] as const
+) {
+  Deno.test(`steady load: ${what}`, async () => {
+    assertEquals((await runSeed(seed, { focus: "steady" })).violation, null);
+  });
+}

@@ -59,16 +59,16 @@ export function withPreflight<Command, Result, Query, Answer>(
     },
     read(queries, consistency, callback) {
       const isStale = consistency === "stale";
-      // What expires during the call may be returned, so the attempts end however many keys keep expiring.
-      const atMs = machine.preflight?.overdueAtMs() ?? null;
-      if (isStale && atMs === null) return served.read(queries, consistency, callback);
       const refuse = (): void => callback({ kind: "done", answer: withheld });
-      const attempt = (hasWaited: boolean): void => {
+      const attempt = (firstAtMs: number | null): void => {
         if (!isStale && queries.some(isTooCostly)) return refuse();
         served.read(queries, consistency, (outcome) => {
           if (outcome.kind !== "done") return callback(outcome);
           if (!isStale && queries.some(withholds)) return refuse();
           const [{ answer }, { preflight }] = [outcome, machine];
+          // Only now has the node applied the log. What expires after the first attempt may be returned, so the
+          // attempts end however many keys keep expiring.
+          const atMs = firstAtMs ?? preflight?.overdueAtMs() ?? null;
           const isOutdated = atMs !== null && Array.isArray(answer) &&
             queries.some((query, at) => at < answer.length && preflight?.isOutdated(query, answer[at], atMs));
           if (!isOutdated || preflight === undefined) return callback(outcome);
@@ -76,14 +76,14 @@ export function withPreflight<Command, Result, Query, Answer>(
             // After an outage the log is far behind, but about to advance. So only a full disk saves the first wait.
             const isStalled = node.isDiskFull
               ? preflight.isStalledFor(stalledMs.fullDisk)
-              : hasWaited && preflight.isStalledFor(stalledMs.other);
-            if (!isStalled) return preflight.awaitLog(atMs, () => attempt(true));
+              : firstAtMs !== null && preflight.isStalledFor(stalledMs.other);
+            if (!isStalled) return preflight.awaitLog(atMs, () => attempt(atMs));
             if (!node.isClockChecked || queries.some((query) => preflight.isTooCostly(query, atMs))) return refuse();
           }
           callback({ kind: "done", answer: byClock(queries, answer, atMs) });
         });
       };
-      attempt(false);
+      attempt(null);
     },
     views: views && {
       first: async (query) => withholds(query ?? null) ? withheld : await views.first(query),
