@@ -38,35 +38,29 @@ const pollMs = 100;
 
 /**
  * Closes a node on SIGTERM if the program runs under `deno serve`. On that signal, `deno serve` closes its server and
- * then waits until nothing else is open, so an open node would keep the process alive. Under `deno run`, the signal
- * terminates the process, or the program closes its nodes itself.
+ * then waits until nothing else is open, so an open node would keep the process alive. Programs of 0.3.0 rely on
+ * this under `deno run` too, if they export a `fetch` handler and their own listener stops only their server.
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;
-  const subcommand = denoSubcommand();
-  if (subcommand === "run") return;
   const close = (): void => {
     Deno.removeSignalListener("SIGTERM", close);
     setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
-    // If this is `deno run` after all, the listener has kept the signal from ending the process. So send it again.
-    if (subcommand === undefined) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
+    // Under `deno run`, this listener has kept the signal from ending the process. So send it again.
+    if (!isKnownToServe()) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
   };
   isServed().then((isServed) => isServed && Deno.addSignalListener("SIGTERM", close), () => {});
 }
 
-/** Returns "run" or "serve". Deno has no API for that, so it is known only on Linux and with all permissions. */
-function denoSubcommand(): string | undefined {
+/** Whether this is `deno serve`. Deno has no API for that, so it is known only on Linux and with all permissions. */
+function isKnownToServe(): boolean {
   // Reading without the permission would prompt for it.
-  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return undefined;
+  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return false;
   try {
-    const words = Deno.readTextFileSync("/proc/self/cmdline").split("\0");
     // The last words are the program's own arguments, and an empty one.
-    const own = words.slice(0, -Deno.args.length - 1);
-    // Deno also runs a program without a subcommand, as in `deno -A FILE`.
-    const implied = own.includes("-A") || own.includes("--allow-all") ? "run" : undefined;
-    return own.find((word) => word === "run" || word === "serve") ?? implied;
+    return Deno.readTextFileSync("/proc/self/cmdline").split("\0").slice(0, -Deno.args.length - 1).includes("serve");
   } catch {
-    return undefined;
+    return false;
   }
 }
 

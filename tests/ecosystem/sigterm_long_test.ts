@@ -17,27 +17,33 @@ const program = `
     if (new Error().stack.includes("host_process")) console.log("Balsa listens");
   };
   const app = { fetch: async () => Response.json(await node.call.visit()) };
-  if (Deno.args[0] !== "serve") Deno.serve({ hostname: "127.0.0.1", port: Number(Deno.env.get("PORT")) }, app.fetch);
+  if (Deno.args[0] !== "none") {
+    const web = Deno.serve({ hostname: "127.0.0.1", port: Number(Deno.env.get("PORT")) }, app.fetch);
+    if (Deno.args[0] === "stopped") addSignalListener("SIGTERM", () => web.shutdown());
+  }
   export default app;`;
 
-// Without a subcommand, Deno runs the program.
-for (const [subcommand, code] of [["run", 143], ["--quiet", 143], ["serve", 0]] as const) {
+for (
+  const [subcommand, server, code] of [["run", "running", 143], ["run", "stopped", 0], ["serve", "none", 0]] as const
+) {
   for (const permissions of ["-A", "-RWNES"]) {
-    Deno.test(`SIGTERM ends a web app under deno ${subcommand} ${permissions}`, async () => {
+    Deno.test(`SIGTERM ends a web app under deno ${subcommand} ${permissions}; its own server: ${server}`, async () => {
       using stack = new DisposableStack();
       const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
       await Deno.writeTextFile(`${cwd}/main.js`, program);
       const PORT = String(freePorts(1)[0]);
       const flags = subcommand === "serve" ? ["--host=127.0.0.1", `--port=${PORT}`] : [];
-      await using app = new Program([Deno.execPath(), subcommand, permissions, ...flags, "main.js", subcommand], cwd, {
-        PORT,
-      });
+      await using app = new Program(
+        [Deno.execPath(), subcommand, permissions, ...flags, "main.js", server, "serve"],
+        cwd,
+        {
+          PORT,
+        },
+      );
       await app.listens();
       assertEquals((await app.fetch("/")).text, "1");
-      const needsListener = subcommand === "serve" || permissions !== "-A";
-      await until(() => app.output.includes("Balsa listens") === needsListener);
+      await until(() => app.output.includes("Balsa listens"));
       assertEquals(await app.stop("SIGTERM"), code, app.output);
-      assertEquals(app.output.includes("Balsa listens"), needsListener);
     });
   }
 }
