@@ -30,7 +30,8 @@ const signatures = {
 /** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */
 export const signatureBytes = 265;
 
-function formatOf(start: Uint8Array): string | null {
+/** Names the archive or compression format of a file that begins with `start`; null for any other file. */
+export function formatOf(start: Uint8Array): string | null {
   const text = String.fromCharCode(...start.subarray(0, signatureBytes));
   return Object.entries(signatures).find(([, pattern]) => pattern.test(text))?.[0] ?? null;
 }

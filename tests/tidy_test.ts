@@ -205,7 +205,7 @@ const mayImport: ImportRules = {
   ],
   "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
   // The shell uses the stable API, and the internal entry points for everything else.
-  "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts"],
+  "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts", "mapreduce/internal.ts"],
   "shell/cli/": [
     "shell/",
     "mod.ts",

@@ -23,6 +23,7 @@ import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { SnapshotEntry } from "../../mod.ts";
 import { maxKeyBytes, maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
+import { formatOf } from "../../mapreduce/internal.ts";
 import { quote, truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
@@ -50,8 +51,29 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
     yield first.value.slice();
     for (let next = await blocks.next(); !next.done; next = await blocks.next()) yield next.value.slice();
   };
-  if (start.startsWith("\x1f\x8b")) yield* ReadableStream.from(all()).pipeThrough(new DecompressionStream("gzip"));
-  else yield* all();
+  if (formatOf(first.value) !== "gzip") {
+    refuseArchive(first.value, "");
+    return yield* all();
+  }
+  let isFirst = true;
+  try {
+    for await (const block of ReadableStream.from(all()).pipeThrough(new DecompressionStream("gzip"))) {
+      if (isFirst) refuseArchive(block, " within a gzip file");
+      isFirst = false;
+      yield block;
+    }
+  } catch (error) {
+    if (!(error instanceof TypeError)) throw error;
+    throw new CommandFailed(
+      `Cannot import this file: it is a damaged gzip file (${error.message}); replace it with an intact copy`,
+    );
+  }
+}
+
+function refuseArchive(start: Uint8Array, where: string): void {
+  const format = formatOf(start);
+  if (format === null) return;
+  throw new CommandFailed(`Cannot import this file: it is a ${format} file${where}; unpack it, and pass its contents`);
 }
 
 /** A key to import. It has `ttlMs` if it expires. */

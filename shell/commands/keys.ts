@@ -48,6 +48,7 @@ export const singleKeyCommands: readonly ShellCommand[] = [
         "--consistency <level:string:consistency>",
         "linearizable (the default), lease (trusts the servers' clocks) or stale",
       ],
+      ["--raw", "Write the value's bytes unchanged, without a line feed"],
       jsonOption,
     ],
     choices: { consistency: consistencies },
@@ -153,14 +154,21 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
   if (consistency === undefined) {
     throw new UsageError(`Cannot read with --consistency ${level}: use linearizable, lease or stale`);
   }
+  if (flags.isSet("raw") && flags.isSet("json")) {
+    throw new UsageError("Cannot use --raw and --json together: choose one");
+  }
   const found = await call(context, "get", key, (options) => context.store.get(key, { ...options, consistency }));
   const { output } = context;
+  if (flags.isSet("raw")) return output.raw(found.value);
   const [value, version] = [renderValue(found.value), found.version];
   if (flags.isSet("json")) {
     const bytes = typeof found.value === "string" ? {} : { bytes: found.value.toHex() };
     return output.result(JSON.stringify({ key, value, ...bytes, version }));
   }
-  // Pipes and files get the raw value. A terminal would interpret control characters, so they are escaped.
+  if (!output.isTerminal && typeof found.value !== "string") {
+    output.note("The value is binary, so it is printed in hexadecimal; for its bytes, use get --raw");
+  }
+  // Pipes and files get text unchanged. A terminal would interpret control characters, so they are escaped.
   if (!output.isTerminal) output.result(value);
   else if (version === 0) output.note(`There is no key ${JSON.stringify(key)}`);
   else output.result(renderForTerminal(value));

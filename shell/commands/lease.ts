@@ -59,7 +59,7 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   const asJson = flags.isSet("json");
   switch (action) {
     case "grant":
-      for (const warning of missingUnit("lease grant", rest[0] ?? "", "lease")) context.output.note(warning);
+      for (const warning of missingUnit("lease grant", rest[0] ?? "", "ttl")) context.output.note(warning);
       return await grant(
         context,
         readAmount("the time", rest[0] ?? "", milliseconds, 100, Number.MAX_SAFE_INTEGER),

@@ -35,7 +35,7 @@ export const transferCommands: readonly ShellCommand[] = [
   {
     name: "import",
     arguments: "[file]",
-    description: "Import keys and values as JSON Lines from a file or standard input",
+    description: "Import JSON Lines, JSON, CSV, or an etcd or Consul export from a file or standard input",
     readsInput: true,
     run: importKeys,
   },

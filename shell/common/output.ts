@@ -18,6 +18,8 @@ export interface Output {
   readonly columns: number;
   /** Writes a result and a line feed to standard output. */
   result(text: string): void;
+  /** Writes a value to standard output unchanged, without a line feed. */
+  raw(value: string | Uint8Array): void;
   /** Writes a message and a line feed to standard error. */
   note(text: string): void;
   /** Writes a control sequence, such as one that clears the screen, to the terminal. */
@@ -27,8 +29,8 @@ export interface Output {
 const encoder = new TextEncoder();
 
 /** Writes all bytes. Returns false if the reader has closed the pipe, as `balsa … | head -1` does. */
-function writeAll(stream: { writeSync(bytes: Uint8Array): number }, text: string): boolean {
-  let rest = encoder.encode(text);
+function writeAll(stream: { writeSync(bytes: Uint8Array): number }, data: string | Uint8Array): boolean {
+  let rest = typeof data === "string" ? encoder.encode(data) : data;
   try {
     while (rest.length > 0) rest = rest.subarray(stream.writeSync(rest));
   } catch (error) {
@@ -66,6 +68,9 @@ export function standardOutput(): Output {
     },
     result: (text) => {
       if (!writeAll(Deno.stdout, `${text}\n`)) isClosed = true;
+    },
+    raw: (value) => {
+      if (!writeAll(Deno.stdout, value)) isClosed = true;
     },
     note: (text) => writeNote(`${text}\n`),
     control: writeNote,

@@ -140,7 +140,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     : new Clerk(target.servers, { ...options, clusterName });
   const context: ShellContext = {
     store: {
-      get: (key, options) => clerk.getValue(key, options),
+      get: (key, options) => clerk.getWithVersion(key, options),
       put: (key, value, options) => clerk.put(key, value, options),
       append: (key, value, options) => clerk.append(key, value, options),
     },

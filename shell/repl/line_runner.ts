@@ -73,6 +73,10 @@ export class LineRunner {
     const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
     if (asksForHelp(line)) return await this.#runWords(["help", ...line.names]);
     const [first = "", ...marked] = markValues(line);
+    // "put --json a" writes the key "--json". Leading words are flags only if the line would otherwise be too long.
+    if (literalWords > 0 && typed[0]?.startsWith("--") && marked.some((word) => !word.startsWith("-"))) {
+      return void await this.#tree.parse(markValues(findCommand(this.#tree, [name, ...typed])));
+    }
     await this.#tree.parse([first, ...rest.slice(0, literalWords).map(hideWord), ...marked]);
   }
 

@@ -18,6 +18,7 @@ export class RecordedOutput implements Output {
   readonly columns = 80;
   readonly isStderrTerminal: boolean;
   readonly results: string[] = [];
+  readonly raws: (string | Uint8Array)[] = [];
   readonly notes: string[] = [];
   readonly controls: string[] = [];
 
@@ -28,6 +29,10 @@ export class RecordedOutput implements Output {
 
   result(text: string): void {
     this.results.push(text);
+  }
+
+  raw(value: string | Uint8Array): void {
+    this.raws.push(value);
   }
 
   note(text: string): void {

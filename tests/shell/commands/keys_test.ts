@@ -500,3 +500,19 @@ Deno.test("piped output quotes ambiguous keys and values, and leaves the others 
   assert(output.results.every((line) => !line.includes("\n")));
   assert(scanned.includes("value of C:\\new\tC:\\new") && scanned.includes('value of "a string"\t"a string"'));
 });
+
+Deno.test("flags may lead, unless they are needed as the key or value", async () => {
+  await withLines(false, async (run) => {
+    for (const line of ["put --ttl 1h a b", "ttl --json a", "put --json c --ttl 1h", "ttl --json"]) {
+      assertEquals((await run(line)).code, 0, line);
+    }
+    assertEquals(JSON.parse((await run("get --json a")).results.join()).value, "b");
+    assertEquals((await run("get --json")).results, ["c"]);
+  });
+});
+
+Deno.test("lease grant warns about a time without a unit", async () => {
+  await withLines(false, async (run) => {
+    assertStringIncludes((await run("lease grant 3600")).notes, "means 3600 ms");
+  }, () => KvServer.inMemory());
+});

@@ -338,3 +338,16 @@ Deno.test("status and help fit on a terminal of 80 columns, unless --wide is giv
     assertEquals(widest <= 80, isNarrow, `${line} has ${widest} columns`);
   }
 });
+
+Deno.test("get --raw writes bytes unchanged, and get hints at it", async () => {
+  const { context, output, store } = fakeContext();
+  const value = Uint8Array.of(0, 255);
+  store.get = () => Promise.resolve({ value, version: 1 });
+  const runner = new LineRunner(context);
+  await runner.run("get logo --raw");
+  assertEquals([output.raws, output.results, output.notes], [[value], [], []]);
+  await runner.run("get logo");
+  assertEquals(output.results, ["0x00ff"]);
+  assertStringIncludes(output.notes.join(), "get --raw");
+  assertEquals(await runner.run("get logo --raw --json"), 2);
+});
