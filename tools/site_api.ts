@@ -27,6 +27,21 @@ export const entryPoints: readonly Link[] = modules.map(([name]) => ({
 /** The sections of a class's page that a subclass inherits: their ids and headings. */
 const inheritedSections = { methods: "Methods", properties: "Properties" };
 
+/** The methods of a Clerk that most programs do not need, because an everyday call covers their task. */
+const lowLevelCalls = new Set([
+  "acquireLock",
+  "renewLock",
+  "releaseLock",
+  "grantLease",
+  "keepLeaseAlive",
+  "revokeLease",
+  "timeToLive",
+  "getValue",
+  "putIfVersion",
+  "putOpenKvEntries",
+  "snapshot",
+]);
+
 /** The API reference. Addresses are relative to the site's root. */
 export interface ApiReference {
   /** The pages, by address. */
@@ -48,11 +63,36 @@ function summaryOf(element: HTMLElement): string {
   return element.querySelector(".markdown p")?.text.replace(/\s+/g, " ") ?? "";
 }
 
+/** The parts of `deno doc --json` that describe a symbol or a member. */
+interface DocNode {
+  readonly name: string;
+  readonly jsDoc?: { readonly tags?: readonly { readonly kind: string }[] };
+  readonly declarations?: readonly {
+    readonly def?: { readonly methods?: DocNode[]; readonly properties?: DocNode[] };
+  }[];
+}
+
+/** Returns the internal members, as "Class.member". The pages of `deno doc` show them like any other. */
+async function internalMembers(files: readonly string[]): Promise<Set<string>> {
+  const args = ["doc", "--quiet", "--json", ...files];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: rootPath, stderr: "inherit" }).output();
+  const nodes: Record<string, { symbols: DocNode[] }> = JSON.parse(new TextDecoder().decode(stdout)).nodes;
+  const names = new Set<string>();
+  for (const { name, declarations = [] } of Object.values(nodes).flatMap(({ symbols }) => symbols)) {
+    for (const member of declarations.flatMap(({ def }) => [...def?.methods ?? [], ...def?.properties ?? []])) {
+      if (member.jsDoc?.tags?.some(({ kind }) => kind === "internal")) names.add(`${name}.${member.name}`);
+    }
+  }
+  return names;
+}
+
 /** The pages that `deno doc` has written to the folder `api` of a directory. */
 class GeneratedPages {
   readonly #directory: string;
+  readonly #internal: ReadonlySet<string>;
 
-  constructor(directory: string) {
+  constructor(directory: string, internal: ReadonlySet<string>) {
+    this.#internal = internal;
     this.#directory = directory;
   }
 
@@ -64,6 +104,9 @@ class GeneratedPages {
       .replace(/<a\s+class="sourceButton".*?<\/a>|<a [^>]*class="anchor".*?<\/a>|<button.*?<\/button>/gs, "")
       .replace(/<(\/?)(?:main|article)\b/g, "<$1div");
     const page = parse(content, { blockTextElements: {} });
+    for (const member of page.querySelectorAll(".docEntry")) {
+      if (this.#internal.has(`${posix.basename(address, ".html")}.${nameOf(member)}`)) member.remove();
+    }
     for (const link of page.querySelectorAll("a")) this.#resolve(link, address);
     for (const block of page.querySelectorAll("pre")) {
       const language = /language-(\w+)/.exec(block.innerHTML)?.[1] ?? "";
@@ -72,7 +115,7 @@ class GeneratedPages {
     return page;
   }
 
-  /** Lists the inherited members on the page of a class too, all in alphabetical order. */
+  /** Lists the inherited members on the page of a class too, alphabetically, with a Clerk's low-level calls last. */
   addInheritedMembers(page: HTMLElement): void {
     const lineage = [page];
     for (let base = this.#baseOf(page); base !== null; base = this.#baseOf(base)) lineage.push(base);
@@ -88,8 +131,12 @@ class GeneratedPages {
       page.querySelector(`section#${id}`)?.remove();
       if (members.length === 0) continue;
       members.sort((a, b) => nameOf(a).localeCompare(nameOf(b), "en"));
+      const isClerk = members.some((member) => nameOf(member) === "getWithVersion");
+      const lowLevel = members.filter((member) => isClerk && lowLevelCalls.has(nameOf(member)));
+      const everyday = members.filter((member) => !lowLevel.includes(member));
+      const rest = lowLevel.length === 0 ? "" : `<h2>Low-level methods</h2>${lowLevel.join("")}`;
       page.querySelector(".space-y-7")?.append(
-        parse(`<section id="${id}"><h2>${heading}</h2>${members.join("")}</section>`),
+        parse(`<section id="${id}"><h2>${heading}</h2>${everyday.join("")}${rest}</section>`),
       );
     }
   }
@@ -190,7 +237,7 @@ export async function apiReference(): Promise<ApiReference> {
   try {
     const files = modules.map(([, file]) => file);
     await run(Deno.execPath(), ["doc", "--quiet", "--html", `--output=${directory}/api`, ...files], rootPath);
-    return convert(new GeneratedPages(directory));
+    return convert(new GeneratedPages(directory, await internalMembers(files)));
   } finally {
     await Deno.remove(directory, { recursive: true });
   }

@@ -190,8 +190,10 @@ export class StoreCalls extends KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
-   * }); await using clerk = new Clerk([server.address]); {
+   * const address = "127.0.0.1:0";
+   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using clerk = new Clerk([server.address]);
+   * {
    *   await using lease = await clerk.lease({ ttlMs: 5000 });
    *   await clerk.put("members/n1", "here", { lease: lease.id });
    *   console.log(await clerk.count({ prefix: "members/" })); // 1

@@ -306,8 +306,9 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
-   * }); await using clerk = new Clerk([server.address]);
+   * const address = "127.0.0.1:0";
+   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using clerk = new Clerk([server.address]);
    *
    * async function increment(): Promise<number> {
    *   for (;;) {
@@ -448,8 +449,9 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
-   * }); await using clerk = new Clerk([server.address]);
+   * const address = "127.0.0.1:0";
+   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("alice", "1");
    * const move = {
@@ -633,7 +635,7 @@ export abstract class KeyCalls {
       this.ask({ kind: "ttl", key }, options, (answer) => expectAnswer("ttl", answer).remainingMs || null);
   }
 
-  /** Same as {@link getValue}. */
+  /** Returns a key's value (a string or bytes) and its version. A missing key has the value "" and version 0. */
   getWithVersion(key: string, options: GetOptions = {}): Promise<ReadResult> {
     return checks.get.rejection("getWithVersion()", options) ?? this.getValue(key, options);
   }
@@ -684,6 +686,8 @@ export abstract class KeyCalls {
 
   /**
    * Returns a key's value (a string or bytes) and its version. For a missing key, the value is "" and the version is 0.
+   *
+   * @deprecated Use {@link getWithVersion}, which does the same.
    */
   getValue(key: string, options: GetOptions = {}): Promise<ReadResult> {
     return checks.get.rejection("get()", options) ?? this.ask({ kind: "get", key }, options, readResult);
@@ -707,8 +711,9 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer, type Value } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
-   * }); await using clerk = new Clerk([server.address]);
+   * const address = "127.0.0.1:0";
+   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("jobs/1", "sort");
    * const jobs = new Map<string, Value>();

@@ -133,9 +133,10 @@ export function checkSites({ hosts = [], origins = [] }: Pick<HttpApiOptions, "h
  * import { HttpApi } from "@balsa/balsa/http";
  *
  * const dataDir = await Deno.makeTempDir();
- * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir
- * }); await using api = new HttpApi([server.address]); await using http = Deno.serve({ hostname: "127.0.0.1", port: 0,
- * onListen() {} }, api.fetch);
+ * const address = "127.0.0.1:0";
+ * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+ * await using api = new HttpApi([server.address]);
+ * await using http = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, api.fetch);
  *
  * const url = `http://127.0.0.1:${http.addr.port}/v1/kv/color`;
  * await fetch(url, { method: "PUT", body: "blue" });
