@@ -144,7 +144,11 @@ export interface Storage extends AsyncDisposable {
   /** Returns statistics for `status`. */
   status(): StorageStatus;
 
-  /** Returns the part of {@link status} that a node reads after every entry. Optional, because it only saves time. */
+  /**
+   * Returns the part of {@link status} that a node reads after every entry. Optional, because it only saves time.
+   *
+   * @internal
+   */
   sizes?(): Pick<StorageStatus, "logBytes" | "snapshotBytes">;
 
   /** Returns the total size in bytes of the log entries after the newest snapshot, up to `index`. */
