@@ -19,7 +19,7 @@ const check = checkOf<AdapterOptions>({ prefix: "string" });
 
 /** Checks the arguments of the function `call`, and returns its prefix. */
 export function checkedPrefix(call: string, clerk: KeyCalls, options: AdapterOptions, defaultPrefix: string): string {
-  if (typeof clerk?.getValue !== "function") {
+  if (typeof clerk?.getWithVersion !== "function") {
     throw invalidArgument(`Cannot call ${call}: the first argument is not a client; give a Clerk or a ShardClerk`);
   }
   check.assert(call, options);
@@ -28,7 +28,7 @@ export function checkedPrefix(call: string, clerk: KeyCalls, options: AdapterOpt
 
 /** Returns a key's value, or null if it is missing. */
 export async function read(clerk: KeyCalls, key: string): Promise<Value | null> {
-  const { value, version } = await clerk.getValue(key);
+  const { value, version } = await clerk.getWithVersion(key);
   return version === 0 ? null : value;
 }
 

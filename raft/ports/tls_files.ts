@@ -9,6 +9,7 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { createSecureContext, type SecureContext } from "node:tls";
 import { isError, shareAcrossCopies } from "./errors.ts";
+import { messageOf } from "./file_system.ts";
 
 /** Files for TLS, all in PEM format. */
 export interface TlsOptions {
@@ -210,7 +211,7 @@ function readBytes(what: string, path: string): Uint8Array {
     const isMissing = isError(error) && "code" in error && error.code === "ENOENT";
     const reason = isMissing
       ? "there is no such file; create it with balsa tls init"
-      : `${isError(error) ? error.message : error}; give a file that this user may read`;
+      : `${messageOf(error)}; give a file that this user may read`;
     throw new TlsFilesError(`Cannot read the ${what} ${path}: ${reason}`, { cause: error });
   }
 }

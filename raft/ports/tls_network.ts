@@ -36,6 +36,7 @@ import {
   type TlsOptions,
 } from "./tls_files.ts";
 import { isError } from "./errors.ts";
+import { messageOf } from "./file_system.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
 const handshakeTimeoutMs = 5_000;
@@ -557,7 +558,7 @@ export function verifyPeer(
     return `was signed by ${nameIn(certificate.issuer)}, which is not a trusted authority here`;
   } catch (error) {
     // A malformed peer certificate must not crash this process.
-    return `cannot be checked: ${isError(error) ? error.message : error}`;
+    return `cannot be checked: ${messageOf(error)}`;
   }
 }
 

@@ -327,15 +327,19 @@ async function saveShards(output: Output, flags: Flags, [file = ""]: readonly st
   reportSaved(output, flags, file, summaryOf(backup), describeShards(backup));
 }
 
+async function openShardsInput(file: string): Promise<ShardsBackup> {
+  return await shardsBackupOf(await openInput(file), inputName(file));
+}
+
 async function verifyShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await shardsBackupOf(await openInput(file), inputName(file));
+  const backup = await openShardsInput(file);
   const contents = await contentsOfShards(backup).catch((error) => unreadable(file, error));
   if (flags.isSet("json")) return output.result(JSON.stringify({ file, ...summaryOf(backup), contents }));
   output.result(`${inputName(file)} is intact: ${describeShards(backup)}, with ${describeContents(contents)}`);
 }
 
 async function exportShards(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const backup = await shardsBackupOf(await openInput(file), inputName(file));
+  const backup = await openShardsInput(file);
   await printKeys(output, flags, inputName(file), (options) => entriesOfShards(backup, options));
 }
 
@@ -362,7 +366,7 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     );
   }
   const { servers, tls, token } = await readTarget(flags, output, localShards);
-  const backup = await shardsBackupOf(await openInput(file), inputName(file));
+  const backup = await openShardsInput(file);
   const notice = new WaitingNotice(output);
   const startedMs = performance.now();
   const { shards } = await restoreShardsBackup(backup, servers, {

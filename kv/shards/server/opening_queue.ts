@@ -10,7 +10,10 @@ import { failWith, type Respond } from "../../../raft/wire/rpc_server.ts";
 /** How long a leader holds requests in one term, in milliseconds. A group may stay closed, and must then say so. */
 const maxHoldMs = 500;
 
-/** The requests that wait for a group to open, in order of arrival. Admission control bounds their size. */
+/**
+ * The requests that wait for a group to open, in order of arrival. Admission control bounds them, except for stale
+ * reads, which only the limits of each connection bound.
+ */
 export class OpeningQueue {
   readonly #clock: Clock;
   readonly #openingTerm: () => number | null;
