@@ -20,7 +20,7 @@ import { TestClock } from "./server/test_clock.ts";
 import { controllerClusterName } from "./shards/config.ts";
 import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
-import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/encoding/arguments.ts";
+import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/arguments.ts";
 import { integerProblem } from "../raft/encoding/fields.ts";
 import { checks } from "./client/checks.ts";
 import { backupsKind } from "../raft/admin/scheduled_backups.ts";

@@ -5,7 +5,7 @@
  */
 import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/admin/replay.ts";
 import { encodeSnapshotHeader } from "../raft/node/state_machine.ts";
-import { RealFileSystem } from "../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../raft/platform/real_file_system.ts";
 import { Sessions } from "../raft/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
 import { entriesOf, KvMachine } from "./machine/machine.ts";

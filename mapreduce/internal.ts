@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { formatOf } from "./compression.ts";
+export { formatOf } from "./input/compression.ts";

@@ -56,16 +56,31 @@ export {
   type ReduceFunction,
 } from "./job.ts";
 export { loadJob } from "./job.ts";
-export { examineInput, groupInputs, type InputFile } from "./inputs.ts";
-export { type JobDescription, submitJob } from "./coordinator_client.ts";
-export { hashPartition } from "./group_buffer.ts";
-export { runSequential } from "./reduce_task.ts";
-export { CoordinatorServer } from "./coordinator.ts";
-export { CoordinatorClient, type CoordinatorClientOptions } from "./coordinator_client.ts";
-export { runWorker, type WorkerOptions } from "./worker.ts";
-export { runTaskThread } from "./task_thread.ts";
+export { examineInput, groupInputs, type InputFile } from "./input/inputs.ts";
+export { type JobDescription, submitJob } from "./coordinator/coordinator_client.ts";
+export { hashPartition } from "./tasks/group_buffer.ts";
+export { runSequential } from "./tasks/reduce_task.ts";
+export { CoordinatorServer } from "./coordinator/coordinator.ts";
+export { CoordinatorClient, type CoordinatorClientOptions } from "./coordinator/coordinator_client.ts";
+export { runWorker, type WorkerOptions } from "./worker/worker.ts";
+export { runTaskThread } from "./worker/task_thread.ts";
 export type { Counters } from "./context.ts";
 export { CoordinatorUnreachableError, JobError, StuckError } from "./errors.ts";
-export type { AttemptId, Command, CommandResult, JobSettings, JobSpec, TaskGrant, TaskKind } from "./protocol.ts";
-export type { CoordinatorQuery, JobPhase, JobStatus, MapReduceStatus, RunningTask, WorkerStatus } from "./status.ts";
+export type {
+  AttemptId,
+  Command,
+  CommandResult,
+  JobSettings,
+  JobSpec,
+  TaskGrant,
+  TaskKind,
+} from "./protocol/protocol.ts";
+export type {
+  CoordinatorQuery,
+  JobPhase,
+  JobStatus,
+  MapReduceStatus,
+  RunningTask,
+  WorkerStatus,
+} from "./protocol/status.ts";
 export { defaultBufferBytes, defaultLeaseMs, maxReduces, maxTextBytes, minLeaseMs } from "./limits.ts";

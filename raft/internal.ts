@@ -33,13 +33,13 @@ export { exposureProblem, tokenProblem } from "./service/tokens.ts";
 export { type MemberList, type MembersClientOptions } from "./members/client.ts";
 export { nameOf } from "./core/types.ts";
 export { decodeText, eachLine, TextError } from "./encoding/text.ts";
-export { slowLookupMs } from "./ports/resolver.ts";
+export { slowLookupMs } from "./platform/resolver.ts";
 export { quote, truncate } from "./encoding/truncate.ts";
 export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
 export { messageOf, StorageError } from "./ports/file_system.ts";
 export type { LogPoint, ReplayLimit } from "./admin/replay.ts";
 export { splitAddress } from "./ports/split_address.ts";
-export { isCrashCode, pipeReadsHoldThreads } from "./ports/operating_system.ts";
+export { isCrashCode, pipeReadsHoldThreads } from "./platform/operating_system.ts";
 export { readAddress, readPeers, readServers } from "./settings/addresses.ts";
 export {
   bytes,

@@ -170,8 +170,8 @@ export {
   type Platform,
   realPlatform,
 } from "./embed/open.ts";
-export { TlsFilesError, type TlsOptions } from "./ports/tls_files.ts";
-export { TlsNetwork } from "./ports/tls_network.ts";
+export { TlsFilesError, type TlsOptions } from "./platform/tls_files.ts";
+export { TlsNetwork } from "./platform/tls_network.ts";
 export {
   type Member,
   type MemberList,

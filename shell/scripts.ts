@@ -9,7 +9,7 @@ const scripts = {
   node_process: new URL("./node_process.ts", import.meta.url),
   coordinator_process: new URL("./mapreduce/coordinator_process.ts", import.meta.url),
   worker_process: new URL("./mapreduce/worker_process.ts", import.meta.url),
-  task_thread: new URL("../mapreduce/task_thread.ts", import.meta.url),
+  task_thread: new URL("../mapreduce/worker/task_thread.ts", import.meta.url),
 };
 
 /** The name of a script. */

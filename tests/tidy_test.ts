@@ -37,6 +37,9 @@ const replicatedMachine = [
   "raft/node/value_digest.ts",
 ];
 
+/** The ports, their implementations, and the helpers that every layer above them uses. */
+const foundation = ["raft/ports/", "raft/platform/", "raft/hooks/", "raft/errors.ts", "raft/arguments.ts"];
+
 /**
  * The allowed imports. For each file, the most specific row applies. A folder may always import from itself. A leading
  * `!` excludes an entry.
@@ -47,18 +50,23 @@ const mayImport: ImportRules = {
   // The core is pure: it imports nothing but itself.
   "raft/core/": [],
   // Clock, random numbers, network and files: the interfaces to the outside world.
-  "raft/ports/": [],
+  "raft/ports/": ["raft/errors.ts"],
+  // The implementations of the ports: on a real machine, with TLS, and in memory.
+  "raft/platform/": ["raft/ports/", "raft/errors.ts"],
+  // The places where the simulator reaches into production code.
+  "raft/hooks/": [],
+  "raft/errors.ts": [],
   // Metrics and events. Every layer may emit them, without knowing who listens.
-  "raft/monitoring/": ["raft/ports/", "raft/encoding/arguments.ts"],
+  "raft/monitoring/": foundation,
   "raft/encoding/": ["raft/core/types.ts"],
-  "raft/encoding/arguments.ts": ["raft/encoding/", "raft/ports/tls_files.ts"],
+  "raft/arguments.ts": ["raft/encoding/", "raft/platform/tls_files.ts"],
   "raft/collections/": [],
   "raft/storage/": [
     "raft/core/types.ts",
     "raft/core/configuration.ts",
     "raft/core/invariant.ts",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/monitoring/",
   ],
   "raft/wire/": [
@@ -67,7 +75,7 @@ const mayImport: ImportRules = {
     "raft/core/message.ts",
     "raft/collections/",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/monitoring/",
   ],
   // The node depends on the storage and transport interfaces, never on an implementation.
@@ -75,7 +83,7 @@ const mayImport: ImportRules = {
     "raft/core/",
     "raft/collections/",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/monitoring/",
     "raft/storage/storage.ts",
     "raft/wire/transport.ts",
@@ -84,7 +92,7 @@ const mayImport: ImportRules = {
   "raft/members/": [
     "raft/core/",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/monitoring/",
     "raft/storage/",
     "raft/wire/",
@@ -94,7 +102,7 @@ const mayImport: ImportRules = {
   "raft/embed/": ["raft/", "!raft/service/", "!raft/replicate/", "!raft/admin/", "!raft/settings/", "!raft/testing/"],
   "raft/embed/replicated_state_machine.ts": [
     "raft/node/",
-    "raft/ports/",
+    ...foundation,
     "raft/core/types.ts",
     "raft/core/message.ts",
     "raft/encoding/",
@@ -110,7 +118,7 @@ const mayImport: ImportRules = {
     "raft/node/",
     "raft/collections/",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/wire/dial.ts",
     "raft/wire/rpc.ts",
     "raft/wire/rpc_client.ts",
@@ -124,7 +132,7 @@ const mayImport: ImportRules = {
     "raft/monitoring/events.ts",
     "raft/service/",
     "raft/embed/open.ts",
-    "raft/ports/",
+    ...foundation,
     ...replicatedMachine,
     "raft/collections/",
     "raft/encoding/",
@@ -141,7 +149,7 @@ const mayImport: ImportRules = {
     "raft/embed/options.ts",
     "raft/encoding/",
     "raft/monitoring/events.ts",
-    "raft/ports/",
+    ...foundation,
   ],
   // Simulated clocks, networks and disks: production code does not import them.
   "raft/testing/": ["raft/"],
@@ -165,7 +173,7 @@ const mayImport: ImportRules = {
     "raft/wire/rpc.ts",
     "raft/wire/rpc_client.ts",
     "raft/wire/rpc_server.ts",
-    "raft/ports/",
+    ...foundation,
   ],
   // The state and its operations are pure, except for the timeouts of watches.
   "kv/state/": [
@@ -175,8 +183,8 @@ const mayImport: ImportRules = {
     "raft/collections/",
     "raft/encoding/",
     "raft/ports/clock.ts",
-    "raft/ports/thresholds.ts",
-    "raft/ports/work.ts",
+    "raft/hooks/thresholds.ts",
+    "raft/hooks/work.ts",
   ],
   "kv/state/idempotency.ts": [
     "kv/limits.ts",
@@ -188,12 +196,12 @@ const mayImport: ImportRules = {
     "kv/limits.ts",
     "raft/collections/",
     "raft/encoding/",
-    "raft/ports/",
+    ...foundation,
     "raft/service/served_machine.ts",
   ],
   "kv/operations/": [
-    "raft/ports/thresholds.ts",
-    "raft/ports/work.ts",
+    "raft/hooks/thresholds.ts",
+    "raft/hooks/work.ts",
     "kv/state/",
     "kv/limits.ts",
     "kv/values.ts",
@@ -203,7 +211,7 @@ const mayImport: ImportRules = {
     "raft/service/protocol.ts",
     "raft/service/served_machine.ts",
   ],
-  "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", "raft/ports/"],
+  "mapreduce/": ["raft/embed/open.ts", "raft/node/state_machine.ts", "raft/service/", "raft/encoding/", ...foundation],
   // The shell uses the stable API, and the internal entry points for everything else.
   "shell/": ["mod.ts", "raft/internal.ts", "kv/internal.ts", "mapreduce/mod.ts", "mapreduce/internal.ts"],
   "shell/cli/": [

@@ -34,7 +34,7 @@ import {
   tlsKind,
   tolerantBoolean,
   TolerantKind,
-} from "../../raft/encoding/arguments.ts";
+} from "../../raft/arguments.ts";
 import { consistencies, serviceCallKinds } from "../../raft/service/client/options.ts";
 
 /**

@@ -61,7 +61,7 @@ import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
-import { warnAbout } from "../../raft/encoding/arguments.ts";
+import { warnAbout } from "../../raft/arguments.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 

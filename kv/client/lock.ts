@@ -24,7 +24,7 @@ import { poll } from "./shared_time.ts";
 import type { Random } from "../../raft/ports/clock.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
-import { type Kinds } from "../../raft/encoding/arguments.ts";
+import { type Kinds } from "../../raft/arguments.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. Without `lockQueue`, the lock waits by polling. */
 export type LockClerk =

@@ -14,7 +14,7 @@ import { describeNumber } from "../../raft/encoding/fields.ts";
 import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { Network } from "../../raft/ports/network.ts";
-import type { TlsOptions } from "../../raft/ports/tls_files.ts";
+import type { TlsOptions } from "../../raft/platform/tls_files.ts";
 import type { ClientWaiting, Connect } from "../../raft/service/client/options.ts";
 import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import type { Tracer } from "../../raft/service/client/tracing.ts";

@@ -13,7 +13,7 @@ import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";
 import { txnSince } from "../version.ts";
-import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/encoding/arguments.ts";
+import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/arguments.ts";
 import { describeType, formatValue } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 

@@ -14,7 +14,7 @@ import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf, type Page, type RangeOptions } from "./options.ts";
 import { clerkWatchWaitMs, maxKeyBytes, maxPageKeys } from "../limits.ts";
-import { TolerantKind } from "../../raft/encoding/arguments.ts";
+import { TolerantKind } from "../../raft/arguments.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";

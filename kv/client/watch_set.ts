@@ -15,7 +15,7 @@ import type { KvAnswer, WatchSetAnswer } from "../operations/answers.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 

@@ -47,7 +47,7 @@ import { kvProtocol } from "../protocol.ts";
 import { ShapeError } from "../../raft/encoding/fields.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { realPlatform } from "../../raft/embed/open.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import type { ServiceClientOptions } from "../../raft/service/client/options.ts";
 import { quote } from "../../raft/encoding/truncate.ts";

@@ -38,7 +38,7 @@ import { ClerkError, needsNewerCluster } from "../client/errors.ts";
 import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
 import { maxValueBytes } from "../limits.ts";
 import { ShardClerk } from "../shards/client/clerk.ts";
-import { warnAbout } from "../../raft/encoding/arguments.ts";
+import { warnAbout } from "../../raft/arguments.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 import { isLoopback } from "../../raft/ports/network.ts";
 

@@ -21,7 +21,7 @@ import type { Tell } from "../../raft/mod.ts";
 import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
 import { describeListenError, formatAddress, isLoopback, parseAddress } from "../../raft/ports/network.ts";
-import { TlsFiles, type TlsOptions } from "../../raft/ports/tls_files.ts";
+import { TlsFiles, type TlsOptions } from "../../raft/platform/tls_files.ts";
 
 /** The settings of a node's API. */
 export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins" | "idempotency"> {

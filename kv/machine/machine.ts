@@ -32,7 +32,7 @@ import { entriesIn, excerptSlices, ForeignStateError, SnapshotReader, snapshotSl
 import { WaitingGrants } from "./waiting_grants.ts";
 import { mixWord } from "../../raft/encoding/checksums.ts";
 import { type Clock, realClock } from "../../raft/ports/clock.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
 import type { CommandContext, Restoring, ServedMachine, Waiter, Waiting } from "../../raft/service/served_machine.ts";
 import { skippedNumbers } from "../../raft/service/sequence.ts";
 import { innerSlices } from "../../raft/service/session_snapshot.ts";

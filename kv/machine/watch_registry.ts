@@ -7,8 +7,8 @@ import { maxWaitingWatches } from "../limits.ts";
 import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import { PrefixTree } from "../../raft/collections/prefix_tree.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";
 
 const thresholds = defineThresholds("kvWatchRegistry", {

@@ -13,7 +13,7 @@ import { maxStoreBytes } from "../limits.ts";
 import type { Platform, Tell } from "../../raft/mod.ts";
 import { NodeOptionsError } from "../../raft/embed/open.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { processMemoryLimit } from "../../raft/ports/memory_limit.ts";
+import { processMemoryLimit } from "../../raft/platform/memory_limit.ts";
 import { countMemorySince } from "../version.ts";
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;

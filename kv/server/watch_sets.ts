@@ -15,7 +15,7 @@ import type { Outcome } from "../state/store.ts";
 import { changeCost, type WatchRegistry } from "../machine/watch_registry.ts";
 import type { WatchReading } from "../state/watches.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 import { itemReply, refusalReply } from "../../raft/service/replies.ts";
 import type { Access } from "../../raft/service/server/access.ts";
 import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { OrderedMap } from "../../raft/collections/ordered_map.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 
 /** The length of a {@link sortable} string. */
 const sortableLength = 7;

@@ -32,7 +32,7 @@ import { type ClusterSettings, fitsAllowance, lockMemory, waiterMemory } from ".
 import { replicatedMessages } from "./replicated_messages.ts";
 import type { NumericOutcome } from "./store.ts";
 import { OrderedMap } from "../../raft/collections/ordered_map.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 
 /** The `leaseMs` that marks a waiter or holder as a turn. No client can request so short a lease. */
 const turnMark = 1;

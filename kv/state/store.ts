@@ -27,8 +27,8 @@ import { OrderedMap, type OrderedMapView, type SinglePass } from "../../raft/col
 import { finishMix, mixWord } from "../../raft/encoding/checksums.ts";
 import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, utf8Bytes } from "../../raft/encoding/fields.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 
 // The outcome of an operation is a number, a value or a failure. It is sent to the client, and cached in the client's
 // session to deduplicate retries.

@@ -22,8 +22,8 @@ import type { StoreChanges, StoreEntry } from "./store.ts";
 import { WatchArchive } from "./watch_archive.ts";
 import type { Value } from "../values.ts";
 import { utf8Bytes } from "../../raft/encoding/fields.ts";
-import { defineThresholds } from "../../raft/ports/thresholds.ts";
-import { countWork } from "../../raft/ports/work.ts";
+import { defineThresholds } from "../../raft/hooks/thresholds.ts";
+import { countWork } from "../../raft/hooks/work.ts";
 
 export type { WatchPosition, WatchSelection };
 

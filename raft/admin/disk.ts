@@ -12,7 +12,7 @@ import { describeKind, kindsOf, kindsOfEntry } from "../embed/machine_kind.ts";
 import type { Platform } from "../embed/platform.ts";
 import { type Random, realClock, realRandom } from "../ports/clock.ts";
 import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
-import { RealFileSystem } from "../ports/real_file_system.ts";
+import { RealFileSystem } from "../platform/real_file_system.ts";
 import { latestConfiguration, readDirectory } from "../storage/directory.ts";
 import { type DirectoryReport, examineDirectory } from "../storage/examine.ts";
 import { FileStorage } from "../storage/file_storage.ts";

@@ -17,9 +17,9 @@
 import { readdir, rename, rm, stat } from "node:fs/promises";
 import { BackupError, clusterIdOfBackup, openBackup, saveBackup } from "./backup.ts";
 import { invalidNodeOption, NodeOptionsError, realPlatform } from "../embed/open.ts";
-import { type Kind, OptionsCheck } from "../encoding/arguments.ts";
+import { type Kind, OptionsCheck } from "../arguments.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
-import { createDirectory } from "../ports/nonblocking_files.ts";
+import { createDirectory } from "../platform/nonblocking_files.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ServiceOptions } from "../service/server/serving_node.ts";
 

@@ -81,7 +81,7 @@ export const sessionLimitsSince = 8;
 /** Sessions that are in use may exceed that limit; see `service/session_table.ts`. */
 export const busySessionsSince = 9;
 
-/** The state of `replicate()` has a system area; see `replicate/system_area.ts`. */
+/** The state of `replicate()` has a system area; see `replicate/program/system_area.ts`. */
 export const systemAreaSince = 7;
 
 /** Leaders answer the requests of `balsa upgrade`; see `members/protocol.ts`. */
@@ -92,7 +92,7 @@ export const compactChangesSince = 7;
 
 /**
  * `replicate()` keeps failed jobs and the history of a job, and runs migrations in steps; see
- * `replicate/job_record.ts`.
+ * `replicate/program/job_record.ts`.
  */
 export const jobHistorySince = 8;
 

@@ -9,7 +9,7 @@ import { lookup } from "node:dns/promises";
 import { stat } from "node:fs/promises";
 import { kindCheck } from "./machine_kind.ts";
 import { type NodeOptions, validateNodeOptions } from "./options.ts";
-import { realNetwork } from "../ports/real_network.ts";
+import { realNetwork } from "../platform/real_network.ts";
 import { messageOf } from "../ports/file_system.ts";
 import {
   formatAddress,
@@ -19,11 +19,11 @@ import {
   type Listener,
   parseAddress,
 } from "../ports/network.ts";
-import { folderOf, RealFileSystem, whyNotWritable } from "../ports/real_file_system.ts";
-import { nameIn, TlsFiles, type TlsOptions } from "../ports/tls_files.ts";
-import { namesHosts, problemOfHost } from "../ports/tls_network.ts";
+import { folderOf, RealFileSystem, whyNotWritable } from "../platform/real_file_system.ts";
+import { nameIn, TlsFiles, type TlsOptions } from "../platform/tls_files.ts";
+import { namesHosts, problemOfHost } from "../platform/tls_network.ts";
 import { checkDirectory } from "../storage/directory.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors.ts";
 
 /** The result of checking a node's options against its host. */
 export interface NodeFindings {

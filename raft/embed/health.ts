@@ -5,7 +5,7 @@
  */
 import type { EventName } from "../monitoring/events.ts";
 import type { ManagedNode } from "../node/members_port.ts";
-import type { CertificateExpiry } from "../ports/tls_files.ts";
+import type { CertificateExpiry } from "../platform/tls_files.ts";
 
 /** Returns the reason to restart the process, or null if the node is running or starting. */
 export function whyNotAlive(node: ManagedNode | null): string | null {

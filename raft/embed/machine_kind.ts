@@ -111,7 +111,7 @@ function kindsOfCommand(reader: CborReader): readonly MachineKind[] {
   }
   const fields = reader.array();
   const code = reader.unsigned();
-  // No operation of the store begins with bytes; see `replicate/object_protocol.ts`.
+  // No operation of the store begins with bytes; see `replicate/program/object_protocol.ts`.
   if (fields > 1 ? reader.isAtBytes() : code === 3) return ["program"];
   if (code !== 1) return ["store"];
   reader.text();

@@ -16,7 +16,7 @@ import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "..
 import type { NodeStatus } from "../node/status.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../ports/file_system.ts";
-import type { TlsFiles } from "../ports/tls_files.ts";
+import type { TlsFiles } from "../platform/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";

@@ -9,10 +9,10 @@ import { defaultTiming, type Timing } from "../node/timing.ts";
 import type { MachineKind } from "./machine_kind.ts";
 import type { Platform } from "./platform.ts";
 import { type Address, isLoopback, isUnspecified, parseAddress } from "../ports/network.ts";
-import type { TlsOptions } from "../ports/tls_files.ts";
-import { type Kinds, OptionsCheck, tlsKind, tolerantBoolean } from "../encoding/arguments.ts";
+import type { TlsOptions } from "../platform/tls_files.ts";
+import { type Kinds, OptionsCheck, tlsKind, tolerantBoolean } from "../arguments.ts";
 import { quote } from "../encoding/truncate.ts";
-import { shareAcrossCopies } from "../ports/errors.ts";
+import { shareAcrossCopies } from "../errors.ts";
 
 /** Options of one node of a cluster. */
 export interface NodeOptions {

@@ -5,10 +5,10 @@
  */
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { FileSystem } from "../ports/file_system.ts";
-import { MemoryFileSystem, MemoryNetwork } from "../ports/memory.ts";
+import { MemoryFileSystem, MemoryNetwork } from "../platform/memory.ts";
 import type { Network } from "../ports/network.ts";
 import type { WalLimits } from "../storage/wal.ts";
-import { OptionsCheck } from "../encoding/arguments.ts";
+import { OptionsCheck } from "../arguments.ts";
 
 /** The machine that a node runs on. */
 export interface Platform {

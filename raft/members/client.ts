@@ -7,13 +7,13 @@ import { nameOf } from "../core/types.ts";
 import { upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../ports/clock.ts";
-import { realNetwork } from "../ports/real_network.ts";
+import { realNetwork } from "../platform/real_network.ts";
 import { AddressError, expectAddresses, type Network } from "../ports/network.ts";
-import type { TlsOptions } from "../ports/tls_files.ts";
-import { networkWith } from "../ports/tls_network.ts";
+import type { TlsOptions } from "../platform/tls_files.ts";
+import { networkWith } from "../platform/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
-import { OptionsCheck, platformNames, tlsKind } from "../encoding/arguments.ts";
-import { shareAcrossCopies } from "../ports/errors.ts";
+import { OptionsCheck, platformNames, tlsKind } from "../arguments.ts";
+import { shareAcrossCopies } from "../errors.ts";
 
 /** One member of a cluster. */
 export interface Member {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Clock } from "../ports/clock.ts";
-import { OptionsCheck, TolerantKind } from "../encoding/arguments.ts";
+import { OptionsCheck, TolerantKind } from "../arguments.ts";
 
 /** "info": normal operation. "warn": the node works, but should be checked. "error": the node needs intervention. */
 export type EventLevel = "info" | "warn" | "error";

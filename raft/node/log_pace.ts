@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { defineThresholds } from "../ports/thresholds.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
 import type { MachineContext } from "./context.ts";
 import type { LogQuota } from "./options.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isError, shareAcrossCopies } from "./errors.ts";
+import { isError, shareAcrossCopies } from "../errors.ts";
 
 /** An open file that is read and written at given offsets. */
 export interface StorageFile {

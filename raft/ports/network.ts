@@ -8,7 +8,7 @@
  * @module
  */
 import { splitAddress } from "./split_address.ts";
-import { isError } from "./errors.ts";
+import { isError } from "../errors.ts";
 
 /**
  * The callbacks of a {@link Socket}'s owner. The owner gets the socket in one turn of the event loop, and the callbacks

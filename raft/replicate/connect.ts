@@ -27,15 +27,15 @@
  */
 import { Follow } from "./feed/follow.ts";
 import { jobsOf } from "./jobs/listing.ts";
-import { objectProtocol } from "./object_protocol.ts";
-import { callsOf, readCheck } from "./calls.ts";
+import { objectProtocol } from "./program/object_protocol.ts";
+import { callsOf, readCheck } from "./program/calls.ts";
 import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./feed/state_copy.ts";
 import { Viewers } from "./feed/viewers.ts";
 import { realPlatform } from "../embed/open.ts";
 import { ServiceClient } from "../service/client/client.ts";
 import { serviceClientKinds, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
-import { OptionsCheck, platformNames } from "../encoding/arguments.ts";
+import { OptionsCheck, platformNames } from "../arguments.ts";
 import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 
 /** Options of {@link connect}. */

@@ -11,7 +11,7 @@
 import { sleep } from "../ports/clock.ts";
 import { hasOlderLeader, peersWith } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
-import { requiredVersion } from "./program.ts";
+import { requiredVersion } from "./program/program.ts";
 import type { ObjectService } from "./scheduler.ts";
 
 /** Two pauses, in milliseconds: until a trial is possible, and after a failure, whose cause a call may remove. */

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ClusterStatus } from "../service/status.ts";
-import type { Program, Stored } from "./program.ts";
+import type { Program, Stored } from "./program/program.ts";
 import { PlainState } from "./state/state.ts";
 
 function digestOf(state: PlainState<object>, field: string): number {

@@ -26,7 +26,7 @@ import {
   type ObjectCommand,
   objectProtocol,
   type ObjectResult,
-} from "./object_protocol.ts";
+} from "./program/object_protocol.ts";
 import { newFieldFigures } from "./new_fields.ts";
 import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old_commands.ts";
 import {
@@ -37,13 +37,13 @@ import {
   type ReplicatedCommand,
   requiredVersion,
   versionCounter,
-} from "./program.ts";
-import { overdueMs, retryingCounter } from "./job_record.ts";
+} from "./program/program.ts";
+import { overdueMs, retryingCounter } from "./program/job_record.ts";
 import { pageOfJobs } from "./jobs/listing.ts";
 import { hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
 import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
-import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./system_area.ts";
+import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./program/system_area.ts";
 import { replicatedMessages } from "./state/replicated_messages.ts";
 
 /** A state with its commands. */

@@ -8,8 +8,8 @@ import { CallError } from "../service/client/call_error.ts";
 import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
 import { StateError } from "./state/copy.ts";
 import type { ObjectMachine } from "./object_machine.ts";
-import { initialProblem } from "./object_protocol.ts";
-import { requiredVersion } from "./program.ts";
+import { initialProblem } from "./program/object_protocol.ts";
+import { requiredVersion } from "./program/program.ts";
 import type { ObjectService } from "./scheduler.ts";
 
 type Client = ReturnType<ObjectService["client"]>;

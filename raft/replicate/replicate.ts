@@ -35,7 +35,7 @@
  */
 import { speculativeEntriesSince } from "../core/version.ts";
 import { assignedVariable } from "./state/assigned_variable.ts";
-import { callsOf, readCheck, type ReplicatedCalls } from "./calls.ts";
+import { callsOf, readCheck, type ReplicatedCalls } from "./program/calls.ts";
 import { ContactMonitor } from "./feed/contact_monitor.ts";
 import { StateError, withPrototypes } from "./state/copy.ts";
 import { Follow, type FollowOptions } from "./feed/follow.ts";
@@ -46,7 +46,7 @@ import { tryMigration } from "./migration_trial.ts";
 import { constantFields } from "./new_fields.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { MemberPrograms } from "./old_commands.ts";
-import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program.ts";
+import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program/program.ts";
 import { Readiness } from "./readiness.ts";
 import { type ObjectService, Scheduler } from "./scheduler.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
@@ -62,7 +62,7 @@ import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, type ServiceRules } from "../service/server/server.ts";
 import { serviceKinds, type ServiceOptions } from "../service/server/serving_node.ts";
 import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
-import { OptionsCheck, tolerantNumber } from "../encoding/arguments.ts";
+import { OptionsCheck, tolerantNumber } from "../arguments.ts";
 import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 
 export {
@@ -71,7 +71,7 @@ export {
   type ReplicatedCall,
   type ReplicatedCallOptions,
   type ReplicatedCalls,
-} from "./calls.ts";
+} from "./program/calls.ts";
 export type {
   CommandState,
   CopiedAnswer,
@@ -91,7 +91,7 @@ export type {
   ReplicatedCommand,
   ReplicatedContext,
   ReplicatedEffect,
-} from "./program.ts";
+} from "./program/program.ts";
 export { ReplicatedMap, type ReplicatedRange } from "./state/replicated_map.ts";
 export { type LargeCollection, StateError } from "./state/copy.ts";
 export type {
@@ -104,7 +104,7 @@ export type {
   JobName,
 } from "./jobs/job_types.ts";
 export type { JobInfo, JobListOptions, Jobs, JobState } from "./jobs/listing.ts";
-export type { ThrownError } from "./error_details.ts";
+export type { ThrownError } from "./program/error_details.ts";
 export type { Follow, FollowOptions } from "./feed/follow.ts";
 export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
 

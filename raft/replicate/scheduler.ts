@@ -18,15 +18,15 @@ import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../service/status.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import { EffectRunner } from "./jobs/effects.ts";
-import { type Job, jobAt, resumingCounter } from "./job_record.ts";
+import { type Job, jobAt, resumingCounter } from "./program/job_record.ts";
 import type { Jobs } from "./jobs/listing.ts";
 import { TimerRunner } from "./jobs/timers.ts";
 import { hasMajority, successorIn, untriedPeerIn } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
-import type { ObjectCommand, ObjectResult } from "./object_protocol.ts";
-import { requiredVersion } from "./program.ts";
+import type { ObjectCommand, ObjectResult } from "./program/object_protocol.ts";
+import { requiredVersion } from "./program/program.ts";
 import { decodePlain } from "./state/codec.ts";
-import { tables } from "./system_area.ts";
+import { tables } from "./program/system_area.ts";
 import { sweepDelayMs } from "../service/idempotency.ts";
 
 /** The longest sleep, in milliseconds. Cluster time may jump, so the task must not sleep until a distant due time. */

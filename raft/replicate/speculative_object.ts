@@ -11,12 +11,12 @@
 import { currentVersion, jobBackoffSince, systemAreaSince } from "../core/version.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { Random } from "../ports/clock.ts";
-import { defineThresholds } from "../ports/thresholds.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
 import type { EntryContext, RunContext, Running, RunTask } from "../service/served_machine.ts";
 import { writeCheck, writeInitial } from "./state/changes.ts";
 import { decodeOrdinary } from "./state/codec.ts";
 import { type Alteration, StateBrokenError, StateError } from "./state/copy.ts";
-import { detailsOf, stackOf } from "./error_details.ts";
+import { detailsOf, stackOf } from "./program/error_details.ts";
 import { forgetExpired, forgottenPerKey, recordOf, remember } from "../service/idempotency.ts";
 import { fingerprintOfCall, refusalIfFull, storedResult } from "./jobs/idempotency.ts";
 import type { Invocation } from "./state/inherited.ts";
@@ -31,7 +31,7 @@ import {
   type ObjectCommand,
   objectProtocol,
   type ObjectResult,
-} from "./object_protocol.ts";
+} from "./program/object_protocol.ts";
 import {
   isStepBlocking,
   migratingCounter,
@@ -41,12 +41,12 @@ import {
   type Step,
   type Stored,
   versionCounter,
-} from "./program.ts";
-import { findJob, type Job, jobAt, migrationIndex, resumingCounter, serialCounter } from "./job_record.ts";
+} from "./program/program.ts";
+import { findJob, type Job, jobAt, migrationIndex, resumingCounter, serialCounter } from "./program/job_record.ts";
 import type { JobChange } from "./jobs/listing.ts";
 import { hasRecurring, Schedule } from "./jobs/schedule.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
-import { type SystemArea, tables } from "./system_area.ts";
+import { type SystemArea, tables } from "./program/system_area.ts";
 import { timeOf } from "../service/records.ts";
 
 const thresholds = defineThresholds("idempotency", {

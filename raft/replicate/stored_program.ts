@@ -5,8 +5,8 @@
  */
 import { withPrototypes } from "./state/copy.ts";
 import { ObjectMachine } from "./object_machine.ts";
-import { versionCounter } from "./program.ts";
-import { tables } from "./system_area.ts";
+import { versionCounter } from "./program/program.ts";
+import { tables } from "./program/system_area.ts";
 import type { Backup } from "../admin/backup.ts";
 import { CborError } from "../encoding/cbor.ts";
 import { ShapeError } from "../encoding/fields.ts";

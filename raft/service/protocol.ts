@@ -76,7 +76,7 @@ import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
 import type { Shape } from "../encoding/shape.ts";
 import type { Consistency } from "../embed/replicated_state_machine.ts";
 import type { CommandCodec } from "../node/state_machine.ts";
-import { countWork } from "../ports/work.ts";
+import { countWork } from "../hooks/work.ts";
 import type { Protocol } from "./served_machine.ts";
 import { type TokenCommand, tokenCommands, type TokensResult } from "./tokens.ts";
 import { type BodyReading, type BodyWriter, readAnyBody } from "../wire/rpc.ts";

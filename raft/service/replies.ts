@@ -11,7 +11,7 @@ import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { nullable, optional, text, toValue, union, unsigned } from "../encoding/layout.ts";
 import type { NotDoneReason } from "../node/errors.ts";
-import { defineThresholds } from "../ports/thresholds.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
 import type { RequestFailure } from "../wire/rpc_server.ts";
 

@@ -21,7 +21,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import { integerFrom, maxCounter, ShapeError } from "../encoding/fields.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { endFrame, frameOf, FrameReader } from "../encoding/snapshot_frames.ts";
-import { defineThresholds } from "../ports/thresholds.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
 import { type FrozenSessions, maxOutstanding, type SessionTable } from "./session_table.ts";
 import { TokenTable } from "./tokens.ts";
 

@@ -19,8 +19,8 @@
  */
 import { busySessionsSince, sessionLimitsSince } from "../core/version.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import { defineThresholds } from "../ports/thresholds.ts";
-import { countWork } from "../ports/work.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
+import { countWork } from "../hooks/work.ts";
 
 /**
  * Session idle timeout, in milliseconds of cluster time. It affects the replicated state, so it must be the same on all

@@ -22,7 +22,7 @@ import type { CborValue } from "../encoding/cbor.ts";
 import { type Definition, type Fields, OneOf, record, type Shape } from "../encoding/shape.ts";
 import { ShapeError, type TextLimits } from "../encoding/fields.ts";
 import { formatAddress, isLoopback, parseAddress } from "../ports/network.ts";
-import type { TlsOptions } from "../ports/tls_files.ts";
+import type { TlsOptions } from "../platform/tls_files.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
 /** A token's rights. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { defineThresholds } from "../ports/thresholds.ts";
+import { defineThresholds } from "../hooks/thresholds.ts";
 
 /** The bounds of a {@link Window}, in units of {@link costOf}. */
 export const windowThresholds: Readonly<Record<"min" | "initial" | "max", number>> = defineThresholds("window", {

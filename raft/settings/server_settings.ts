@@ -8,7 +8,7 @@ import { bytes, type Flags, milliseconds } from "./flags.ts";
 import { UsageError } from "./usage_error.ts";
 import type { BackupSchedule } from "../admin/scheduled_backups.ts";
 import { type ConsoleLogOptions, eventLevels } from "../monitoring/events.ts";
-import type { TlsOptions } from "../ports/tls_files.ts";
+import type { TlsOptions } from "../platform/tls_files.ts";
 
 /** The settings of a node. */
 export interface ServerSettings {

@@ -12,7 +12,7 @@
  * @module
  */
 import { type FileSystem, messageOf, type StorageFile } from "../ports/file_system.ts";
-import { isDiskFull } from "../ports/operating_system.ts";
+import { isDiskFull } from "../platform/operating_system.ts";
 import { DiskFullError } from "./storage.ts";
 
 /**

@@ -10,7 +10,7 @@
  */
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { LatencyFigures } from "../monitoring/metrics.ts";
-import { shareAcrossCopies } from "../ports/errors.ts";
+import { shareAcrossCopies } from "../errors.ts";
 
 /** The disk is full. Nothing has changed, and the call can be retried once there is free space. */
 export class DiskFullError extends Error {

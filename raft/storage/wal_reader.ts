@@ -10,7 +10,7 @@ import type { Entry, EntryId, LogIndex } from "../core/types.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { readEntry } from "../encoding/entry_codec.ts";
 import type { FileSystem, StorageFile } from "../ports/file_system.ts";
-import { countWork } from "../ports/work.ts";
+import { countWork } from "../hooks/work.ts";
 import {
   maxPayloadBytes,
   preambleBytes,

@@ -19,12 +19,12 @@ import {
   parseAddress,
   type Socket,
 } from "../ports/network.ts";
-import { addressStaggerMs, discardSocket, race, socketOrError } from "../ports/race.ts";
+import { addressStaggerMs, discardSocket, race, socketOrError } from "../platform/race.ts";
 import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import { isHttpResponse } from "./http_hint.ts";
 import type { WireLimits } from "./limits.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors.ts";
 
 /** The timing of a dial, in milliseconds. */
 export interface DialTiming {

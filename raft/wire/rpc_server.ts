@@ -14,7 +14,7 @@ import { progressNoticesSince } from "../core/version.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { truncatedMessageOf } from "../encoding/truncate.ts";
 import type { Clock, Timer } from "../ports/clock.ts";
-import { countWork } from "../ports/work.ts";
+import { countWork } from "../hooks/work.ts";
 import type { Connection } from "./connection.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import type { Caller } from "./hello.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
 
 /** The error that the operating system reports. */
 export type Errno = "EIO" | "ENOSPC";

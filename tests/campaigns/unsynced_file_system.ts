@@ -7,7 +7,7 @@
  * @module
  */
 import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
 
 /** A file as the process sees it. */
 class Content {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MemoryNetwork } from "../../raft/ports/memory.ts";
+import { MemoryNetwork } from "../../raft/platform/memory.ts";
 import type { Socket } from "../../raft/ports/network.ts";
 
 export class WatchedNetwork extends MemoryNetwork {

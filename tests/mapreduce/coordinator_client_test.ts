@@ -1,7 +1,7 @@
 /** The behaviour that the coordinator client adds to the generic service client. */
 import { assertEquals } from "@std/assert";
-import { CoordinatorServer } from "../../mapreduce/coordinator.ts";
-import { CoordinatorClient } from "../../mapreduce/coordinator_client.ts";
+import { CoordinatorServer } from "../../mapreduce/coordinator/coordinator.ts";
+import { CoordinatorClient } from "../../mapreduce/coordinator/coordinator_client.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 
 Deno.test("mapreduce: a claim with an unknown outcome is retried even after the client's session has expired", async () => {

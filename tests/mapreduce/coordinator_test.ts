@@ -3,10 +3,10 @@
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import type { Counters } from "../../mapreduce/context.ts";
-import { CoordinatorMachine, CoordinatorServer } from "../../mapreduce/coordinator.ts";
+import { CoordinatorMachine, CoordinatorServer } from "../../mapreduce/coordinator/coordinator.ts";
 import { maxCounters, maxLosses, maxMaps, maxMessageCharacters, maxReduces } from "../../mapreduce/limits.ts";
-import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce/protocol.ts";
-import { type JobStatus, statusFrom } from "../../mapreduce/status.ts";
+import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce/protocol/protocol.ts";
+import { type JobStatus, statusFrom } from "../../mapreduce/protocol/status.ts";
 import { decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 

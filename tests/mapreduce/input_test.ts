@@ -5,7 +5,7 @@ import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
 import * as topK from "../../mapreduce/samples/top_k.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
 import { inputBlockBytes } from "../../mapreduce/limits.ts";
-import { readFileText } from "../../mapreduce/input_text.ts";
+import { readFileText } from "../../mapreduce/input/input_text.ts";
 import { jobFromModule } from "../../mapreduce/job.ts";
 import { findInputs } from "../../shell/mapreduce/job_files.ts";
 import { Buffer } from "node:buffer";

@@ -2,7 +2,7 @@
  * A worker's memory is bounded, however much a reduce task reads.
  */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess } from "@std/assert";
-import { ByteBuffer } from "../../mapreduce/run_file.ts";
+import { ByteBuffer } from "../../mapreduce/tasks/run_file.ts";
 import { heapMebibytesFor } from "../../shell/mapreduce/settings.ts";
 import { runLargeReduce } from "./reduce_memory.ts";
 import { workerMemoryLimitBytes } from "./worker_memory.ts";

@@ -3,7 +3,7 @@
  */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import { JobError } from "../../mapreduce/errors.ts";
-import { checkedPartition, hashPartition } from "../../mapreduce/group_buffer.ts";
+import { checkedPartition, hashPartition } from "../../mapreduce/tasks/group_buffer.ts";
 import {
   defaultLeaseMs,
   idlePollMs,

@@ -4,9 +4,9 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Progress, TaskContext } from "../../mapreduce/context.ts";
-import type { TaskGrant } from "../../mapreduce/protocol.ts";
-import { runPublishTask } from "../../mapreduce/publish_task.ts";
-import { runReduceTask } from "../../mapreduce/reduce_task.ts";
+import type { TaskGrant } from "../../mapreduce/protocol/protocol.ts";
+import { runPublishTask } from "../../mapreduce/tasks/publish_task.ts";
+import { runReduceTask } from "../../mapreduce/tasks/reduce_task.ts";
 import { testNeeding } from "../support/requirements.ts";
 import { JobDirectory } from "./job_runs.ts";
 import { countingJob, MapReduceCluster } from "./in_process_cluster.ts";

@@ -6,8 +6,8 @@ import { assertEquals, assertLess, assertThrows } from "@std/assert";
 import { Progress, StoppedError } from "../../mapreduce/context.ts";
 import { JobError, MissingRunError } from "../../mapreduce/errors.ts";
 import { maxMergeFiles } from "../../mapreduce/limits.ts";
-import { fewerRuns, mergeRuns } from "../../mapreduce/merge.ts";
-import { eachValue, RunReader, RunWriter } from "../../mapreduce/run_file.ts";
+import { fewerRuns, mergeRuns } from "../../mapreduce/tasks/merge.ts";
+import { eachValue, RunReader, RunWriter } from "../../mapreduce/tasks/run_file.ts";
 import { JobDirectory } from "./job_runs.ts";
 
 type Pairs = readonly (readonly [key: string, values: readonly string[]])[];

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import * as current from "../../mod.ts";
 import { realClock } from "../../raft/ports/clock.ts";
-import { RealFileSystem } from "../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
 import { FileStorage } from "../../raft/storage/file_storage.ts";
 import { freeAddress } from "../support/free_ports.ts";
 import { testNeeding } from "../support/requirements.ts";

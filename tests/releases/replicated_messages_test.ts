@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { replicatedMessages as denoKv } from "../../kv/state/open_kv/replicated_messages.ts";
 import { replicatedMessages as store } from "../../kv/state/replicated_messages.ts";
-import { replicatedMessages as mapReduce } from "../../mapreduce/replicated_messages.ts";
+import { replicatedMessages as mapReduce } from "../../mapreduce/protocol/replicated_messages.ts";
 import { wireMessages as wire } from "../../raft/encoding/wire_messages.ts";
 import { ObjectMachine } from "../../raft/replicate/object_machine.ts";
 import { decodePlain, encodePlain } from "../../raft/replicate/state/codec.ts";

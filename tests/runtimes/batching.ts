@@ -5,7 +5,7 @@
  */
 import { assert } from "@std/assert";
 import type { Socket } from "../../raft/ports/network.ts";
-import { realNetwork } from "../../raft/ports/real_network.ts";
+import { realNetwork } from "../../raft/platform/real_network.ts";
 import { until } from "../support/until.ts";
 
 Deno.test("network: sockets that become readable together are read before a microtask runs", async () => {

@@ -87,8 +87,9 @@ export function importCycles(sources: Source[]): string[] {
 }
 
 /**
- * Reports import cycles between folders. Within each folder, treat each file and each subfolder (with everything in it)
- * as one unit. The imports between these units must not form a cycle. Type imports count too.
+ * Reports import cycles between folders. Within each folder, each subfolder (with everything in it) is one unit, and
+ * the folder's own files are another. The imports between these units must not form a cycle. Type imports count too.
+ * In a top-level folder, each file is a unit, because entry points lie beside definitions that all subfolders share.
  */
 export function folderCycles(sources: Source[]): string[] {
   const graph = new Map<string, Map<string, string>>();
@@ -96,7 +97,8 @@ export function folderCycles(sources: Source[]): string[] {
     for (const target of targets) {
       let common = 0;
       while (common < path.length && path[common] === target[common]) common++;
-      const entryOf = (file: string) => file.slice(0, file.indexOf("/", common) + 1 || file.length);
+      const entryOf = (file: string) =>
+        file.slice(0, file.indexOf("/", common) + 1) || file.replace(/^([^/]+\/.+\/)[^/]+$/, "$1*");
       const edges = graph.get(entryOf(path)) ?? new Map<string, string>();
       graph.set(entryOf(path), edges.set(entryOf(target), `${path} imports ${target}`));
     }

@@ -217,3 +217,16 @@ Deno.test("tidy: a cycle between folders is found even if no files form a cycle"
     "kv/state/deep/table.ts imports kv/client/options.ts.",
   ]);
 });
+
+Deno.test("tidy checks: a folder and its subfolder must not import each other, except at the top level", () => {
+  const filesIn = (folder: string) => [
+    fixture(`${folder}/scheduler.ts`, 'import { A } from "./jobs/timers.ts";'),
+    fixture(`${folder}/jobs/timers.ts`, 'import { B } from "../record.ts";'),
+    fixture(`${folder}/record.ts`, ""),
+  ];
+  assertEquals(folderCycles(filesIn("raft")), []);
+  assertEquals(folderCycles(filesIn("raft/a")), [
+    "Cannot have an import cycle between folders: raft/a/scheduler.ts imports raft/a/jobs/timers.ts; " +
+    "raft/a/jobs/timers.ts imports raft/a/record.ts.",
+  ]);
+});

@@ -77,8 +77,8 @@ import {
 } from "../../../raft/embed/open.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 import { isLoopback, isUnspecified, parseAddress } from "../../../raft/ports/network.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
-import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import { networkWith } from "../../../raft/platform/tls_network.ts";
 import { refusalReply } from "../../../raft/service/replies.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import { FetchError, fetchView } from "../../../raft/service/client/view_fetch.ts";

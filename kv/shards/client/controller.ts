@@ -67,10 +67,10 @@ import { newStoreId } from "../store_identity.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { type Clock, sleep } from "../../../raft/ports/clock.ts";
 import type { Network } from "../../../raft/ports/network.ts";
-import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { networkWith } from "../../../raft/platform/tls_network.ts";
 import { type TokenCommand } from "../../../raft/service/tokens.ts";
 import { callKinds, checkOf, checks, clerkKinds } from "../../client/checks.ts";
-import { platformNames } from "../../../raft/encoding/arguments.ts";
+import { platformNames } from "../../../raft/arguments.ts";
 
 /** Settings of a {@link ShardController}. */
 export interface ShardControllerOptions extends ClerkOptions {

@@ -19,7 +19,7 @@ import { storeNameOf, supersedes } from "../store_identity.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import type { Network } from "../../../raft/ports/network.ts";
-import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { networkWith } from "../../../raft/platform/tls_network.ts";
 import type { Connect, ServerConnection } from "../../../raft/service/client/options.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 

@@ -65,7 +65,7 @@ import { CborError, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.t
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { Clock, Timer } from "../../../raft/ports/clock.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 import type { ServiceRequest } from "../../../raft/service/protocol.ts";
 import type { Refusal } from "../../../raft/service/replies.ts";
 import type { ServiceRules } from "../../../raft/service/server/server.ts";

@@ -137,7 +137,7 @@ import {
 } from "../../../raft/node/state_machine.ts";
 import type { StateFigures } from "../../../raft/mod.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 
 export type { GroupResult };
 

@@ -18,7 +18,7 @@ import { KvMachine, type KvMachineOptions } from "../../machine/machine.ts";
 import type { CopyChunk, CopyName, CopySource } from "../commands.ts";
 import { copyAfter, type GroupId, isGivenUp, noGroup, type ShardConfiguration, type ShardCopy } from "../config.ts";
 import type { ApplyContext } from "../../../raft/node/state_machine.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 import type { Restoring } from "../../../raft/service/served_machine.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";

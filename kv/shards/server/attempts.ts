@@ -5,7 +5,7 @@
  */
 import type { GroupId } from "../config.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 
 /** The result of a step. */
 export type StepOutcome =

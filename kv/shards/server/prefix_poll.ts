@@ -9,7 +9,7 @@ import type { KvAnswer, ShardReading } from "../../operations/answers.ts";
 import type { KvQuery, WatchQuery, WatchShardsQuery } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import type { ShardGroupMachine } from "../machine/machine.ts";
-import { countWork } from "../../../raft/ports/work.ts";
+import { countWork } from "../../../raft/hooks/work.ts";
 import type { Waiter, Waiting } from "../../../raft/service/served_machine.ts";
 
 /** Returns the wait queue for one query. The query waits in the watch registry of each of its shards. */

@@ -29,7 +29,7 @@ import {
   realPlatform,
 } from "../../../raft/embed/open.ts";
 import type { Clock } from "../../../raft/ports/clock.ts";
-import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { networkWith } from "../../../raft/platform/tls_network.ts";
 import { kvProtocol } from "../../protocol.ts";
 import { demandOf } from "../../../raft/service/server/admission.ts";
 import {
@@ -38,7 +38,7 @@ import {
   type ServiceOptions,
   ServingNode,
 } from "../../../raft/service/server/serving_node.ts";
-import { OptionsCheck, tolerantNumber } from "../../../raft/encoding/arguments.ts";
+import { OptionsCheck, tolerantNumber } from "../../../raft/arguments.ts";
 
 /** Options of a {@link ShardServer}; see `NodeOptions` and `MachineOptions` for the inherited ones. */
 export type ShardServerOptions =

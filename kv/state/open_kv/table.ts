@@ -36,8 +36,8 @@ import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { crc32, finishMix, mixWord } from "../../../raft/encoding/checksums.ts";
 import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
-import { defineThresholds } from "../../../raft/ports/thresholds.ts";
-import { countWork } from "../../../raft/ports/work.ts";
+import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import { countWork } from "../../../raft/hooks/work.ts";
 import type { CommandContext } from "../../../raft/service/served_machine.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 

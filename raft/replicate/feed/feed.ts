@@ -14,7 +14,7 @@
  */
 import { Pool } from "../../encoding/cbor_writer.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
 import { LongPolls } from "../../service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";

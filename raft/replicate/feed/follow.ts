@@ -15,7 +15,7 @@ import { NotDoneError } from "../../node/errors.ts";
 import { CallError } from "../../service/client/call_error.ts";
 import { StateError } from "../state/copy.ts";
 import { type Selector, Viewer, type Viewers } from "./viewers.ts";
-import { OptionsCheck } from "../../encoding/arguments.ts";
+import { OptionsCheck } from "../../arguments.ts";
 import { invalidCall } from "../../service/client/options.ts";
 
 /** Options of `follow`. */

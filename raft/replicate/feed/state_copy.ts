@@ -22,7 +22,7 @@
  */
 import { crc32 } from "../../encoding/checksums.ts";
 import { Backoff, sleep, type Timer } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { CallError } from "../../service/client/call_error.ts";
 import type { ServiceClient } from "../../service/client/client.ts";
 import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "../../service/client/options.ts";

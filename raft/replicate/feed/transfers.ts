@@ -18,7 +18,7 @@
 import { CborWriter } from "../../encoding/cbor_writer.ts";
 import { crc32 } from "../../encoding/checksums.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { StateChunk } from "./feed_protocol.ts";
 import { firstSlice, type FrozenState, type SlicePosition } from "../state/state.ts";
 

@@ -15,7 +15,7 @@
  * @module
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { encodeCopy, textOfBytes } from "../state/codec.ts";
 import { copyPlain, type LargeCollection, withPrototypes } from "../state/copy.ts";
 

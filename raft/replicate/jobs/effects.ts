@@ -14,12 +14,12 @@
  */
 import { truncatedMessageOf } from "../../encoding/truncate.ts";
 import type { Clock } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
-import type { EffectContext, Program } from "../program.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
+import type { EffectContext, Program } from "../program/program.ts";
 import { decodePlain } from "../state/codec.ts";
 import { withPrototypes } from "../state/copy.ts";
-import { type SystemArea, tables } from "../system_area.ts";
-import { decodeJob, type Job } from "../job_record.ts";
+import { type SystemArea, tables } from "../program/system_area.ts";
+import { decodeJob, type Job } from "../program/job_record.ts";
 import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("effects", {

@@ -6,8 +6,8 @@
  */
 import { fingerprintOf, recall, resultIn } from "../../service/idempotency.ts";
 import { decodePlain, encodeCopy } from "../state/codec.ts";
-import { objectProtocol, type ObjectResult } from "../object_protocol.ts";
-import { type SystemArea, tables } from "../system_area.ts";
+import { objectProtocol, type ObjectResult } from "../program/object_protocol.ts";
+import { type SystemArea, tables } from "../program/system_area.ts";
 
 /** Returns a string that is equal for equal calls. */
 export function fingerprintOfCall(name: string, argument: Uint8Array): string {

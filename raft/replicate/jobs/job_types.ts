@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { ReplicatedArgument } from "../calls.ts";
-import type { CommandResult, EffectContext, ReplicatedContext } from "../program.ts";
+import type { ReplicatedArgument } from "../program/calls.ts";
+import type { CommandResult, EffectContext, ReplicatedContext } from "../program/program.ts";
 
 /** The argument of the command or effect `Name`, as a list. It is `[argument?: unknown]` if the type is not known. */
 export type JobArgument<Name, Commands, Effects> = Name extends keyof Commands

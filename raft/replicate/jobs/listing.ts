@@ -3,16 +3,16 @@
  *
  * @module
  */
-import { OptionsCheck } from "../../encoding/arguments.ts";
+import { OptionsCheck } from "../../arguments.ts";
 import type { ServiceClient } from "../../service/client/client.ts";
 import { invalidCall, serviceCallKinds, type ServiceCallOptions } from "../../service/client/options.ts";
 import type { FeedAnswer, FeedQuery, JobsQuery } from "../feed/feed_protocol.ts";
-import type { ObjectCommand, ObjectResult } from "../object_protocol.ts";
+import type { ObjectCommand, ObjectResult } from "../program/object_protocol.ts";
 import { decodeOrdinary, decodePlain, encodeCopy } from "../state/codec.ts";
 import { StateError } from "../state/copy.ts";
-import { type SystemArea, tables } from "../system_area.ts";
-import { decodeJob, isFailed, isRetrying, type Job, jobTables, migrationIndex } from "../job_record.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { type SystemArea, tables } from "../program/system_area.ts";
+import { decodeJob, isFailed, isRetrying, type Job, jobTables, migrationIndex } from "../program/job_record.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("jobs", {

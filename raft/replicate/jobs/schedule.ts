@@ -22,18 +22,18 @@
  */
 import { jobBackoffSince, jobHistorySince } from "../../core/version.ts";
 import { digestOf } from "../../node/value_digest.ts";
-import { OptionsCheck } from "../../encoding/arguments.ts";
+import { OptionsCheck } from "../../arguments.ts";
 import { describeNumber } from "../../encoding/fields.ts";
 import { truncate } from "../../encoding/truncate.ts";
 import type { Random } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { encodeArgument } from "../state/codec.ts";
 import { current, StateError } from "../state/copy.ts";
 import { keyProblem } from "../../service/idempotency.ts";
 import { sortable, timeOf } from "../../service/records.ts";
-import { encodedUndefined, maxResultBytes } from "../object_protocol.ts";
-import { maxDelayMs, type Program, type ReplicatedContext } from "../program.ts";
-import { type SystemArea, type Table, tables } from "../system_area.ts";
+import { encodedUndefined, maxResultBytes } from "../program/object_protocol.ts";
+import { maxDelayMs, type Program, type ReplicatedContext } from "../program/program.ts";
+import { type SystemArea, type Table, tables } from "../program/system_area.ts";
 import {
   decodeJob,
   encodeJob,
@@ -46,7 +46,7 @@ import {
   resumingCounter,
   retryingCounter,
   serialCounter,
-} from "../job_record.ts";
+} from "../program/job_record.ts";
 
 const thresholds = defineThresholds("schedule", {
   /** Memory for failed jobs, in bytes. Beyond it, the oldest timers are dropped. */

@@ -12,10 +12,10 @@
  * @module
  */
 import { type Clock, sleep } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { Tell } from "../../monitoring/events.ts";
-import { type SystemArea, tables } from "../system_area.ts";
-import { decodeJob, type Job, jobAt, serialCounter } from "../job_record.ts";
+import { type SystemArea, tables } from "../program/system_area.ts";
+import { decodeJob, type Job, jobAt, serialCounter } from "../program/job_record.ts";
 import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("scheduler", {

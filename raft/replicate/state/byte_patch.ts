@@ -4,7 +4,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 
 const thresholds = defineThresholds("bytePatch", {
   /**

@@ -37,7 +37,7 @@
  */
 import { CborReader } from "../../encoding/cbor_reader.ts";
 import type { CborWriter } from "../../encoding/cbor_writer.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { applyPatch, patchOf } from "./byte_patch.ts";
 import { PlainReader, PlainWriter } from "./codec.ts";
 import { type Container, entriesOf, hasKey, putKey, readKey, removeKey, restore } from "./container.ts";

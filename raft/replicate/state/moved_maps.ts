@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { Move } from "./changes.ts";
 import type { LargeCollection } from "./copy.ts";
 import { encodedEntries, type ReplicatedMap } from "./replicated_map.ts";

@@ -21,7 +21,7 @@ import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } fr
 import { entriesOf } from "./container.ts";
 import { current, isOldRun, LargeCollection, type Place, rewordedError, StateError } from "./copy.ts";
 import { frozenValue, isFreezable, mutableValue } from "./map_values.ts";
-import { OptionsCheck, tolerantBoolean } from "../../encoding/arguments.ts";
+import { OptionsCheck, tolerantBoolean } from "../../arguments.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
 // An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its

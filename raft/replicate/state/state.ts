@@ -39,7 +39,7 @@ import { CborError, type CborValue } from "../../encoding/cbor.ts";
 import { CborWriter } from "../../encoding/cbor_writer.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { endFrame, frameOf, FrameReader } from "../../encoding/snapshot_frames.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { AlterationFinder } from "./alterations.ts";
 import { type ChangeWriter, replayChanges, type ReplayTarget, writeChanges } from "./changes.ts";
 import { bytesOfText, decodePlain, encodeCopy, textOfBytes } from "./codec.ts";

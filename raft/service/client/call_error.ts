@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shareAcrossCopies } from "../../ports/errors.ts";
+import { shareAcrossCopies } from "../../errors.ts";
 
 /** Why a call has failed. */
 export type CallErrorReason =

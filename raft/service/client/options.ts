@@ -8,12 +8,12 @@ import { describeNumber } from "../../encoding/fields.ts";
 import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import { type Clock, type Random, realClock, realRandom } from "../../ports/clock.ts";
 import type { Network } from "../../ports/network.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
-import type { TlsOptions } from "../../ports/tls_files.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
+import type { TlsOptions } from "../../platform/tls_files.ts";
 import { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../wire/rpc_client.ts";
-import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../encoding/arguments.ts";
+import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../arguments.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;

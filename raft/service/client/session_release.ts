@@ -9,7 +9,7 @@
  */
 import { ShapeError } from "../../encoding/fields.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { executeRequest } from "../protocol.ts";
 import { type ReplyItem, replyReader } from "../replies.ts";
 import type { Protocol } from "../served_machine.ts";

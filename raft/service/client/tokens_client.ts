@@ -5,7 +5,7 @@
  */
 import type { Shape } from "../../encoding/shape.ts";
 import { ShapeError } from "../../encoding/fields.ts";
-import type { TlsOptions } from "../../ports/tls_files.ts";
+import type { TlsOptions } from "../../platform/tls_files.ts";
 import { CallError } from "./call_error.ts";
 import { ServiceClient } from "./client.ts";
 import {
@@ -17,7 +17,7 @@ import {
 } from "./options.ts";
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
-import { OptionsCheck } from "../../encoding/arguments.ts";
+import { OptionsCheck } from "../../arguments.ts";
 import { realPlatform } from "../../embed/open.ts";
 import { quote } from "../../encoding/truncate.ts";
 

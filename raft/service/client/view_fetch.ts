@@ -9,7 +9,7 @@ import type { CborValue } from "../../encoding/cbor_value.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
-import { slowLookupMs } from "../../ports/resolver.ts";
+import { slowLookupMs } from "../../platform/resolver.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 import { viewRequest } from "../protocol.ts";

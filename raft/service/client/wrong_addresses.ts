@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { warnAbout } from "../../encoding/arguments.ts";
+import { warnAbout } from "../../arguments.ts";
 import { messageOf } from "../../ports/file_system.ts";
 import { parseAddress } from "../../ports/network.ts";
 import { isWrongAddress } from "../../wire/rpc_client.ts";

@@ -14,7 +14,7 @@
  * @module
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc_server.ts";
 import type { ServiceRequest } from "../protocol.ts";
 import { type Refusal, refusalReply } from "../replies.ts";

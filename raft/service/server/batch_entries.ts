@@ -4,7 +4,7 @@
  * @module
  */
 import type { SubmitOutcome } from "../../node/errors.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import type { Refusal } from "../replies.ts";
 import type { Protocol, ServedMachine } from "../served_machine.ts";

@@ -5,8 +5,8 @@
  * @module
  */
 import type { Clock, Timer } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
-import { countWork } from "../../ports/work.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
+import { countWork } from "../../hooks/work.ts";
 
 const thresholds = defineThresholds("longPolls", {
   /** Maximum cost of the answers to woken polls in one turn of the event loop. A small answer costs 1. */

@@ -16,7 +16,7 @@ import { failureReply, type Refusal, refusalOf, refusalReply } from "../replies.
 import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
-import { type Kinds, tolerantNumber } from "../../encoding/arguments.ts";
+import { type Kinds, tolerantNumber } from "../../arguments.ts";
 
 /** Options of one node of a service; see `NodeOptions` and `MachineOptions`. */
 export type ServiceOptions =

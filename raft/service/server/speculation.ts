@@ -27,7 +27,7 @@ import type { SubmitOutcome } from "../../node/errors.ts";
 import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import type { OpenedRaft } from "../../embed/open.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
-import { defineThresholds } from "../../ports/thresholds.ts";
+import { defineThresholds } from "../../hooks/thresholds.ts";
 import { type ExecutedBatch, hasRun, isAccepted, type LogCommand } from "./changes_entry.ts";
 import type { Overruns } from "./overruns.ts";
 import type { Running, RunTask } from "../served_machine.ts";

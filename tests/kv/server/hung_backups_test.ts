@@ -2,8 +2,8 @@
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { BackupScheduler } from "../../../raft/admin/scheduled_backups.ts";
 import { MemoryPlatform } from "../../../raft/embed/platform.ts";
-import { createFile } from "../../../raft/ports/nonblocking_files.ts";
-import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";
+import { createFile } from "../../../raft/platform/nonblocking_files.ts";
+import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { until } from "../../support/until.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DenoNetwork } from "../../../raft/ports/real_network.ts";
+import type { DenoNetwork } from "../../../raft/platform/real_network.ts";
 import type { Listener, Socket } from "../../../raft/ports/network.ts";
 import {
   type FrameFaults,

@@ -10,7 +10,7 @@ import { inspectDataDirectory } from "../../../raft/admin/disk.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { ReplicatedStateMachine, type ServiceOptions } from "../../../raft/mod.ts";
 import { StorageError } from "../../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { unpackBundle } from "../../releases/bundle.ts";

@@ -4,8 +4,8 @@
  */
 import { assert, assertEquals, assertInstanceOf, assertMatch, assertRejects } from "@std/assert";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
-import { detailsOf, errorFrom } from "../../../raft/replicate/error_details.ts";
-import { failureOf, objectProtocol } from "../../../raft/replicate/object_protocol.ts";
+import { detailsOf, errorFrom } from "../../../raft/replicate/program/error_details.ts";
+import { failureOf, objectProtocol } from "../../../raft/replicate/program/object_protocol.ts";
 import { CommandError } from "../../../raft/replicate/replicate.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";

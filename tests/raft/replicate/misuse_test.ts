@@ -4,7 +4,7 @@ import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { encodeCopy } from "../../../raft/replicate/state/codec.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import type { ObjectResult } from "../../../raft/replicate/object_protocol.ts";
+import type { ObjectResult } from "../../../raft/replicate/program/object_protocol.ts";
 import { replicate, ReplicatedMap, StateError } from "../../../raft/replicate/replicate.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";

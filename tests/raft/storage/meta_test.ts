@@ -8,7 +8,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import type { ConfigurationEntry } from "../../../raft/core/types.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { type FileSystem, StorageError, type StrictIdentity } from "../../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { OpenOptions } from "../../../raft/storage/directory.ts";
 import { type Meta, readMeta, writeMeta } from "../../../raft/storage/meta.ts";

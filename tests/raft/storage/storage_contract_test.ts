@@ -5,7 +5,7 @@
  */
 import { emptyConfiguration } from "../../../raft/core/configuration.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
-import { RealFileSystem } from "../../../raft/ports/real_file_system.ts";
+import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { MemoryStorage } from "./memory_storage.ts";

@@ -3,7 +3,7 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import { sleep } from "../../../raft/ports/clock.ts";
-import { countWork } from "../../../raft/ports/work.ts";
+import { countWork } from "../../../raft/hooks/work.ts";
 import { Simulation, TurnBudgetError } from "../../../raft/testing/mod.ts";
 
 const cost = { unitMs: 1, maxTurnUnits: 100 };

@@ -6,7 +6,7 @@
 import { assertEquals } from "@std/assert";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { type Clock, realClock } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/ports/real_network.ts";
+import { DenoNetwork } from "../../../raft/platform/real_network.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import type { WireLimits } from "../../../raft/wire/limits.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";

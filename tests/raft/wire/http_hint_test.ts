@@ -2,7 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { realPlatform, SharedPort } from "../../../raft/mod.ts";
 import type { Network } from "../../../raft/ports/network.ts";
-import { networkWith } from "../../../raft/ports/tls_network.ts";
+import { networkWith } from "../../../raft/platform/tls_network.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
 import { TestCertificates } from "../../support/certificates.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -6,7 +6,7 @@ import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } 
 import { crc32 } from "node:zlib";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/ports/real_network.ts";
+import { DenoNetwork } from "../../../raft/platform/real_network.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { encodeHelloReply } from "../../../raft/wire/hello.ts";

@@ -7,7 +7,7 @@ import { pathToFileURL } from "node:url";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { changeTokens, firstConfiguration, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config.ts";
 import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
-import { CoordinatorMachine } from "../../../mapreduce/coordinator.ts";
+import { CoordinatorMachine } from "../../../mapreduce/coordinator/coordinator.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { encodePlain } from "../../../raft/replicate/state/codec.ts";
 import { ReplicatedMap } from "../../../raft/replicate/state/replicated_map.ts";

@@ -9,13 +9,13 @@ import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { ProgramOptions, ReplicatedContext } from "../../../raft/mod.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import type { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import { versionCounter } from "../../../raft/replicate/program.ts";
-import type { ObjectCommand, ObjectResult } from "../../../raft/replicate/object_protocol.ts";
+import { versionCounter } from "../../../raft/replicate/program/program.ts";
+import type { ObjectCommand, ObjectResult } from "../../../raft/replicate/program/object_protocol.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import type { LogCommand } from "../../../raft/service/server/changes_entry.ts";
 import { Replica, type Run } from "./replica.ts";
-import { jobAt, jobTables } from "../../../raft/replicate/job_record.ts";
-import { tables } from "../../../raft/replicate/system_area.ts";
+import { jobAt, jobTables } from "../../../raft/replicate/program/job_record.ts";
+import { tables } from "../../../raft/replicate/program/system_area.ts";
 import { timeOf } from "../../../raft/service/records.ts";
 import type { SpeculativeObject } from "../../../raft/replicate/speculative_object.ts";
 

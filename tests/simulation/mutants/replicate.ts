@@ -10,7 +10,7 @@ const runs = "raft/service/server/speculation.ts";
 const entry = "raft/service/server/changes_entry.ts";
 const sessions = "raft/service/server/speculative_sessions.ts";
 const machine = "raft/replicate/object_machine.ts";
-const protocol = "raft/replicate/object_protocol.ts";
+const protocol = "raft/replicate/program/object_protocol.ts";
 
 /** Each mutant breaks a different rule. */
 export const replicateMutants: readonly Mutant[] = [

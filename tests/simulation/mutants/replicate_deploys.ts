@@ -6,7 +6,7 @@
 import type { Mutant } from "./mutant.ts";
 
 const copy = "raft/replicate/speculative_object.ts";
-const program = "raft/replicate/program.ts";
+const program = "raft/replicate/program/program.ts";
 const schedule = "raft/replicate/jobs/schedule.ts";
 const scheduler = "raft/replicate/scheduler.ts";
 const effects = "raft/replicate/jobs/effects.ts";

@@ -7,16 +7,16 @@ import {
   StateError,
 } from "../../../../raft/replicate/replicate.ts";
 import { Schedule } from "../../../../raft/replicate/jobs/schedule.ts";
-import { SystemArea, tables } from "../../../../raft/replicate/system_area.ts";
+import { SystemArea, tables } from "../../../../raft/replicate/program/system_area.ts";
 import { commands, type Diary, test } from "./diaries.ts";
-import { jobAt } from "../../../../raft/replicate/job_record.ts";
+import { jobAt } from "../../../../raft/replicate/program/job_record.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
 import { EffectRunner } from "../../../../raft/replicate/jobs/effects.ts";
 import { TimerRunner } from "../../../../raft/replicate/jobs/timers.ts";
 import { realClock } from "../../../../raft/internal.ts";
 import { ObjectMachine } from "../../../../raft/replicate/object_machine.ts";
-import { encodedUndefined } from "../../../../raft/replicate/object_protocol.ts";
+import { encodedUndefined } from "../../../../raft/replicate/program/object_protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 

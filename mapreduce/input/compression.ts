@@ -1,0 +1,246 @@
+// deno-lint-ignore-file no-control-regex
+/**
+ * Recognizes compressed input by its first bytes. gzip and zstd are decompressed. Archives, and formats for which the
+ * runtime has no decompressor, are refused by name, because mapping them as text would give a wrong result without
+ * an error.
+ *
+ * @module
+ */
+import { Readable } from "node:stream";
+import * as zlib from "node:zlib";
+import { inputBlockBytes } from "../limits.ts";
+import { crc32 } from "../../raft/encoding/checksums.ts";
+
+/** The magic bytes of each format, as Latin-1. Where they are printable, the pattern is long enough to exclude text. */
+const signatures = {
+  gzip: /^\x1f\x8b/,
+  zstd: /^(?:\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18)/,
+  bzip2: /^BZh[1-9](?:1AY&SY|\x17rE8P\x90)/,
+  xz: /^\xfd7zXZ\0/,
+  zip: /^PK(?:\x03\x04|\x05\x06|\x07\x08)/,
+  "7z": /^7z\xbc\xaf\x27\x1c/,
+  lz4: /^\x04\x22\x4d\x18/,
+  lzip: /^LZIP\x01/,
+  rar: /^Rar!\x1a\x07/,
+  ".Z": /^\x1f\x9d/,
+  // The oldest tar format has no magic, so the field of its checksum stands in.
+  tar: /^(?:.{257}ustar(?: {2})?\0|.{148}[ 0-7]{6}\0 )/s,
+};
+
+/** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */
+export const signatureBytes = 265;
+
+/** Names the archive or compression format of a file that begins with `start`; null for any other file. */
+export function formatOf(start: Uint8Array): string | null {
+  const text = String.fromCharCode(...start.subarray(0, signatureBytes));
+  return Object.entries(signatures).find(([, pattern]) => pattern.test(text))?.[0] ?? null;
+}
+
+/** Returns the compression of a file that begins with `start`; null for text. Throws for an unsupported format. */
+export function compressionOf(start: Uint8Array): "gzip" | "zstd" | null {
+  const format = formatOf(start);
+  if (format === null || format === "gzip" || (format === "zstd" && "createZstdDecompress" in zlib)) return format;
+  throw new Error(`it is a ${format} file, which this runtime cannot unpack; pass its contents, as text or with gzip`);
+}
+
+/** Yields the text of a file whose blocks are `first` and `rest`. Each block is valid until the next is requested. */
+export async function* decompressed(first: Uint8Array, rest: IterableIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const format = compressionOf(first);
+  if (format === null) {
+    yield first;
+    return yield* rest;
+  }
+  let isFirst = true;
+  for await (const block of contentOf(format, new CompressedBytes(first, rest))) {
+    const inner = isFirst ? formatOf(block) : null;
+    if (inner !== null) {
+      throw new Error(`it is a ${inner} file within a ${format} file; unpack it, and pass its contents`);
+    }
+    isFirst = false;
+    yield block;
+  }
+}
+
+async function* contentOf(format: "gzip" | "zstd", source: CompressedBytes): AsyncGenerator<Uint8Array> {
+  try {
+    if (format === "gzip") { while (source.beginsMember()) yield* inflated(source); }
+    else while (!source.isAtEnd()) yield* zstdFrameContent(source);
+  } catch (error) {
+    const reason = error instanceof Error ? error.message : String(error);
+    throw new Error(`it is a damaged ${format} file (${reason}); replace it with an intact copy`, { cause: error });
+  }
+}
+
+/** A reader over the bytes of a compressed file. */
+class CompressedBytes {
+  #block: Uint8Array;
+  readonly #rest: Iterator<Uint8Array>;
+
+  constructor(first: Uint8Array, rest: Iterator<Uint8Array>) {
+    this.#block = first;
+    this.#rest = rest;
+  }
+
+  /**
+   * Consumes the rest of the current block, or the next block if nothing is left. Returns an empty array at the end of
+   * the file.
+   */
+  some(): Uint8Array {
+    const block = this.#block.length > 0 ? this.#block : this.#rest.next().value ?? this.#block;
+    this.#block = empty;
+    return block;
+  }
+
+  /** Puts back the last `count` bytes of `taken`. */
+  putBack(taken: Uint8Array, count: number): void {
+    this.#block = taken.subarray(taken.length - count);
+  }
+
+  /** Consumes and returns `count` bytes. */
+  take(count: number): Uint8Array {
+    return Uint8Array.from({ length: count }, () => {
+      const block = this.some();
+      if (block[0] === undefined) throw new Error("unexpected end of file");
+      this.putBack(block, block.length - 1);
+      return block[0];
+    });
+  }
+
+  /** Whether all bytes have been consumed. */
+  isAtEnd(): boolean {
+    this.#block = this.some();
+    return this.#block.length === 0;
+  }
+
+  /** Consumes `count` bytes, and yields them in chunks that stay valid. */
+  *chunks(count: number): Generator<Uint8Array> {
+    for (let left = count; left > 0;) {
+      const block = this.some();
+      if (block.length === 0) throw new Error("unexpected end of file");
+      const chunk = block.slice(0, left);
+      this.putBack(block, block.length - chunk.length);
+      left -= chunk.length;
+      yield chunk;
+    }
+  }
+
+  /**
+   * Consumes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the
+   * magic bytes.
+   */
+  beginsMember(): boolean {
+    for (const expected of [0x1f, 0x8b]) {
+      const block = this.some();
+      if (block[0] !== expected) return false;
+      this.putBack(block, block.length - 1);
+    }
+    return true;
+  }
+}
+
+const empty = new Uint8Array(0);
+
+// A gzip file (RFC 1952) is a sequence of *members*. Each member has a header, deflated bytes, and an eight-byte
+// trailer with a checksum and the length. Like `gzip -d`, this code ignores trailing bytes that do not start a member.
+// It does not use `createGunzip`, which would fail on such bytes and lose the preceding text.
+
+/** Skips the rest of a member's header. */
+function skipHeader(source: CompressedBytes): void {
+  const [method, flags = 0] = source.take(8);
+  if (method !== 8) throw new Error("unknown compression method");
+  if ((flags & 4) !== 0) {
+    const [low = 0, high = 0] = source.take(2);
+    source.take(low + 256 * high);
+  }
+  // Skip the file name and the comment, each terminated by a zero byte.
+  for (const flag of [8, 16]) while ((flags & flag) !== 0 && source.take(1)[0] !== 0);
+  if ((flags & 2) !== 0) source.take(2);
+}
+
+/** Yields the decompressed content of a member whose magic bytes have been read. */
+async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
+  skipHeader(source);
+  const inflate = zlib.createInflateRaw({ chunkSize: inputBlockBytes });
+  const feeding = feed(inflate, source);
+  let checksum = 0;
+  let length = 0;
+  for await (const block of inflate) {
+    checksum = crc32(block, checksum);
+    length += block.length;
+    yield block;
+  }
+  await feeding;
+  const end = new DataView(source.take(8).buffer);
+  if (end.getUint32(0, true) !== checksum) throw new Error("incorrect data check");
+  if (end.getUint32(4, true) !== length % 2 ** 32) throw new Error("incorrect length check");
+}
+
+/** Feeds the decompressor until it reaches the end of the member, and puts back the unused bytes. */
+async function feed(inflate: zlib.InflateRaw, source: CompressedBytes): Promise<void> {
+  for (let given = 0; !inflate.destroyed;) {
+    // Copy the block, because the decompressor holds on to its input while the read buffer is reused.
+    const block = source.some().slice();
+    if (block.length === 0) break;
+    given += block.length;
+    await new Promise<void>((resolve) => inflate.write(block, () => resolve()));
+    if (inflate.bytesWritten === given) continue;
+    source.putBack(block, given - inflate.bytesWritten);
+    break;
+  }
+  inflate.end();
+}
+
+// A zstd file (RFC 8878, section 3.1) is a sequence of *frames*, each with a header and blocks. The runtime's
+// decompressor silently ignores what follows a frame, and accepts a truncated one. So this code finds the end of each
+// frame itself.
+
+const zstdMagic = 0xfd2fb528;
+
+function littleEndian(bytes: Uint8Array): number {
+  return bytes.reduceRight((sum, byte) => 256 * sum + byte, 0);
+}
+
+/** Returns the sizes of the header fields that follow a frame's descriptor byte, of which the content size is last. */
+function zstdHeaderOf(descriptor: number): { readonly otherBytes: number; readonly sizeBytes: number } {
+  const isSingleSegment = (descriptor & 0x20) !== 0;
+  const otherBytes = (isSingleSegment ? 0 : 1) + ((1 << (descriptor & 3)) >> 1);
+  return { otherBytes, sizeBytes: descriptor >> 6 === 0 ? Number(isSingleSegment) : 1 << (descriptor >> 6) };
+}
+
+/** Returns the uncompressed size that the first frame of a zstd file declares, to within 256 bytes; 0 if none. */
+export function zstdContentBytes(start: Uint8Array): number {
+  if (littleEndian(start.subarray(0, 4)) !== zstdMagic) return 0;
+  const { otherBytes, sizeBytes } = zstdHeaderOf(start[4] ?? 0);
+  return littleEndian(start.subarray(5 + otherBytes, 5 + otherBytes + sizeBytes));
+}
+
+/** Consumes one frame, and yields its decompressed content. */
+async function* zstdFrameContent(source: CompressedBytes): AsyncGenerator<Uint8Array> {
+  const magic = source.take(4);
+  const isSkippable = littleEndian(magic) >>> 4 === 0x184d2a5;
+  if (isSkippable) {
+    for (const _ of source.chunks(littleEndian(source.take(4))));
+    return;
+  }
+  if (littleEndian(magic) !== zstdMagic) throw new Error("a frame is followed by other data");
+  const decompressor = zlib.createZstdDecompress({ chunkSize: inputBlockBytes });
+  const frame = Readable.from(zstdFrameBytes(magic, source));
+  frame.on("error", (error) => decompressor.destroy(error));
+  yield* frame.pipe(decompressor);
+}
+
+function* zstdFrameBytes(magic: Uint8Array, source: CompressedBytes): Generator<Uint8Array> {
+  const [descriptor = 0] = source.take(1);
+  const { otherBytes, sizeBytes } = zstdHeaderOf(descriptor);
+  yield Uint8Array.of(...magic, descriptor, ...source.take(otherBytes + sizeBytes));
+  for (let isLast = false; !isLast;) {
+    const header = source.take(3);
+    const bits = littleEndian(header);
+    const isRunLength = (bits >> 1 & 3) === 1;
+    isLast = (bits & 1) === 1;
+    yield header;
+    yield* source.chunks(isRunLength ? 1 : bits >> 3);
+  }
+  const hasChecksum = (descriptor & 4) !== 0;
+  if (hasChecksum) yield source.take(4);
+}

@@ -1,0 +1,54 @@
+/**
+ * Reads input files, and decodes them with `raft/encoding/text.ts`. A file may be compressed. Invalid UTF-8 is replaced
+ * with U+FFFD and reported, so that one bad byte in a terabyte does not fail a job.
+ *
+ * @module
+ */
+import { decompressed } from "./compression.ts";
+import { accessHint, JobError } from "../errors.ts";
+import { inputBlockBytes } from "../limits.ts";
+import { readLines, readText, TextError } from "../../raft/encoding/text.ts";
+
+/** Reads a file's whole text. Calls `onInvalid` if it is not valid UTF-8. */
+export async function readFileText(path: string, onInvalid: () => void): Promise<string> {
+  try {
+    return await readText(blocksOf(path), { onInvalid });
+  } catch (error) {
+    throw unreadable(error);
+  }
+}
+
+/** Yields a file's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
+export async function* readFileLines(path: string, onInvalid: () => void): AsyncGenerator<readonly string[]> {
+  try {
+    yield* readLines(blocksOf(path), { onInvalid });
+  } catch (error) {
+    throw unreadable(error);
+  }
+}
+
+function unreadable(error: unknown): JobError {
+  const hint = error instanceof TextError ? "; if the file is too large, split it into lines and export mapLine" : "";
+  return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${hint}`, { cause: error });
+}
+
+/** Yields a file's content, decompressed if necessary. Each block is valid until the next one is requested. */
+async function* blocksOf(path: string): AsyncGenerator<Uint8Array> {
+  using file = Deno.openSync(path, { read: true });
+  const blocks = fileBlocks(file);
+  const first = blocks.next();
+  if (!first.done) yield* decompressed(first.value, blocks);
+}
+
+function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+function* fileBlocks(file: Deno.FsFile): Generator<Uint8Array> {
+  const buffer = new Uint8Array(inputBlockBytes);
+  for (;;) {
+    const count = file.readSync(buffer);
+    if (count === null) return;
+    if (count > 0) yield buffer.subarray(0, count);
+  }
+}

@@ -1,0 +1,365 @@
+/**
+ * Checks the arguments of public functions at run time, because JavaScript and `deno run` do not check types.
+ *
+ * An argument of the wrong type is rejected. An unknown option is rejected if ignoring it would change what the call
+ * does, as with a misspelled `prefix`. Any other unknown option causes only a warning, printed once, because programs
+ * often pass the same options object to different functions. Some other mistakes also cause only a warning: release 0.1
+ * accepted these mistakes, so programs that work correctly may contain them.
+ *
+ * Each option type has an {@link OptionsCheck} beside it. The check has a table that maps each option to its expected
+ * type, called its *kind*. If the table omits an option, the code does not compile. Checking a valid call costs one map
+ * lookup for each option passed.
+ *
+ * @module
+ */
+import { describeType } from "./encoding/fields.ts";
+import { quote } from "./encoding/truncate.ts";
+import type { TlsOptions } from "./platform/tls_files.ts";
+
+/** The kind of value that an option or argument takes. The ranges of values are checked where they are used. */
+export type Kind =
+  | keyof typeof kindNames
+  /** Anything passes here, because the function validates the value itself. */
+  | "unchecked"
+  /** One of these strings. */
+  | readonly string[]
+  /** Nested options. */
+  | OptionsCheck<unknown>
+  | TolerantKind;
+
+/**
+ * Wraps a kind so that some values of the wrong type cause a warning instead of an error. `tolerates` returns true for
+ * such a value. Use it for values that work in practice and that release 0.1 accepted.
+ */
+export class TolerantKind {
+  readonly kind: Kind;
+  readonly tolerates: (value: unknown) => boolean;
+
+  constructor(kind: Kind, tolerates: (value: unknown) => boolean = () => true) {
+    this.kind = kind;
+    this.tolerates = tolerates;
+  }
+}
+
+const booleanSpellings: ReadonlySet<unknown> = new Set([0, 1, "", "1", "true"]);
+
+/**
+ * A boolean that may come from an environment variable, so values such as "1" and "true" only cause a warning. The
+ * string "false" is rejected, because JavaScript would treat it as true.
+ */
+export const tolerantBoolean: Kind = new TolerantKind("boolean", (value) => booleanSpellings.has(value));
+
+/** A number that may come from an environment variable, so a string of digits only causes a warning. */
+export const tolerantNumber: Kind = new TolerantKind(
+  "number",
+  (value) => typeof value === "string" && /^\d+$/.test(value),
+);
+
+const kindNames = {
+  string: "a string",
+  number: "a number",
+  boolean: "true or false",
+  function: "a function",
+  object: "an object",
+  array: "an array",
+  strings: "an array of strings",
+  signal: "an AbortSignal",
+  tracer: "an OpenTelemetry tracer",
+} as const;
+
+type NamesOf<Options> = Options extends unknown ? keyof Options & string : never;
+
+/** The kind of every option of a type. */
+export type Kinds<Options> = Readonly<Record<NamesOf<Options>, Kind>>;
+
+/** Positional arguments by name, each with the kind that it must have. */
+export type Arguments = Readonly<Record<string, readonly [value: unknown, kind: Kind]>>;
+
+/** By default, an unknown option causes a warning and every option may be omitted. These rules make exceptions. */
+export interface OptionRules {
+  /** Options that must be given. */
+  readonly required?: readonly string[];
+  /**
+   * Unsupported options that cause an error instead of a warning. A misspelling of one of these names causes the error
+   * too. Maps each name to the advice for the error message.
+   */
+  readonly rejected?: Readonly<Record<string, string>>;
+  /** Unknown options that cause no warning, because callers commonly include them by spreading another object. */
+  readonly ignored?: readonly string[];
+  /**
+   * Returns true to turn the rejection of an unknown option into a warning, for example because the option is valid for
+   * a related function.
+   */
+  readonly tolerates?: (name: string, value: unknown, options: Readonly<Record<string, unknown>>) => boolean;
+  /**
+   * Whether to warn, instead of throwing, if the caller passes a number as the options object. A number arrives when
+   * the function is used as the callback of `Array.map`, which passes an index as the second argument.
+   */
+  readonly toleratesIndex?: boolean;
+}
+
+/**
+ * The property names of a `Platform`. Programs spread a whole platform into a client's options, although the client
+ * uses only some of these properties. The unused properties must not cause warnings.
+ */
+export const platformNames: readonly string[] = [
+  "clock",
+  "random",
+  "network",
+  "fileSystem",
+  "walLimits",
+  "version",
+  "heapLimitBytes",
+  "freeDescriptors",
+];
+
+/** A misspelling of one of these options is an error, because ignoring the option would change what the call does. */
+const essential = new Set([
+  ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
+  ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
+  ...["tls", "backups", "migrate", "migrations", "effects", "every", "shardCount", "hashTags"],
+]);
+
+const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
+
+/** For each option, the names that it has in other stores and libraries. These names count as misspellings. */
+const synonyms: Readonly<Record<string, readonly string[]>> = {
+  ttlMs: [...expiry, "ttlSeconds", "expirationTtl"],
+  leaseMs: expiry,
+  lease: ["leaseId"],
+  version: ["ifVersion", "expectedVersion", "versionstamp", "revision", "cas"],
+  absent: ["nx", "ifAbsent", "ifNotExists"],
+  compare: ["if", "when", "check", "condition", "comparisons"],
+  then: ["success", "ops", "operations", "writes", "mutations"],
+  else: ["failure", "otherwise"],
+  prefix: ["startsWith", "match", "pattern", "recursive"],
+  from: ["start", "gte", "gt", "after", "startAfter"],
+  to: ["end", "lt", "lte", "before", "rangeEnd"],
+  reverse: ["descending", "desc"],
+  fromIndex: ["from", "index", "since", "revision", "startRevision"],
+  idempotencyKey: ["idempotency"],
+  migrations: ["migration"],
+  tls: ["ssl"],
+  dataDir: ["dir", "data", "directory", "dataDirectory"],
+  directory: ["dir", "path"],
+  clusterName: ["cluster"],
+  shardCount: ["shards"],
+};
+
+/**
+ * The topics of the warnings printed so far. A *topic* is a key that deduplicates warnings. The set is bounded, because
+ * topics contain option names, which may come from a program's user input.
+ */
+const reported = new Set<string>();
+const maxWarnings = 256;
+
+/** Warns about a mistake, unless a warning with this topic has been printed before. */
+export function warnAbout(topic: string, message: string): void {
+  if (reported.size >= maxWarnings || reported.has(topic)) return;
+  reported.add(topic);
+  console.warn(`Balsa: ${message}`);
+}
+
+/** An unknown name that is longer than this is never treated as a misspelling of an option. */
+const maxNameLength = 64;
+
+/** Checks the arguments of a call. Functions with the same `Options` type can share one instance. */
+export class OptionsCheck<Options> {
+  readonly #toError: (message: string) => Error;
+  readonly #kinds: ReadonlyMap<string, Kind>;
+  readonly #required: readonly string[];
+  readonly #rejected: ReadonlyMap<string, string>;
+  readonly #ignored: ReadonlySet<string>;
+  readonly #rules: OptionRules;
+  /** Caches, for each unknown name, the option that the caller probably meant. The cache keeps repeated calls fast. */
+  readonly #meanings = new Map<string, string>();
+
+  /** `toError` creates the error that a caller gets. */
+  constructor(toError: (message: string) => Error, kinds: Kinds<Options>, rules: OptionRules = {}) {
+    this.#toError = toError;
+    this.#kinds = new Map(Object.entries<Kind>(kinds));
+    this.#required = rules.required ?? [];
+    this.#rejected = new Map(Object.entries(rules.rejected ?? {}));
+    this.#ignored = new Set(rules.ignored);
+    this.#rules = rules;
+  }
+
+  /** Throws unless the arguments are valid. `call` names the function, as in "put()". */
+  assert(call: string, options: unknown, positional?: Arguments): void {
+    const error = this.#errorOf(call, options, positional);
+    if (error !== null) throw error;
+  }
+
+  /** Like {@link assert}, for a function that has only positional arguments. */
+  assertArguments(call: string, positional: Arguments): void {
+    const problem = this.#argumentsProblem(call, positional);
+    if (problem !== null) throw this.#toError(`Cannot call ${call}: ${problem}`);
+  }
+
+  /**
+   * Like {@link assert}, but returns a rejected promise instead of throwing, and null for a valid call. Use it in a
+   * function that returns a promise but is not declared `async`.
+   */
+  rejection(call: string, options: unknown, positional?: Arguments): Promise<never> | null {
+    const error = this.#errorOf(call, options, positional);
+    return error === null ? null : Promise.reject(error);
+  }
+
+  #errorOf(call: string, options: unknown, positional: Arguments | undefined): Error | null {
+    const problem = (positional === undefined ? null : this.#argumentsProblem(call, positional)) ??
+      this.#optionsProblem(call, options, "");
+    return problem === null ? null : this.#toError(`Cannot call ${call}: ${problem}`);
+  }
+
+  #argumentsProblem(call: string, positional: Arguments): string | null {
+    for (const [name, [value, kind]] of Object.entries(positional)) {
+      const problem = this.#valueProblem(call, "", name, value, kind);
+      if (problem !== null) return problem;
+    }
+    return null;
+  }
+
+  /** `path` is "" for the options of the call, and "name." for nested options. */
+  #optionsProblem(call: string, options: unknown, path: string): string | null {
+    if (!isRecord(options)) {
+      if (typeof options === "number" && this.#rules.toleratesIndex) {
+        warnAbout("index", `${call} ignores a number in place of its options; give an object, as in { timeoutMs }`);
+        return null;
+      }
+      const names = [...this.#kinds.keys()].slice(0, 3).join(", ");
+      const what = path === "" ? "the options are" : `${path.slice(0, -1)} is`;
+      return `${what} ${describeValue(options)}; give an object, as in { ${names} }`;
+    }
+    for (const name in options) {
+      const value = options[name];
+      if (value === undefined || value === null) continue;
+      const kind = this.#kinds.get(name);
+      const problem = kind === undefined
+        ? this.#unknownProblem(call, options, path, name)
+        : this.#valueProblem(call, path, name, value, kind);
+      if (problem !== null) return problem;
+    }
+    for (const name of this.#required) {
+      if ((options[name] ?? null) === null) return `${path}${name} is missing; give it a value`;
+    }
+    return null;
+  }
+
+  #valueProblem(call: string, path: string, name: string, value: unknown, kind: Kind): string | null {
+    if (typeof kind === "string") {
+      if (kind === "unchecked" || hasKind(value, kind)) return null;
+      return `${path}${name} is ${describeValue(value)}; give ${kindNames[kind]}`;
+    }
+    if (kind instanceof OptionsCheck) return kind.#optionsProblem(call, value, `${path}${name}.`);
+    if (kind instanceof TolerantKind) {
+      const problem = this.#valueProblem(call, path, name, value, kind.kind);
+      if (problem === null || !kind.tolerates(value)) return problem;
+      warnAbout(`value of ${path}${name}`, `in ${call}, ${problem}`);
+      return null;
+    }
+    if (kind.includes(value as string)) return null;
+    const given = typeof value === "string" ? quote(value) : describeValue(value);
+    return `${path}${name} is ${given}; use one of ${kind.map(quote).join(", ")}`;
+  }
+
+  /** Returns why an unknown option is rejected. Otherwise warns about it, once, and returns null. */
+  #unknownProblem(call: string, options: Record<string, unknown>, path: string, name: string): string | null {
+    // Only Balsa itself sets `sinceMs`, when a call is one step of a longer call. The longer call has already checked
+    // the user's options.
+    if (this.#ignored.has(name) || options["sinceMs"] !== undefined) return null;
+    const meant = this.#meaningOf(name);
+    // If the caller has also set the option `meant`, then `name` is not a misspelling of that option.
+    const isMisspelled = this.#kinds.has(meant) && (options[meant] ?? null) === null;
+    const advice = isMisspelled ? `use ${quote(path + meant)}` : this.#rejected.get(meant);
+    const matters = isMisspelled ? essential.has(meant) : advice !== undefined && !this.#kinds.has(meant);
+    const shown = quote(path + name);
+    // An option set to `false` requests no behavior, so ignoring it is harmless.
+    if (matters && options[name] !== false && !this.#rules.tolerates?.(name, options[name], options)) {
+      return `the option ${shown} is unknown; ${advice}`;
+    }
+    // The topic omits the function's name. Otherwise one mistake would cause two warnings whenever a function passes
+    // its options on to another function.
+    const nextStep = isMisspelled || matters ? advice : "remove it";
+    warnAbout(matters ? `lost ${shown}` : shown, `${call} ignores the unknown option ${shown}; ${nextStep}`);
+    return null;
+  }
+
+  /**
+   * Returns the option that the caller probably meant by an unknown name, or "" if none is similar. The result is a
+   * valid option or one from {@link OptionRules.rejected}.
+   */
+  #meaningOf(name: string): string {
+    if (this.#rejected.has(name)) return name;
+    if (name.length > maxNameLength) return "";
+    let meant = this.#meanings.get(name);
+    if (meant !== undefined) return meant;
+    const given = normalized(name);
+    const candidates = [...this.#kinds.keys(), ...this.#rejected.keys()];
+    const spellings = (option: string): string[] => [option, ...synonyms[option] ?? []].map(normalized);
+    meant = candidates.find((option) => spellings(option).includes(given)) ??
+      candidates.find((option) => isTypo(given, normalized(option))) ?? "";
+    if (this.#meanings.size < maxWarnings) this.#meanings.set(name, meant);
+    return meant;
+  }
+}
+
+/** The kind of the option `tls`, which nodes and clients share. The paths are checked when the files are read. */
+export const tlsKind: Kind = new OptionsCheck<TlsOptions>(TypeError, {
+  cert: "unchecked",
+  key: "unchecked",
+  ca: "unchecked",
+}, { required: ["cert", "key", "ca"] });
+
+/** Whether a value can hold options. An array, an AbortSignal, a Map or a promise cannot. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  return value.constructor === Object || ["Object", "Module"].includes(tagOf(value));
+}
+
+function tagOf(value: object): string {
+  return Object.prototype.toString.call(value).slice("[object ".length, -1);
+}
+
+function hasKind(value: unknown, kind: keyof typeof kindNames): boolean {
+  switch (kind) {
+    case "object":
+      return isRecord(value);
+    case "array":
+      return Array.isArray(value);
+    case "strings":
+      return Array.isArray(value) && value.every((item) => typeof item === "string");
+    case "tracer":
+      return typeof Object(value).startSpan === "function";
+    case "signal":
+      // Not `instanceof`: a signal may come from a polyfill or another realm.
+      return typeof (value as Partial<AbortSignal> | undefined)?.addEventListener === "function";
+    default: {
+      const type: string = typeof value;
+      return type === kind;
+    }
+  }
+}
+
+function describeValue(value: unknown): string {
+  const isInstance = typeof value === "object" && value !== null && !Array.isArray(value) && !isRecord(value);
+  return isInstance ? `an instance of ${tagOf(value)}` : describeType(value);
+}
+
+/** Converts a name to lower case, and removes separators and a trailing "Ms" or plural "s". */
+function normalized(name: string): string {
+  return name.replace(/[-_]/g, "").toLowerCase().replace(/(?<=.{3})m?s$/, "");
+}
+
+/**
+ * Whether two names differ by one letter, or by two swapped letters. Short names often resemble each other by chance,
+ * so the rule is stricter for them. If `option` has 4 or 5 letters, only a swap counts as a typo. If it has fewer, the
+ * result is always false.
+ */
+function isTypo(given: string, option: string): boolean {
+  let start = 0;
+  while (start < given.length && given[start] === option[start]) start++;
+  const [a, b] = [given.slice(start), option.slice(start)];
+  const isSwap = a[0] === b[1] && a[1] === b[0] && a.slice(2) === b.slice(2);
+  if (option.length <= 5) return option.length > 3 && isSwap;
+  return isSwap || a.slice(1) === b.slice(1) || a.slice(1) === b || a === b.slice(1);
+}
