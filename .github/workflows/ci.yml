@@ -13,7 +13,22 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
-  ok:
+  checks:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: npx --yes deno@2.9.6 task check
+
+  quick-tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@v4
+      - run: bash .ci/quick
+
+  # This includes the quick tests, because the job above skips those that need other programs.
+  long-tests:
     runs-on: ubuntu-24.04
     # Debian, because Ubuntu has Chromium only as a snap. `--init` reaps the processes that tests kill.
     # The test on separate hosts creates namespaces and mounts.
@@ -25,9 +40,9 @@ jobs:
       - uses: actions/checkout@v4
       # The checkout belongs to the runner's user, and some tests call git.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      # .ci/quick clones it, for which Git checks the .git folder.
+      # To clone the checkout, Git checks the .git folder.
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE/.git"
-      - run: .ci/run
+      - run: .ci/run test:all
 
   # With the README's commands, and only what the runner already has.
   platforms:
