@@ -94,7 +94,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   await Promise.all(apps.map((app) => app.listens()));
   await moreTicks();
 
-  const addresses = settings.map((env) => env.BALSA_LISTEN);
+  const addresses = settings.map((env) => env.BALSA_LISTEN!);
   await using clerk = new Clerk(addresses);
   let roles: string[] = [];
   await until("a leader with two followers", async () => {
@@ -102,11 +102,11 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
     roles = all.map(({ role }) => role);
     return roles.toSorted().join() === "follower,follower,leader";
   });
-  const leader = apps[roles.indexOf("leader")];
+  const leader = apps[roles.indexOf("leader")]!;
   const others = apps.filter((app) => app !== leader);
-  const cookie = (await leader.fetch("/login/ada", { method: "POST" })).headers.getSetCookie()[0].split(";")[0];
+  const cookie = (await leader.fetch("/login/ada", { method: "POST" })).headers.getSetCookie()[0]!.split(";")[0]!;
   const requests = (apps: Program[], count: number) =>
-    Array.from({ length: count }, (_, at) => apps[at % apps.length].fetch("/api"));
+    Array.from({ length: count }, (_, at) => apps[at % apps.length]!.fetch("/api"));
 
   const before = await Promise.all(requests(apps, 6));
   const during = requests(others, 10);
@@ -117,7 +117,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   for (const app of others) assertEquals((await app.fetch("/me", { headers: { cookie } })).text, '"ada"');
   await moreTicks();
   assertEquals(ticks(), [...new Set(ticks())]);
-  assertEquals(await others[0].stop("SIGTERM"), 0);
+  assertEquals(await others[0]!.stop("SIGTERM"), 0);
 }
 
 Deno.test("the npm package works with test runners, frameworks and the libraries that it adapts", async (test) => {

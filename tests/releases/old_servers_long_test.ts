@@ -19,12 +19,12 @@ for (const release of [...plainOnly, "bc2362f2", "70b3e3f3"]) {
       const { KvServer, ShardController, ShardServer }: typeof current = await import(await unpackBundle(release, dir));
       using simulation = new Simulation({ seed: 1 });
       const node = (id: string, peers: Record<string, string>) => (
-        { id, peers, listen: peers[id], dataDir: "data", platform: simulation.process(id).start(), onEvent() {} }
+        { id, peers, listen: peers[id]!, dataDir: "data", platform: simulation.process(id).start(), onEvent() {} }
       );
       await simulation.run(async () => {
         const { network, clock, random } = simulation.process("client").start();
         const ports = { network, clock, random };
-        if (isSharded) await KvServer.start({ ...node("c", { c: controllers[0] }), clusterName: "shard-controller" });
+        if (isSharded) await KvServer.start({ ...node("c", { c: controllers[0]! }), clusterName: "shard-controller" });
         const servers = await Promise.all(
           names.map((id) =>
             isSharded
@@ -39,7 +39,7 @@ for (const release of [...plainOnly, "bc2362f2", "70b3e3f3"]) {
           : new current.Clerk(addresses, ports);
         const keys = [..."abcd"];
         await Promise.all(keys.map((key) => clerk.append(key, "1")));
-        simulation.network.disconnect(names[servers.findIndex((server) => server.status().role === "leader")]);
+        simulation.network.disconnect(names[servers.findIndex((server) => server.status().role === "leader")]!);
         const startedMs = simulation.nowMs;
         await Promise.all(keys.map((key) => clerk.append(key, "2")));
         assertLess(simulation.nowMs - startedMs, 1_500);

@@ -34,7 +34,7 @@ Deno.test("every node serves linearizable reads, even if confirming one takes lo
       const clerk = cluster.client("client", { timeoutMs: 20_000 }, [cluster.address(id)]);
       assertEquals(await clerk.get("ready"), "yes");
       const answer = await cluster.server(id)?.service.read({ kind: "get", key: "ready" }, { timeoutMs: 5_000 });
-      assertEquals(answer?.value, "yes");
+      assertEquals(answer && "value" in answer && answer.value, "yes");
     }
   });
 });

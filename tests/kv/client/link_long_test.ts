@@ -25,13 +25,13 @@ interface Store {
 /** `first` is the server that each channel of the client tries first. */
 async function startStore(simulation: Simulation, isSharded: boolean, first: "leader" | "follower"): Promise<Store> {
   const node = (id: string, peers: Record<string, string>) => (
-    { id, peers, listen: peers[id], dataDir: "data", platform: simulation.process(id).start(), onEvent() {} }
+    { id, peers, listen: peers[id]!, dataDir: "data", platform: simulation.process(id).start(), onEvent() {} }
   );
   const portsOf = (name: string) => {
     const { network, clock, random } = simulation.process(name).start();
     return { network, clock, random };
   };
-  if (isSharded) await KvServer.start({ ...node("c", { c: controllers[0] }), clusterName: "shard-controller" });
+  if (isSharded) await KvServer.start({ ...node("c", { c: controllers[0]! }), clusterName: "shard-controller" });
   const servers = await Promise.all(
     names.map((id) =>
       isSharded ? ShardServer.start({ ...node(id, peers), group: 1, controllers }) : KvServer.start(node(id, peers))
@@ -52,13 +52,13 @@ async function startStore(simulation: Simulation, isSharded: boolean, first: "le
   const network: Network = {
     listen: (address, accept) => real.listen(address, accept),
     connect(address, options) {
-      if (addresses.includes(address)) dials.push(names[addresses.indexOf(address)]);
+      if (addresses.includes(address)) dials.push(names[addresses.indexOf(address)]!);
       return real.connect(address, options);
     },
   };
   const random = { next: () => ((first === "leader" ? at : at + 1) % 3 + 0.5) / 3 };
-  const sessions = (): number => servers[at].status().sessions;
-  return { simulation, clerk: connect({ network, clock, random }), other, leader: names[at], dials, sessions };
+  const sessions = (): number => servers[at]!.status().sessions;
+  return { simulation, clerk: connect({ network, clock, random }), other, leader: names[at]!, dials, sessions };
 }
 
 function testBoth(name: string, first: "leader" | "follower", test: (store: Store) => Promise<void>): void {
@@ -145,7 +145,7 @@ testBoth("a reply that is still arriving is kept, and so are those behind it", "
 
 testBoth("a silent server delays the first call by one stagger, and is dialled once", "follower", async (store) => {
   const { simulation, leader, dials } = store;
-  silence(simulation, names[(names.indexOf(leader) + 1) % 3]);
+  silence(simulation, names[(names.indexOf(leader) + 1) % 3]!);
   assertLess(await appendToAll(store), 2 * addressStaggerMs);
   assertEquals(dials.toSorted(), names);
 });

@@ -90,7 +90,7 @@ Deno.test("KV Connect over HTTP: every path works, and the second one causes the
   for (const [path, count] of [["/staging", 0], ["/staging/", 0], ["/production", 1], ["/", 1]] as const) {
     assertEquals([(await handle(post(path, { supportedVersions: [3] }))).status, warnings.lines.length], [200, count]);
   }
-  assert(warnings.lines[0].includes('"/staging" and "/production"'));
+  assert(warnings.lines[0]?.includes('"/staging" and "/production"'));
 });
 
 Deno.test("KV Connect: a versionstamp beyond the range of versions becomes a check that fails", () => {

@@ -9,6 +9,7 @@ import { execute } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Value } from "../../../kv/values.ts";
+import { currentVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
 /** Runs a transaction without leases. */
@@ -20,6 +21,7 @@ function transactOn(store: Store, transaction: Transaction): Outcome {
     locks: new LockTable(),
     table: new ConnectTable(),
     idempotency: new IdempotencyTable(),
+    cluster: { clusterVersion: () => currentVersion, quotaBytes: () => Infinity },
   };
   return execute(state, transaction, { sequence: 1, clusterTimeMs: 0 });
 }

@@ -51,7 +51,7 @@ Deno.test("events and metrics show the start, the progress and the end of a catc
   await duringTransfer(async ({ cluster, leader, events }) => {
     const server = cluster.server(leader);
     const metric = (name: string): number =>
-      Number(new RegExp(`^${name}\\S* (\\d+)$`, "m").exec(prometheusText(server.service.metrics.read()))?.[1]);
+      Number(new RegExp(`^${name}\\S* (\\d+)$`, "m").exec(prometheusText(server.service.metrics!.read()))?.[1]);
     const { snapshotBytes } = server.status();
     const remainingBytes = metric("balsa_member_snapshot_remaining_bytes");
     assert(remainingBytes > snapshotBytes / 2 && remainingBytes < snapshotBytes, `${remainingBytes} bytes remain`);

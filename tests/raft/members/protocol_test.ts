@@ -71,6 +71,8 @@ const requests: Samples<MemberRequest> = {
   report: [[{ kind: "report" }, [7]]],
   entries: [[{ kind: "entries", term: 4, first: 5, last: 2 ** 52 }, [8, 4, 5, 2 ** 52]]],
   time: [[{ kind: "time" }, [9]]],
+  upgrade: [[{ kind: "upgrade", version: 9 }, [10, 9]]],
+  delay: [[{ kind: "delay" }, [11]]],
 };
 
 const answers: Samples<MemberReply> = {
@@ -107,6 +109,10 @@ const answers: Samples<MemberReply> = {
     [{ kind: "entries", entries: [] }, [8, []]],
   ],
   time: [[{ kind: "time", wallMs: 1_767_225_600_000 }, [9, 1_767_225_600_000]]],
+  delay: [
+    [{ kind: "delay", isManual: false, remainingMs: 500 }, [10, false, 500]],
+    [{ kind: "delay", isManual: true, remainingMs: null }, [10, true, null]],
+  ],
 };
 
 /** One direction of the protocol: requests or replies. */
@@ -120,6 +126,13 @@ interface Half<Message> {
 }
 
 function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): void {
+  Deno.test(`member protocol: all ${name} have a sample`, () => {
+    for (let code = 0; code < 256; code++) {
+      if (samples.some(([, fields]) => fields[0] === code)) continue;
+      assertThrows(() => decode(itemOf([code])), CborError, `${code} is unknown`, `code ${code} has no sample`);
+    }
+  });
+
   Deno.test(`member protocol: ${name} round-trip, and their bytes match the format`, () => {
     for (const [message, fields] of samples) {
       const frame = encode(message);

@@ -293,7 +293,7 @@ Deno.test("an unanswered read is retried with a new context, and a reply to the 
   for (const context of [first, second]) bench.deliver({ ...leader, type: "ReadIndexReply", context, index: 1 });
   await settle();
   assertEquals([outcomes, later], [[{ kind: "ready", index: 1 }], []]);
-  bench.deliver({ ...leader, type: "ReadIndexReply", context: contexts()[2], index: 1 });
+  bench.deliver({ ...leader, type: "ReadIndexReply", context: contexts()[2]!, index: 1 });
   await settle();
   assertEquals(later, [{ kind: "ready", index: 1 }]);
 });

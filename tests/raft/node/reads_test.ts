@@ -42,7 +42,7 @@ Deno.test("a reply answers its own round and earlier ones, even after a retry, b
   assertEquals(contexts.length, 2);
   start(200);
   start(210, "c");
-  const [first, , retry, last] = contexts;
+  const [first = NaN, , retry = NaN, last = NaN] = contexts;
   assertEquals([reply(last + 1), reply(first - 1)], [[], []], "contexts of another process");
   assertEquals([reply(first), reply(retry), reply(retry), reply(last)], [["a"], ["b"], [], ["c"]]);
 });

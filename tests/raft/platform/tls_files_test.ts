@@ -68,6 +68,6 @@ test("TLS files: a failed load is retried, and until then the expiry is that of 
 test("TLS files: clients with the same files share one TLS context, and others do not", async () => {
   const certificates = await TestCertificates.make();
   const [first, second, other] = ["client", "client", "node"].map((name) => new TlsFiles(certificates.of(name)));
-  const contexts = [first, first, second, other].map((files) => files.contents.secureContext);
+  const contexts = [first, first, second, other].map((files) => files!.contents.secureContext);
   assertEquals(contexts.map((context) => context === contexts[0]), [true, true, true, false]);
 });

@@ -278,7 +278,7 @@ async function clientHello(): Promise<Uint8Array> {
   await until(() => socket.written.length > 0);
   dial.abort();
   await assertRejects(() => connecting);
-  return Uint8Array.from(socket.written[0]);
+  return Uint8Array.from(socket.written[0]!);
 }
 
 Deno.test("tls: a process starts four dials in a turn of the event loop, in order, and skips aborted ones", async () => {

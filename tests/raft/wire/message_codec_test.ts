@@ -17,7 +17,11 @@ Deno.test("message codec: every message survives a round trip", () => {
 });
 
 Deno.test("message codec: the sample messages cover every message type", () => {
-  assertEquals(new Set(sampleMessages.map(([message]) => message.type)).size, 13);
+  for (let code = 0; code < 256; code++) {
+    if (sampleMessages.some(([, fields]) => fields[0] === code)) continue;
+    if (code < 128) refuse([code, "n1", "n2", 7], `message type ${code} is unknown`);
+    else assertEquals(decodeMessage(itemOf([code, "n1", "n2", 7])), null, `code ${code} has no sample`);
+  }
 });
 
 Deno.test("message codec: the bytes match the documented format", () => {

@@ -12,14 +12,18 @@ import { LocalCluster } from "../../../shell/process/local_cluster.ts";
  */
 function takeNextChosenPort() {
   const listen = Deno.listen;
-  const taken = { address: "", listener: null, [Symbol.dispose]: () => taken.listener?.close() };
-  Deno.listen = (options) => {
+  const taken = {
+    address: "",
+    listener: null as Deno.Listener | null,
+    [Symbol.dispose]: (): void => taken.listener?.close(),
+  };
+  Deno.listen = ((options: Deno.TcpListenOptions) => {
     const listener = listen(options);
     Deno.listen = listen;
     taken.address = `127.0.0.1:${listener.addr.port}`;
     queueMicrotask(() => taken.listener = listen(options));
     return listener;
-  };
+  }) as typeof listen;
   return taken;
 }
 
@@ -40,7 +44,7 @@ Deno.test("a local cluster starts on other ports", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
     using taken = takeNextChosenPort();
-    await using cluster = await LocalCluster.start({ dataDir, firstPort: 0 });
+    await using cluster = await LocalCluster.start({ dataDir, firstPort: 0, onLost() {} });
     assert(taken.listener !== null && cluster.children.every(({ settings }) => settings.listen !== taken.address));
   } finally {
     await Deno.remove(dataDir, { recursive: true });

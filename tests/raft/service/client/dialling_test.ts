@@ -94,7 +94,7 @@ Deno.test("service client: once an attempt has reached a server, its other attem
     const cluster = new LineCluster(simulation);
     await cluster.startAll();
     const { network } = cluster.platform();
-    const [attempts, handshakes]: string[][] = [[], []];
+    const [attempts, handshakes]: [string[], string[]] = [[], []];
     const slow: Network = {
       listen: (address, accept) => network.listen(address, accept),
       async connect(address, options) {
