@@ -12,7 +12,8 @@
  *   they see that the change is outdated. And an older program never runs on the migrated state, because a leader
  *   checks the state's version before it runs commands on a new speculative copy.
  * - A leader whose program is older than the state, or whose migration fails, runs no command, timer or effect. It
- *   refuses calls, which the clients then retry, and transfers leadership to a member that can serve (`replicate/scheduler.ts`).
+ *   refuses calls, which the clients then retry, and transfers leadership to a member that can serve
+ *   (`replicate/scheduler.ts`).
  * - The stored state may lack a top-level field of `state()`. Such a field is *filled in* (set to its initial value)
  *   before any command runs, unless a command has deleted it. To distinguish a deleted field from a new one, each such
  *   deletion is recorded in the system area (`system_area.ts`), in the same log entry.
