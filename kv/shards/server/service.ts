@@ -287,10 +287,13 @@ export class GroupService {
 
   /** Returns the refusal for a shard that is not served here, with a hint if its former owner may still serve it. */
   #elsewhere(shard: number, client?: Client): Elsewhere {
-    const { number, state: { gaining, configuration } } = this.#options.machine;
+    const { number, group: ownGroup, state: { serving, gaining, configuration } } = this.#options.machine;
     const refusal = { kind: "elsewhere", number } as const;
+    if (configuration === null || (client?.version ?? 0) < gradualMovesSince) return refusal;
+    // This group has yet to open. A watch that left now would miss the changes until the shard moves.
+    if (serving.has(shard) && configuration.shards[shard] !== ownGroup) return { ...refusal, group: ownGroup };
     const incoming = gaining.get(shard);
-    if (configuration === null || incoming?.bytes !== 0 || (client?.version ?? 0) < gradualMovesSince) return refusal;
+    if (incoming?.bytes !== 0) return refusal;
     const { group } = incoming.source;
     return group === backupGroup || isGivenUp(configuration, group) ? refusal : { ...refusal, group };
   }
