@@ -115,6 +115,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   const replies = [...before, ...await Promise.all([...during, ...requests(others, 14)])];
   assertEquals(replies.map(({ status }) => status).sort(), [...Array(20).fill(200), ...Array(10).fill(429)]);
   for (const app of others) assertEquals((await app.fetch("/me", { headers: { cookie } })).text, '"ada"');
+  stack.use(await others[0].connect());
   await moreTicks();
   assertEquals(ticks(), [...new Set(ticks())]);
   assertEquals(await others[0]!.stop("SIGTERM"), 0);
@@ -159,6 +160,7 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
     await test.step(`the guide's ${command.at(-1)} serves, and exits on SIGTERM`, async () => {
       await using app = new Program(command, cwd, instances(1)[0]);
       await app.listens();
+      using _unused = await app.connect();
       assertEquals((await app.fetch("/")).text, '{"visits":1}');
       assertEquals(await app.stop("SIGTERM"), 0);
     });

@@ -30,10 +30,14 @@ export class Program implements AsyncDisposable {
     return this.output;
   }
 
+  /** Opens a connection without sending a request, as browsers do. It must not prevent the program's exit. */
+  connect(): Promise<Deno.Conn> {
+    return Deno.connect({ hostname: "127.0.0.1", port: this.#port });
+  }
+
   /** Waits until the port accepts connections. */
   listens(): Promise<void> {
-    const accepts = () =>
-      Deno.connect({ hostname: "127.0.0.1", port: this.#port }).then((socket) => (socket.close(), true), () => false);
+    const accepts = () => this.connect().then((socket) => (socket.close(), true), () => false);
     return until("the web server", accepts, { intervalMs: 50, details: () => this.output });
   }
 
