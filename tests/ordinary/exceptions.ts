@@ -45,6 +45,12 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
+    cells: /^import\/distant\//,
+    checks: /^release p99 increment$/,
+    factor: 1.05,
+    reason: "With distant nodes, that window costs a round trip: 1,280 ms with 0.3.0, and 1,035 ms with 0.2.0.",
+  },
+  {
     cells: /^import\/narrow-peers\/HTTP\//,
     checks: /^release p99 get$/,
     factor: 1.1,
