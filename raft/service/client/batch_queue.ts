@@ -10,6 +10,8 @@ import { clientLimits } from "./options.ts";
 
 /** How many buffers are kept for later batches. */
 const maxWriters = 16;
+/** The same under overload, when batches are shed by the dozen, and as many new ones follow. */
+const maxWritersWithBacklog = 256;
 
 /** Batches that are not in flight. */
 export class BatchQueue {
@@ -74,7 +76,9 @@ export class BatchQueue {
 
   /** Reuses the buffer of a completed batch. */
   recycle({ writer }: Batch): void {
-    if (this.#writers.length >= maxWriters || writer.length > 2 * clientLimits.bytesPerBatch) return;
+    const maxCount = this.has("writes") ? maxWritersWithBacklog : maxWriters;
+    if (this.#writers.length > maxCount) this.#writers.length = maxCount;
+    if (this.#writers.length === maxCount || writer.length > 2 * clientLimits.bytesPerBatch) return;
     writer.reset();
     this.#writers.push(writer);
   }
