@@ -60,7 +60,7 @@ networkContract("network", () => ({
 // These tests compare with V8's serialization format, which Bun does not use.
 if (process.versions["bun"] === undefined) {
   await import("../kv/connect/handler_test.ts");
-  await import("../kv/connect/mutations_test.ts");
+  await import("../kv/state/open_kv/mutations_test.ts");
   await import("../kv/state/open_kv/table_test.ts");
 }
 

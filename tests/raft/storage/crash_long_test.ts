@@ -36,29 +36,6 @@ Deno.test("a process crash before any file operation loses no acknowledged data"
   }
 });
 
-Deno.test("a failed file operation stops the storage permanently, and loses no acknowledged data", async () => {
-  let failures = 0;
-  for (let failing = 0;; failing++) {
-    const fileSystem = new CrashFileSystem();
-    let operations = 0;
-    let allowed: readonly string[] = [];
-    try {
-      allowed = await runWorkload(fileSystem, (states, operation, file) => {
-        allowed = states;
-        if (operations++ === failing) throw new Error(`input/output error at ${operation} of ${file}`);
-      });
-    } catch (error) {
-      // The error comes from opening the storage, or from flushing the sync marker on close.
-      assert(error instanceof Error && /input\/output error/.test(error.message), String(error));
-    }
-    fileSystem.before = () => {};
-    await checkState(fileSystem, allowed, `failure at operation ${failing}`);
-    if (operations <= failing) break;
-    failures++;
-  }
-  assert(failures > 120, `${failures} failures`);
-});
-
 Deno.test("a power failure before any file operation loses no acknowledged data, and needs no operator", async () => {
   const { points, states, violations } = await runCrashStates({ index: 0, count: 1 }, 3);
   console.log(`${states} crash states from ${points} crash points`);

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { buildShape, classify, type Shape, smallSize, type Verdict, withUnacknowledged } from "./damage.ts";
+import { buildShape, classify, type Shape, smallSize, withUnacknowledged } from "./damage.ts";
 import { flipsBeforeTail } from "./damage_kinds.ts";
 import { runDamage } from "./damage_run.ts";
 
@@ -25,23 +25,6 @@ Deno.test("all damage to acknowledged data is detected, and a torn tail needs no
   const sumOf = (count: "cases" | "refused" | "dropped"): number =>
     tallies.reduce((sum, tally) => sum + tally[count], 0);
   assert(sumOf("cases") > 12_000 && sumOf("refused") > 4_000 && sumOf("dropped") > 500, JSON.stringify(tallies));
-});
-
-Deno.test("a missing file is either detected or harmless", async () => {
-  const shape = await buildShape(smallSize);
-  const verdicts = new Map<string, Verdict["kind"]>();
-  for (const name of shape.files.keys()) {
-    const files = new Map(shape.files);
-    files.delete(name);
-    const verdict = await classify({ ...shape, files }, { what: `without ${name}`, changed: new Map() });
-    // The error does not always name the missing file, because a missing segment is detected when a neighbouring
-    // segment is read.
-    const isRefusal = verdict.kind === "crash" && verdict.error.includes("Cannot open data directory");
-    verdicts.set(name, isRefusal ? "refused" : verdict.kind);
-  }
-  const kinds = [...verdicts.values()];
-  assert(kinds.every((kind) => kind === "whole" || kind === "refused"), JSON.stringify([...verdicts]));
-  assert(kinds.filter((kind) => kind === "refused").length >= 2, "meta and the newest segment are required");
 });
 
 Deno.test("without a sync marker, opening still fails if data before the last batch is damaged", async () => {

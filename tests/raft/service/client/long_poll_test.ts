@@ -116,3 +116,21 @@ Deno.test("long poll: fails when it is aborted or its client is closed", async (
     assertEquals((await assertRejects(() => client.wait("a", { waitMs: 0 }), CallError)).reason, "closed");
   });
 });
+
+Deno.test("long poll: full nodes are each tried once, and it fails only if no reachable node holds it", async () => {
+  await withNodes(async (client, cluster) => {
+    await client.execute("first");
+    const refusals: string[] = [];
+    const fill = (id: string) => cluster.machines.get(id)!.waiting.wait = () => (refusals.push(id), false);
+    const [free = "", ...full] = cluster.ids.toSorted((a, b) => +(a === cluster.leader()) - +(b === cluster.leader()));
+    full.forEach(fill);
+    assertEquals(await client.wait("nothing", { waitMs: 8_000 }), "0");
+    fill(free);
+    refusals.length = 0;
+    const refused = () => assertRejects(() => client.wait("nothing", { waitMs: 8_000 }), CallError, "too many queries");
+    await refused();
+    assertEquals(refusals.toSorted(), cluster.ids);
+    cluster.kill(free);
+    await refused();
+  });
+});

@@ -1,7 +1,7 @@
 /** Calls that are sent in one batch have the same results as if they were sent individually. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { ClerkError } from "../../../kv/client/errors.ts";
-import { FakeCluster, operationsIn, type Seen } from "../fake_cluster.ts";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import { FakeCluster, operationsIn, type Seen } from "../../../kv/fake_cluster.ts";
 
 /**
  * Returns the first serial number and the keys of each received batch. The key is null if a command was cancelled or

@@ -1,7 +1,7 @@
 /** Tests a client that can reach only one node, for example through a forwarded port. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
 
 Deno.test("a client that cannot reach the leader gets an error with the leader's address; stale reads still work", async () => {
   using simulation = new Simulation({ seed: 1 });

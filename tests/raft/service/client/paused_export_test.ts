@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
-import { ClerkError } from "../../../kv/mod.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { ClerkError } from "../../../../kv/mod.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
 
 Deno.test("Clerk.snapshot: a reader that pauses too long gets that reason, even if its connection has timed out", async () => {
   using simulation = new Simulation({ seed: 1 });

@@ -1,8 +1,8 @@
 /** Clients whose addresses are malformed, or belong to an HTTP server. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { Clerk, ClerkError, KvServer, MembersClient, MembersError, ShardClerk } from "../../../mod.ts";
-import { captureWarnings } from "../../support/warnings.ts";
-import { inWorld } from "../shards/in_world.ts";
+import { Clerk, ClerkError, KvServer, MembersClient, MembersError, ShardClerk } from "../../../../mod.ts";
+import { captureWarnings } from "../../../support/warnings.ts";
+import { inWorld } from "../../../kv/shards/in_world.ts";
 
 const single = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
 

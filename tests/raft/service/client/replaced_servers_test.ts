@@ -1,8 +1,8 @@
 /** A Clerk keeps working when its servers are replaced by new servers at other addresses. */
 import { assert, assertEquals } from "@std/assert";
-import { RollingReplacement } from "../../support/rolling_replacement.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
+import { RollingReplacement } from "../../../support/rolling_replacement.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
 
 Deno.test("a Clerk keeps working after all its servers were replaced, one after the other", async () => {
   const cluster = new KvCluster(new Simulation({ seed: 1 }));

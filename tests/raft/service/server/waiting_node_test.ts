@@ -1,7 +1,7 @@
 /** A node that has not joined a cluster yet rejects every call and explains why. */
 import { assertRejects } from "@std/assert";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
 
 Deno.test("a node that is waiting to bootstrap rejects every read and write, and says what it is waiting for", async () => {
   using simulation = new Simulation({ seed: 1 });

@@ -4,10 +4,10 @@
  * unrelated stores.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { ClerkError } from "../../../kv/client/errors.ts";
-import { BackupError } from "../../../raft/admin/backup.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { Stage } from "../../simulation/shards/replaced_stores.ts";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import { BackupError } from "../../../../raft/admin/backup.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { Stage } from "../../../simulation/shards/replaced_stores.ts";
 
 async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });

@@ -11,8 +11,8 @@ import {
   replicate,
   type Token,
   TokensClient,
-} from "../../../mod.ts";
-import { InProcessCluster } from "../../support/in_process_cluster.ts";
+} from "../../../../mod.ts";
+import { InProcessCluster } from "../../../support/in_process_cluster.ts";
 
 const platform = new MemoryPlatform();
 const { network, clock } = platform;

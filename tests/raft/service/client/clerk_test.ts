@@ -1,12 +1,12 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import type { Clerk } from "../../../kv/client/clerk.ts";
-import { ClerkError } from "../../../kv/client/errors.ts";
-import type { ClientWaiting } from "../../../raft/service/client/options.ts";
-import { maxOutstanding } from "../../../raft/service/session_table.ts";
-import { settle } from "../../support/manual_clock.ts";
-import { assertCode } from "../assert_code.ts";
-import { type Action, FakeCluster, serialIn } from "../fake_cluster.ts";
-import { seededRandom } from "../../support/seeded_random.ts";
+import type { Clerk } from "../../../../kv/client/clerk.ts";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import type { ClientWaiting } from "../../../../raft/service/client/options.ts";
+import { maxOutstanding } from "../../../../raft/service/session_table.ts";
+import { settle } from "../../../support/manual_clock.ts";
+import { assertCode } from "../../../kv/assert_code.ts";
+import { type Action, FakeCluster, serialIn } from "../../../kv/fake_cluster.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
 
 const notLeader = (address: string | null): Action => ({
   kind: "refuse",

@@ -3,8 +3,8 @@
  * yet.
  */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { Clerk, ClerkError, KvServer } from "../../../kv/mod.ts";
-import { MemoryPlatform } from "../../../raft/mod.ts";
+import { Clerk, ClerkError, KvServer } from "../../../../kv/mod.ts";
+import { MemoryPlatform } from "../../../../raft/mod.ts";
 
 const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
 const stale = { consistency: "stale" } as const;

@@ -10,9 +10,9 @@ import {
   replicate,
   ShardClerk,
   type Tracer,
-} from "../../../mod.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
-import { inWorld } from "../shards/in_world.ts";
+} from "../../../../mod.ts";
+import { sleep } from "../../../../raft/ports/clock.ts";
+import { inWorld } from "../../../kv/shards/in_world.ts";
 
 /** Records each span when it ends. */
 function recorder(): Tracer & { spans: Record<string, unknown>[] } {
@@ -136,7 +136,7 @@ Deno.test("something else than a tracer is rejected", () => {
 });
 
 Deno.test("instanceof accepts the errors of a second copy, but not those of a parent class", async () => {
-  const copy = await import(`${import.meta.resolve("../../../kv/client/errors.ts")}?copy`);
+  const copy = await import(`${import.meta.resolve("../../../../kv/client/errors.ts")}?copy`);
   class Own extends ClerkError {}
   const classesOf = (value: unknown) => [ClerkError, CompactedError, Own].map((one) => value instanceof one);
   assert(copy.ClerkError !== ClerkError);

@@ -10,12 +10,12 @@ import {
   ShardController,
   ShardServer,
   TokensClient,
-} from "../../../mod.ts";
-import { pastKeysIn } from "../../../kv/internal.ts";
-import { fetchView } from "../../../raft/service/client/view_fetch.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { KvCluster } from "../../support/simulated_cluster.ts";
-import { freePorts } from "../../support/free_ports.ts";
+} from "../../../../mod.ts";
+import { pastKeysIn } from "../../../../kv/internal.ts";
+import { fetchView } from "../../../../raft/service/client/view_fetch.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { freePorts } from "../../../support/free_ports.ts";
 
 function recorder() {
   const lines: string[] = [];

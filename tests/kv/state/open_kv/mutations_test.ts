@@ -1,7 +1,7 @@
 import { assertEquals } from "@std/assert";
-import { decodeV8Number, encodeV8Number, mutate } from "../../../kv/state/open_kv/table.ts";
+import { decodeV8Number, encodeV8Number, mutate } from "../../../../kv/state/open_kv/table.ts";
 import { deserialize, serialize } from "node:v8";
-import { bytesOf, mutation, u64, v8 } from "./store.ts";
+import { bytesOf, mutation, u64, v8 } from "../../connect/store.ts";
 
 const numbers = [
   0,

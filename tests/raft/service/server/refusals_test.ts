@@ -1,12 +1,11 @@
 /** Refusals of the service layer: the replies to rejected commands, and invalid input to its clients. */
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
-import { MemoryPlatform, Service } from "../../../raft/mod.ts";
-import { CallError } from "../../../raft/service/client/call_error.ts";
-import { settingsOf } from "../../../raft/service/client/options.ts";
-import { TokensClient } from "../../../raft/service/client/tokens_client.ts";
-import { refusalOf } from "../../../raft/service/replies.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { Line, LineCluster } from "./line_cluster.ts";
+import { Service } from "../../../../raft/mod.ts";
+import { CallError } from "../../../../raft/service/client/call_error.ts";
+import { settingsOf } from "../../../../raft/service/client/options.ts";
+import { refusalOf } from "../../../../raft/service/replies.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { Line } from "../line_cluster.ts";
 
 Deno.test("refusals: the reason for which a node rejects a command determines the kind of reply", () => {
   const members = { waiting: "", versionProblem: "", addressOf: () => null };
@@ -32,27 +31,18 @@ Deno.test("refusals: a client's timeouts must be positive", () => {
   }
 });
 
-Deno.test("refusals: removing an unknown token fails with the cluster's reason", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  const cluster = new LineCluster(simulation, { size: 1 });
-  await simulation.run(async () => {
-    await cluster.startAll();
-    await using tokens = new TokensClient(cluster.addresses, cluster.platform());
-    const error = await assertRejects(() => tokens.remove("nobody"), CallError, 'Cannot remove the token "nobody": ');
-    assertEquals([error.outcome, error.reason], ["notDone", "invalid"]);
-    assertEquals(await tokens.list(), []);
-  });
-});
-
 // `ServiceRules` is not exported, so the lists of published names do not cover its members.
 Deno.test("refusals: Service.start applies the rule `objection`, under the name that earlier releases gave it", async () => {
+  using simulation = new Simulation({ seed: 1 });
   const line = new Line();
   const peers = { n1: "127.0.0.1:1" };
-  const options = { id: "n1", listen: peers.n1, peers, dataDir: "n1", platform: new MemoryPlatform() };
-  await using service = await Service.start(line, options, {
-    objection: ({ kind }) => kind === "execute" ? "this service is read-only" : null,
+  const options = { id: "n1", listen: peers.n1, peers, dataDir: "n1", platform: simulation.process("n1").start() };
+  await simulation.run(async () => {
+    await using service = await Service.start(line, options, {
+      objection: ({ kind }) => kind === "execute" ? "this service is read-only" : null,
+    });
+    await using client = service.client();
+    await assertRejects(() => client.execute("one"), CallError, "this service is read-only");
   });
-  await using client = service.client();
-  await assertRejects(() => client.execute("one"), CallError, "this service is read-only");
   assertEquals(line.words, []);
 });

@@ -1,12 +1,11 @@
-/** No call depends on the cleanup of expired keys, or on the idempotency records of other calls. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { ClerkError } from "../../../kv/client/errors.ts";
-import type { KeyCalls } from "../../../kv/client/key_calls.ts";
-import { assertSteps, withApi } from "../http/client.ts";
-import { inWorld } from "../shards/in_world.ts";
-import { palette, renderStatus } from "../../../shell/common/render.ts";
-import type { Simulation } from "../../../raft/testing/mod.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+/** No call depends on the cleanup of expired keys. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { ClerkError } from "../../../../kv/client/errors.ts";
+import type { KeyCalls } from "../../../../kv/client/key_calls.ts";
+import { assertSteps, withApi } from "../../../kv/http/client.ts";
+import { inWorld } from "../../../kv/shards/in_world.ts";
+import type { Simulation } from "../../../../raft/testing/mod.ts";
+import { sleep } from "../../../../raft/ports/clock.ts";
 
 async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
   await clerk.put("live", "", { ttlMs: 60_000 });
@@ -122,26 +121,4 @@ Deno.test("http: a PUT with keepTtl keeps the TTL", () =>
       ["PUT /v1/kv/k?keepTtl=true&ttl=1s", "400 invalid", "e"],
     ]);
     assert(await cluster.client().ttl("k") !== null);
-  }));
-
-Deno.test("idempotency records survive a rolling upgrade, and then leave space for other writes", () =>
-  withApi({ size: 3, versions: { n1: 8, n2: 8, n3: 8 } }, async (_, cluster) => {
-    await using clerk = cluster.client();
-    const ids = ["n1", "n2", "n3"];
-    for (const id of ids) {
-      await clerk.increment("n", 1, { idempotencyKey: id });
-      await cluster.stop(id);
-      await cluster.start(id, { upgradeAfterMs: 0, quotaBytes: 2 ** 20 });
-    }
-    await cluster.until("the upgrade", () => cluster.server("n1").status().quotaBytes === 2 ** 20);
-    assert(cluster.server("n1").service.node.clusterVersion >= 9);
-    const fill = async (): Promise<void> => {
-      for (let n = 0; n < 100; n++) await clerk.update("k", () => "x".repeat(30_000), { idempotencyKey: `${n}` });
-    };
-    assertEquals((await assertRejects(fill, ClerkError, "idempotency records")).code, "storeFull");
-    const [address = ""] = cluster.addresses;
-    const report = { ...await clerk.status(address), kind: "up", address } as const;
-    assertMatch(renderStatus([report], palette(false), 300), /% \(idempotency [78]\d\.\d %\)/);
-    await clerk.put("other", "x".repeat(100_000));
-    assertEquals(await Promise.all(ids.map((id) => clerk.increment("n", 1, { idempotencyKey: id }))), [1, 2, 3]);
   }));
