@@ -8,6 +8,10 @@
  * the message was *sent*. So the leader measures its lease from the time of sending, not from the reply. The duration
  * of the lease depends on clock drift: see {@link RaftConfig.clockDriftBound}.
  *
+ * The election for a cluster's first term needs no quiet period. A lease is broken only by a leader of a *later* term,
+ * and no leader precedes the first term. This depends on the term alone, not on what a node remembers: a node that has
+ * forgotten its leader, through a crash or a restored disk, still observes the quiet period for every later term.
+ *
  * The quiet period delays the next election. But a follower can often detect that its leader has died (`peerGone` in
  * `message.ts`). The follower may then end the quiet period early, unless the leader has set `usesLease` in its
  * AppendEntries. A follower that has seen the flag waits for the full period, even if its leader dies. The leader sets

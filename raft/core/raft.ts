@@ -193,7 +193,8 @@ export class Raft {
    * candidate's term (thesis 4.2.3).
    */
   #isIgnored(message: Message): boolean {
-    return message.type === "RequestVote" && !message.leadershipTransfer && follower.hasLiveLeader(this.#state);
+    return message.type === "RequestVote" && !message.leadershipTransfer &&
+      follower.hasLiveLeader(this.#state, message.term);
   }
 
   #dispatch(message: Message): void {
@@ -265,7 +266,9 @@ export class Raft {
     const state = this.#state;
     if (state.log.last.index >= entry.index) return;
     state.log.append(entry);
-    if (entry.term > state.currentTerm) state.becomeFollower(entry.term, null);
+    if (entry.term <= state.currentTerm) return;
+    state.becomeFollower(entry.term, null);
+    follower.prepareFirstElection(state);
   }
 
   #read(context: number): void {

@@ -130,6 +130,8 @@ export class RaftState {
    * exited. A candidate extends the deadline if its latency to the voters is high. See `config.ts`.
    */
   electionDeadlineTicks = 0;
+  /** The lowest term that can have a leader in this cluster; null unless this process has bootstrapped its log. */
+  firstElectionTerm: Term | null = null;
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
   yieldedInTerm: Term = 0;
   /** Whether the current campaign was started by a leadership transfer. */

@@ -58,6 +58,18 @@ export const exceptions: readonly Exception[] = [
       "of 0.2.0. With a read every 20 ms, p99 is 149 ms, and 163 ms with 0.2.0.",
   },
   {
+    cells: /^import\/stall\/Clerk\//,
+    checks: /^release p99 get$/,
+    factor: 1.15,
+    reason: "The same narrow links give 102 to 180 ms, depending on the seed. The median of 15 seeds is 142 ms.",
+  },
+  {
+    cells: /^watches\/distant\/connect\//,
+    checks: /^release p99 put$/,
+    factor: 1.25,
+    reason: "Depending on the seed, p99 is 151, 190 or 230 ms. The best recording has the lowest of these.",
+  },
+  {
     cells: /^pool\/reset\/ShardClerk\//,
     checks: /^release p99 put$/,
     factor: 1.25,

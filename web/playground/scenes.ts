@@ -52,11 +52,11 @@ const election: Scene = {
     await world.until(() => world.tape.nodes.every((name) => (world.node(name)?.last ?? 0) > 0), "all nodes");
   },
   async play(world) {
-    world.narrate("There is no leader. Which node times out first?");
+    world.narrate("The cluster is new, so one node asks for votes at once.");
     await untilSettled(world);
     await world.sleep(300);
     const leader = leaderOf(world);
-    world.narrate(`${leader}, the leader, loses power.`);
+    world.narrate(`${leader}, the leader, loses power. Which node times out first?`);
     world.powerOff(leader);
     await world.until(() => world.leader !== null, "the next leader");
     await world.sleep(300);
@@ -134,8 +134,8 @@ const figure8: Scene = {
     "later term can still be elected and overwrite it. A leader therefore commits only entries of its own term by " +
     "counting replicas; earlier entries are committed along with them.",
   source: { file: "raft/core/leader.ts", name: "advanceCommitIndex" },
-  // Send one entry per message, so that the scene can drop individual entries.
-  world: { nodes: 5, seed: 3, server: { limits: { maxAppendEntries: 1 } } },
+  // Send one entry per message, so that the scene can drop individual entries. With this seed, n1 leads first.
+  world: { nodes: 5, seed: 4, server: { limits: { maxAppendEntries: 1 } } },
   async prepare(world) {
     for (const [name, timeoutJitter] of [["n1", 0], ["n2", 3], ["n3", 3], ["n4", 3], ["n5", 0.2]] as const) {
       world.timeoutJitter.set(name, timeoutJitter);

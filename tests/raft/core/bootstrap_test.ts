@@ -95,3 +95,33 @@ Deno.test("a node without a configuration accepts a leader's entries, and grants
   assertEquals(node.raft.status().configuration, first.configuration);
   assertEquals(node.applied.length, 2);
 });
+
+/** Returns a node that has just started and bootstrapped, so it is still in its quiet period. */
+function justBootstrapped(id: string, entry = first): TestNode {
+  const node = newNode(id);
+  node.raft.state.ticksSinceLeader = node.raft.state.ticksSincePromise = 0;
+  node.step({ type: "begin", entry });
+  collect(node);
+  return node;
+}
+
+Deno.test("a new cluster has a leader after one tick, and only the voter with the lowest random id campaigns", () => {
+  const ids = ["a#y", "b#x", "c#z"];
+  const cluster = new TestCluster(ids);
+  const entry = { ...first, configuration: simpleConfiguration(ids) };
+  for (const id of ids) cluster.nodes.set(id, justBootstrapped(id, entry));
+  cluster.tick(1);
+  assertEquals(ids.map((id) => cluster.node(id).raft.leader), ["b#x", "b#x", "b#x"]);
+  assertEquals(cluster.sent.filter(({ type }) => type === "PreVote").map(({ from }) => from), ["b#x", "b#x"]);
+});
+
+Deno.test("a node that may have forgotten the first leader observes the quiet period for every later term", () => {
+  const request = { from: "c", to: "a", term: 3, lastLog: { index: 2, term: 2 } };
+  const node = justBootstrapped("a");
+  assertEquals(answer(node, { ...request, type: "PreVote" }), []);
+  assertEquals(answer(node, { ...request, type: "RequestVote", leadershipTransfer: false }), []);
+  // This node was to campaign first, but must not do so once it knows of term 2.
+  answer(node, { type: "PreVoteReply", from: "c", to: "a", term: 2, voteGranted: false });
+  for (let tick = 1; tick < node.config.electionTimeoutTicks; tick++) node.step({ type: "tick", nowMs: 0 });
+  assertEquals(collect(node), []);
+});

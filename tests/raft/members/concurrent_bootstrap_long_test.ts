@@ -146,7 +146,7 @@ Deno.test("exactly one cluster is bootstrapped even if two processes run as n1, 
       await Promise.all(machines.map(restart));
       let mayLoseDisk = true;
       for (let event = random.between(1, 10); event > 0; event--) {
-        await world.simulation.sleep(random.between(0, 800));
+        await world.simulation.sleep(random.between(0, 400));
         const machine = random.pick(machines);
         if (mayLoseDisk && random.chance(0.2)) {
           mayLoseDisk = false;

@@ -105,7 +105,11 @@ export const catchUpWithFullDisk: SteadyCase = {
     const { profile, usedBytes } = disk;
     // The other disks are full too, or the leader would hand over.
     for (const one of disks) one.profile = { ...profile, capacityBytes: one.usedBytes };
-    await world.simulation.sleep(700);
+    // The leader notices only when it has used up the space that its log has preallocated.
+    const hasNoticed = (): boolean =>
+      world.events.some(({ node, event }) => node === leader && ["diskFull", "snapshotFailed"].includes(event));
+    await world.cluster.until("a write to fail", hasNoticed);
+    await world.simulation.sleep(400);
     if (disk.usedBytes > usedBytes - stateBytes / 2) {
       throw new Violation("cost", `${leader} keeps ${disk.usedBytes} of ${usedBytes} bytes on a full disk`);
     }
