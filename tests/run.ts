@@ -59,7 +59,7 @@ async function runByFolder(): Promise<number> {
     for (const path of paths) writeGroups(path, groups);
     // One job more than there are cores, because some tests wait in real time. The maximum bounds the memory.
     const jobs = Deno.env.get("DENO_JOBS") ?? `${Math.min(navigator.hardwareConcurrency + 1, 6)}`;
-    return await run([`--v8-flags=${shortRunFlags}`, groups], { DENO_JOBS: jobs });
+    return await run([`--v8-flags=${shortRunFlags}`, groups], { DENO_JOBS: jobs, QUICK_TESTS: "1" });
   } finally {
     Deno.removeSync(groups, { recursive: true });
   }

@@ -12,6 +12,7 @@ import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "../raft/encoding/random_items.ts";
 import { mutate } from "../raft/encoding/random_values.ts";
 import { invalidAnswers, invalidOperations, invalidOutcomes, invalidQueries } from "./invalid_items.ts";
+import { scaled } from "../support/scaled.ts";
 
 type Table<Item> = readonly (readonly [Item, CborValue])[];
 
@@ -302,7 +303,7 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
   const random = new SeededRandom("protocol");
   const check = <Item extends { readonly kind: string }>(shape: OneOf<Item>): void => {
     for (const definition of shape.definitions) {
-      for (let round = 0; round < 400; round++) {
+      for (let round = 0; round < scaled(400); round++) {
         const bytes = randomBytesOf(definition, random);
         // Each random field is valid on its own, but the ranges of a "connect" query may together request more entries
         // than are allowed. Skip such a query.
@@ -322,11 +323,11 @@ Deno.test("protocol: random operations and queries of every kind survive encodin
 Deno.test("protocol: damaged results and answers are rejected or decode to valid ones", () => {
   const random = new SeededRandom("answers");
   let accepted = 0;
-  for (let round = 0; round < 10_000; round++) {
+  for (let round = 0; round < scaled(10_000); round++) {
     if (isAccepted(kvProtocol.result, mutate(random, encodeCbor(random.pick(outcomeTable)[1])))) accepted++;
     if (isAccepted(kvProtocol.answer, mutate(random, encodeCbor(random.pick(answerTable)[1])))) accepted++;
   }
-  assert(accepted > 1_000 && accepted < 19_000, `${accepted} were accepted`);
+  assert(accepted > scaled(1_000) && accepted < scaled(19_000), `${accepted} were accepted`);
 });
 
 Deno.test("protocol: answers estimate their size, so that a reply with many of them does not become too large", () => {

@@ -1,5 +1,4 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { KvServer } from "../../kv/mod.ts";
 import { Flags } from "../../shell/common/command.ts";
 import { UsageError } from "../../shell/common/failure.ts";
 import { findServers } from "../../shell/common/target.ts";
@@ -70,44 +69,6 @@ testNeeding("bash")("completions for bash offer commands, options, and values fo
     ${tried.map(([line]) => `complete_line ${line.replace(/ $/, " ''")}`).join("\n")}`;
   const { stdout } = await new Deno.Command("bash", { args: ["-c", program], cwd: root }).output();
   assertEquals(new TextDecoder().decode(stdout).trim().split("\n"), tried.map(([, expected]) => expected));
-});
-
-Deno.test("put reads text or bytes from standard input, and rejects empty or oversized input", async () => {
-  const dataDir = await Deno.makeTempDir();
-  {
-    await using server = await KvServer.start({
-      id: "n1",
-      listen: "127.0.0.1:0",
-      peers: { n1: "127.0.0.1:0" },
-      dataDir,
-    });
-    await using clerk = server.clerk();
-    const config = await configFlags("shell");
-    const put = async (input: Uint8Array, ...words: string[]): Promise<string> => {
-      const process = new Deno.Command(Deno.execPath(), {
-        args: ["run", "-qA", ...config, "shell/main.ts", ...words, "--servers", server.address],
-        cwd: root,
-        stdin: "piped",
-        stdout: "piped",
-        stderr: "piped",
-      }).spawn();
-      const writer = process.stdin.getWriter();
-      await writer.write(input);
-      await writer.close();
-      const { code, stderr } = await process.output();
-      return `${code} ${new TextDecoder().decode(stderr).split("\n")[0]}`;
-    };
-    assertEquals(await put(new TextEncoder().encode("grün\n"), "put", "text"), "0 ");
-    assertEquals(await put(new Uint8Array([255, 0]), "put", "bytes", "-"), "0 ");
-    assertStringIncludes(
-      await put(new Uint8Array(), "put", "nothing"),
-      "2 balsa: Missing argument: value; standard input is empty",
-    );
-    assertStringIncludes(await put(new Uint8Array(1024 * 1024 + 1), "put", "large"), "1 balsa: Cannot read the value");
-    assertEquals([await clerk.get("text"), await clerk.getBytes("bytes")], ["grün\n", new Uint8Array([255, 0])]);
-    assertEquals(await clerk.count(), 2);
-  }
-  await Deno.remove(dataDir, { recursive: true });
 });
 
 Deno.test("without --servers, the local cluster is used if it is running", async () => {

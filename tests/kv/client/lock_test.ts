@@ -7,6 +7,7 @@ import { settle } from "../../support/manual_clock.ts";
 import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { scaled } from "../../support/scaled.ts";
 
 Deno.test("Lock: there is one holder at a time, `await using` releases the lock, and fencing tokens increase", async () => {
   await withClerks(async (cluster, first, second) => {
@@ -220,12 +221,12 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
 
 Deno.test("Lock: under random faults, fencing tokens only increase, and histories are linearizable", async () => {
   let lost = 0;
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= scaled(12); seed++) {
     const outcome = await contend(seed);
     assertEquals([outcome.verdict, outcome.acquired], ["linearizable", 24], `seed ${seed}`);
     lost += outcome.lost;
   }
-  assert(lost > 5, `only ${lost} locks were lost: the faults have no effect`);
+  assert(lost > scaled(5), `only ${lost} locks were lost: the faults have no effect`);
 });
 
 Deno.test("Clerk.lock: acquires the lock with the given lease, and waits until the timeout while it is held", async () => {

@@ -7,6 +7,7 @@ import { checkLinearizability, HistoryRecorder, versionedSpecification } from ".
 import { settle } from "../../support/manual_clock.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { scaled } from "../../support/scaled.ts";
 
 async function withClerk(
   options: ClerkOptions,
@@ -185,7 +186,7 @@ async function race(seed: number, sessions: boolean): Promise<{ verdict: string;
 
 Deno.test('putIfVersion: histories under faults are linearizable; only Clerks without sessions return "maybe"', async () => {
   let maybes = 0;
-  for (let seed = 1; seed <= 10; seed++) {
+  for (let seed = 1; seed <= scaled(10); seed++) {
     const withSessions = await race(seed, true);
     assertEquals([withSessions.verdict, withSessions.maybes], ["linearizable", 0], `seed ${seed}`);
     const without = await race(seed, false);
@@ -193,5 +194,5 @@ Deno.test('putIfVersion: histories under faults are linearizable; only Clerks wi
     assert(withSessions.oks > 10 && without.oks > 10, `seed ${seed}: too few writes succeeded`);
     maybes += without.maybes;
   }
-  assert(maybes > 10, `only ${maybes} maybes: the faults have no effect`);
+  assert(maybes > scaled(10), `only ${maybes} maybes: the faults have no effect`);
 });

@@ -1,6 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { OrderedMap, type OrderedMapView } from "../../../raft/collections/ordered_map.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { scaled } from "../../support/scaled.ts";
 
 function sortedPairs(model: Map<string, number>): [string, number][] {
   return [...model].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
@@ -12,7 +13,7 @@ function assertSame(view: OrderedMapView<number>, model: Map<string, number>, me
 }
 
 Deno.test("OrderedMap: matches a sorted array under random writes, and its views never change", () => {
-  for (let seed = 1; seed <= 60; seed++) {
+  for (let seed = 1; seed <= scaled(60); seed++) {
     const random = seededRandom(seed);
     const map = new OrderedMap<number>();
     const model = new Map<string, number>();

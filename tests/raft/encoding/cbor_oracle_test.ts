@@ -5,6 +5,7 @@ import * as cborg from "npm:cborg@^4.2.0";
 import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { randomValue } from "./random_values.ts";
+import { scaled } from "../../support/scaled.ts";
 
 Deno.test("cbor oracle: cborg decodes our encoding to the original value", () => {
   const random = new SeededRandom("cborg reads");
@@ -34,7 +35,7 @@ Deno.test("cbor oracle: cbor2 decodes our encoding to the original value", () =>
 Deno.test("cbor oracle: when we accept corrupted bytes, cborg decodes them to the same value", () => {
   const random = new SeededRandom("damaged");
   let accepted = 0;
-  for (let round = 0; round < 20_000; round++) {
+  for (let round = 0; round < scaled(20_000); round++) {
     const bytes = encodeCbor(randomValue(random));
     bytes[random.integer(bytes.length)] = random.integer(256);
     let value: CborValue;
@@ -47,5 +48,5 @@ Deno.test("cbor oracle: when we accept corrupted bytes, cborg decodes them to th
     accepted++;
     assertEquals(structuredClone(value), cborg.decode(bytes, { strict: true }));
   }
-  assert(accepted > 1_000, `only ${accepted} were accepted`);
+  assert(accepted > scaled(1_000), `only ${accepted} were accepted`);
 });

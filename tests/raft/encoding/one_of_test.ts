@@ -9,6 +9,7 @@ import { ShapeError, type TextLimits } from "../../../raft/encoding/fields.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "./random_items.ts";
 import { mutate } from "./random_values.ts";
+import { scaled } from "../../support/scaled.ts";
 
 interface Tag {
   readonly name: string;
@@ -236,10 +237,10 @@ Deno.test("one of: a refused item does not affect the next item that is written 
 Deno.test("one of: random items round-trip, and corrupted items are either refused or valid", () => {
   const random = new SeededRandom("things");
   let accepted = 0;
-  for (let round = 0; round < 10_000; round++) {
+  for (let round = 0; round < scaled(10_000); round++) {
     const bytes = randomBytesOf(box, random);
     assert(isAccepted(things, bytes), bytes.toHex());
     if (isAccepted(things, mutate(random, bytes))) accepted++;
   }
-  assert(accepted > 500 && accepted < 9_500, `${accepted} corrupted items were accepted`);
+  assert(accepted > scaled(500) && accepted < scaled(9_500), `${accepted} corrupted items were accepted`);
 });

@@ -17,6 +17,7 @@ import type { Draft } from "../../../raft/storage/meta.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { mutate, randomBytes } from "../encoding/random_values.ts";
 import { itemOf, uncheckedItemOf, withChecksum } from "../wire/checked_item.ts";
+import { scaled } from "../../support/scaled.ts";
 
 const configuration = simpleConfiguration(["n1#a", "n2#b"], ["n3#c"], {
   addresses: new Map([["n1#a", "a:1"], ["n2#b", "b:2"], ["n3#c", "c:3"]]),
@@ -172,7 +173,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
   Deno.test(`member protocol fuzz: corrupted or random ${name} are either refused or re-encode to the same bytes`, () => {
     const random = new SeededRandom(name);
     let accepted = 0;
-    for (let round = 0; round < 30_000; round++) {
+    for (let round = 0; round < scaled(30_000); round++) {
       const bytes = withChecksum(
         random.chance(0.1) ? randomBytes(random, 60) : mutate(random, uncheckedItemOf(random.pick(samples)[1])),
       );
@@ -184,7 +185,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
         assert(error instanceof CborError, `${bytes.toHex()}: ${error}`);
       }
     }
-    assert(accepted > 300, `only ${accepted} mutants were accepted`);
+    assert(accepted > scaled(300), `only ${accepted} mutants were accepted`);
   });
 }
 

@@ -29,6 +29,7 @@ import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import { mutate, randomValue } from "../encoding/random_values.ts";
 import { protocol } from "./line_cluster.ts";
+import { scaled } from "../../support/scaled.ts";
 
 const codec = new ServiceProtocol(protocol);
 type Request = ServiceRequest<string, string>;
@@ -168,7 +169,7 @@ Deno.test("service protocol: an invalid request is decoded as badRequest, and in
 Deno.test("service protocol: a corrupted request is either rejected or round-trips to the same bytes", () => {
   const random = new SeededRandom("requests");
   let accepted = 0;
-  for (let round = 0; round < 30_000; round++) {
+  for (let round = 0; round < scaled(30_000); round++) {
     const [, entry] = random.pick(commands);
     const bytes = random.chance(0.7)
       ? mutate(random, encodeCbor(entry))
@@ -187,7 +188,7 @@ Deno.test("service protocol: a corrupted request is either rejected or round-tri
     const item = Uint8Array.of(...encodeCbor([random.integer(6), randomValue(random)]), 0);
     assertEquals(codec.readRequest(item, 0, true).end, item.length - 1);
   }
-  assert(accepted > 1_000 && accepted < 29_000, `${accepted} were accepted`);
+  assert(accepted > scaled(1_000) && accepted < scaled(29_000), `${accepted} were accepted`);
 });
 
 const refusals: readonly (readonly [Refusal, CborValue])[] = [

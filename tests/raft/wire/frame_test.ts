@@ -11,6 +11,7 @@ import {
   startFrame,
 } from "../../../raft/wire/frame.ts";
 import { encodeFrame } from "./encode_frame.ts";
+import { scaled } from "../../support/scaled.ts";
 
 /** An assembler that keeps copies of what it receives. */
 function collect(maxFrameBytes: number): { assembler: FrameAssembler; items: string[] } {
@@ -75,7 +76,7 @@ Deno.test("frame: frames are reassembled from chunks of any size", () => {
 
 Deno.test("frame: random frames that are split into random chunks arrive unchanged", () => {
   const random = new SeededRandom("frames");
-  for (let round = 0; round < 300; round++) {
+  for (let round = 0; round < scaled(300); round++) {
     const sent = Array.from({ length: 1 + random.integer(20) }, () => {
       const length = 1 + random.integer(random.chance(0.1) ? 20_000 : 100);
       return Uint8Array.from({ length }, () => random.integer(256));

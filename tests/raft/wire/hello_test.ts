@@ -13,6 +13,7 @@ import {
 } from "../../../raft/wire/hello.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { mutate } from "../encoding/random_values.ts";
+import { scaled } from "../../support/scaled.ts";
 
 const peer: Hello = {
   version: 3,
@@ -147,7 +148,7 @@ Deno.test("hello: invalid fields in a reply are rejected", () => {
 Deno.test("hello fuzz: decoding a damaged hello never throws", () => {
   const random = new SeededRandom("hello");
   const kinds = new Set<string>();
-  for (let round = 0; round < 50_000; round++) {
+  for (let round = 0; round < scaled(50_000); round++) {
     const item = mutate(random, (random.chance(0.5) ? encodeHello(peer) : encodeHelloReply(reply)).subarray(4));
     kinds.add(decodeHello(item).kind);
     kinds.add(decodeHelloReply(item).kind);

@@ -7,6 +7,7 @@ import { decodeMessage, encodeMessage, encodeMessageFrame, withOwnBytes } from "
 import { mutate } from "../encoding/random_values.ts";
 import { itemOf, withChecksum } from "./checked_item.ts";
 import { sampleMessages } from "./sample_messages.ts";
+import { scaled } from "../../support/scaled.ts";
 
 function refuse(fields: readonly CborValue[], because: string): void {
   assertThrows(() => decodeMessage(itemOf(fields)), CborError, because);
@@ -145,7 +146,7 @@ Deno.test("message codec: invalid snapshot chunks are refused", () => {
 Deno.test("message codec fuzz: a mutated message with a correct checksum is either refused or re-encoded unchanged", () => {
   const random = new SeededRandom("messages");
   let accepted = 0;
-  for (let round = 0; round < 100_000; round++) {
+  for (let round = 0; round < scaled(100_000); round++) {
     const [message] = random.pick(sampleMessages);
     const item = encodeMessage(message);
     const bytes = withChecksum(mutate(random, item.subarray(0, item.length - 5)));
@@ -157,5 +158,5 @@ Deno.test("message codec fuzz: a mutated message with a correct checksum is eith
       assert(error instanceof CborError, `${bytes.toHex()}: ${error}`);
     }
   }
-  assert(accepted > 1_000, `only ${accepted} mutants were accepted`);
+  assert(accepted > scaled(1_000), `only ${accepted} mutants were accepted`);
 });

@@ -29,6 +29,7 @@ import {
 import { CopyReaders } from "../../../../kv/shards/machine/state.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { SeededRandom } from "../../../../raft/testing/mod.ts";
+import { scaled } from "../../../support/scaled.ts";
 
 const shardCount = 4;
 const addresses = (group: GroupId): Record<GroupId, string[]> => ({ [group]: [`g${group}:1`] });
@@ -131,7 +132,7 @@ function configured(change: ShardChange): ShardConfiguration {
 
 Deno.test("controller: the configurations recovered from the groups' answers bring every shard to exactly one owner", () => {
   let restoredBehind = 0;
-  for (let seed = 1; seed <= 400; seed++) {
+  for (let seed = 1; seed <= scaled(400); seed++) {
     const random = new SeededRandom(seed);
     const groups = [1, 2, 3, 4].map((id) => new Group(id));
     const history = [firstConfiguration(shardCount, "store")];
@@ -192,7 +193,7 @@ Deno.test("controller: the configurations recovered from the groups' answers bri
       assertEquals(left, [0, 0, 0], `${hint}, group ${id}`);
     }
   }
-  assertEquals(restoredBehind > 200, true);
+  assertEquals(restoredBehind > scaled(200), true);
 });
 
 /** Returns why a controller's servers refuse an operation, or null if they accept it. */

@@ -4,6 +4,7 @@ import { copyPlain, decodePlain, encodePlain } from "../../../../raft/replicate/
 import { StateError } from "../../../../raft/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "../random_program.ts";
+import { scaled } from "../../../support/scaled.ts";
 
 Deno.test("plain codec: random values are equal after encoding and decoding", () => {
   const random = new SeededRandom("values");
@@ -19,7 +20,7 @@ Deno.test("plain codec: random values are equal after encoding and decoding", ()
 Deno.test("plain codec: corrupted bytes decode to a plain value or throw a CborError", () => {
   const random = new SeededRandom("damage");
   let refused = 0;
-  for (let round = 0; round < 20_000; round++) {
+  for (let round = 0; round < scaled(20_000); round++) {
     const bytes = encodePlain(randomPlain(random, 3), "value") as Uint8Array;
     bytes[random.integer(bytes.length)] = random.integer(256);
     try {
@@ -29,7 +30,7 @@ Deno.test("plain codec: corrupted bytes decode to a plain value or throw a CborE
       refused++;
     }
   }
-  assert(refused > 2_000, `only ${refused} were refused`);
+  assert(refused > scaled(2_000), `only ${refused} were refused`);
   const twice = Uint8Array.of(0x85, 0, 0x61, 0x61, 1, 0x61, 0x61, 1);
   assertThrows(() => decodePlain(twice), CborError, "a key occurs twice");
   const nested = new Uint8Array(200_000).fill(0x82).map((byte, at) => at % 2 === 0 ? byte : 4);

@@ -4,6 +4,7 @@ import { copyPlain, encodePlain, PlainState } from "../../../../raft/replicate/s
 import { StateError } from "../../../../raft/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "../random_program.ts";
+import { scaled } from "../../../support/scaled.ts";
 
 function randomState(random: SeededRandom): object {
   // These are keys that the random programs use.
@@ -18,7 +19,7 @@ function randomState(random: SeededRandom): object {
 Deno.test("plain state: random commands have the same effect as on ordinary objects, and no effect if they throw", () => {
   let undone = 0;
   let refused = 0;
-  for (let seed = 0; seed < 200; seed++) {
+  for (let seed = 0; seed < scaled(200); seed++) {
     const random = new SeededRandom(`program ${seed}`);
     let model = copyPlain(randomState(random), "model");
     const state = new PlainState(model);
@@ -65,6 +66,6 @@ Deno.test("plain state: random commands have the same effect as on ordinary obje
       assertEquals(state.encode(), same.encode(), `seed ${seed}, command ${command}: restored`);
     }
   }
-  assert(undone > 600, `only ${undone} commands threw`);
-  assert(refused > 20, `only ${refused} commands were refused`);
+  assert(undone > scaled(600), `only ${undone} commands threw`);
+  assert(refused > scaled(20), `only ${refused} commands were refused`);
 });

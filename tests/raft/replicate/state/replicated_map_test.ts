@@ -11,6 +11,7 @@ import { copyPlain, PlainState } from "../../../../raft/replicate/state/state.ts
 import { StateError } from "../../../../raft/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "../random_program.ts";
+import { scaled } from "../../../support/scaled.ts";
 
 type Key = string | number;
 type Entries = [Key, unknown][];
@@ -75,7 +76,7 @@ function change(map: EitherMap, random: SeededRandom, steps: number, isLarge: bo
 }
 
 Deno.test("replicated map: random commands have the same effect as on a Map, and no effect if they throw", () => {
-  for (let seed = 0; seed < 60; seed++) {
+  for (let seed = 0; seed < scaled(60); seed++) {
     const random = new SeededRandom(`map ${seed}`);
     const isLarge = seed % 4 === 0;
     const state = new PlainState({ map: new ReplicatedMap<Key, unknown>() });

@@ -4,7 +4,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 async function task(...args: string[]) {
   const options = {
     args: ["task", "-q", "test", ...args],
-    cwd: new URL("../", import.meta.url),
+    cwd: new URL("..", import.meta.url),
     env: { NO_COLOR: "1" },
   };
   const { code, stdout } = await new Deno.Command(Deno.execPath(), options).output();

@@ -1,0 +1,14 @@
+/**
+ * Shortens randomized tests in the quick run.
+ *
+ * @module
+ */
+import process from "node:process";
+
+/** `tests/run.ts` sets this variable unless it is given `--long` or a file. */
+const share = process.env.QUICK_TESTS === "1" ? 1 / 5 : 1;
+
+/** Scales a number of rounds or seeds, or a count that is proportional to it. */
+export function scaled(count: number): number {
+  return Math.ceil(count * share);
+}
