@@ -140,13 +140,21 @@ function fireEarliest({ system }: SpeculativeObject<State>): ObjectCommand {
 
 /**
  * Returns a command of the scheduler or of an operator for any job, and advances the time until that job is due. Claims
- * are frequent, so that some jobs are parked.
+ * are frequent, so that some jobs are parked or, from cluster version 9 on, back off.
  */
-function jobCommand({ random }: Run, replica: ObjectReplica, { system }: SpeculativeObject<State>): ObjectCommand {
+function jobCommand(
+  { random, clusterVersion }: Run,
+  replica: ObjectReplica,
+  { system }: SpeculativeObject<State>,
+): ObjectCommand {
   const job = jobAt(system, random.pick(jobTables.flatMap((table) => system.due(table, Infinity, 2))));
   if (job === null) throw new Error("the job is missing");
   if (random.chance(0.2) || job.slot.startsWith(tables.failed)) {
     return { kind: random.pick(["cancel", "retry"]), id: random.chance(0.1) ? "unknown" : job.origin };
+  }
+  if (clusterVersion >= 9 && random.chance(0.1)) return { kind: "resume", cursor: undefined };
+  if (clusterVersion >= 9 && job.unfinished > 0 && random.chance(0.2)) {
+    return { kind: "release", job: { ...job, attempts: job.attempts - 1, unfinished: job.unfinished - 1 } };
   }
   replica.nowMs = Math.max(replica.nowMs, timeOf(job.slot));
   if (random.chance(0.7)) return { kind: "claim", job };

@@ -1,6 +1,6 @@
 /**
  * The seeded logs of the groups of a sharded store. Configurations change, shards move in chunks, and groups are given
- * up, while clients write. Steps also come late, twice or with corrupt data.
+ * up or recovered, while clients write. Steps also come late, twice or with corrupt data.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import type { ShardChange, ShardConfiguration } from "../../../kv/shards/config.
 import type { GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 import type { FrozenCopy } from "../../../kv/shards/machine/state.ts";
 import { Replica, type Run } from "./replica.ts";
-import { smallLimits, StoreCommands, tokenCommand } from "./store_commands.ts";
+import { keyedDeletes, smallLimits, StoreCommands, tokenCommand } from "./store_commands.ts";
 
 type Group = Replica<GroupCommand, GroupResult, ShardGroupMachine>;
 
@@ -39,8 +39,9 @@ class ShardedStore {
   }
 
   async step(isLate: boolean): Promise<void> {
-    const { random } = this.#run;
+    const { random, clusterVersion } = this.#run;
     const group = random.pick(this.#groups);
+    if (clusterVersion >= 9 && random.chance(0.08)) this.#recover(group);
     if (random.chance(0.15)) this.#reconfigure(isLate);
     if (!group.machine.isOpenIn(group.term) || random.chance(0.05)) await this.#administer(group, isLate);
     await this.#configure(group);
@@ -59,7 +60,8 @@ class ShardedStore {
   #reconfigure(mayGiveUp: boolean): void {
     const { machines, random, transcript } = this.#run;
     const [latest, id] = [random.pick(this.#configurations.slice(-1)), random.pick(groupIds)];
-    const join = () => machines.join(latest, { [id]: random.chance(0.9) ? [`g${id}:1`] : [] }, { [id]: `c${id}` });
+    const clusterId = latest.known[id]?.clusterId ?? `c${id}`;
+    const join = () => machines.join(latest, { [id]: random.chance(0.9) ? [`g${id}:1`] : [] }, { [id]: clusterId });
     const change: ShardChange = random.pick([
       join,
       join,
@@ -71,6 +73,16 @@ class ShardedStore {
     ])();
     transcript.write("configuration", change.kind);
     if (change.kind === "changed") this.#configurations.push(change.configuration);
+  }
+
+  /** Recovers a group, and registers its new cluster in a configuration. */
+  #recover({ machine, nowMs }: Group): void {
+    const latest = this.#configurations.at(-1);
+    const former = latest?.known[machine.group];
+    if (latest === undefined || former?.givenUpAt !== 0 || Object.keys(latest.groups).length === 0) return;
+    machine.recovered(nowMs);
+    const known = { ...latest.known, [machine.group]: { ...former, clusterId: `recovered${latest.number}` } };
+    this.#configurations.push({ ...latest, number: latest.number + 1, known });
   }
 
   async #administer(group: Group, mayUpgrade: boolean): Promise<void> {
@@ -151,10 +163,27 @@ class ShardedStore {
   }
 }
 
+/** Reaches the limit of cluster version 9 on idempotency records, which the shards of a group share. */
+async function exceedRecordLimit(run: Run): Promise<void> {
+  const { machines } = run;
+  const group: Group = new Replica(run, () => new machines.ShardGroupMachine(1, () => {}));
+  const first = machines.firstConfiguration(shardCount, "store", true);
+  const joined = machines.join(first, { 1: ["g1:1"] });
+  if (joined.kind !== "changed") throw new Error("the group cannot join");
+  group.bootstrap();
+  for (const configuration of [first, joined.configuration]) await group.apply({ kind: "configure", configuration });
+  await group.apply({ kind: "open", term: group.term, quotaBytes: 60_000 });
+  for (let shard = 0; shard < shardCount; shard++) {
+    await group.apply({ kind: "shard", shard, command: { kind: "plain", commands: keyedDeletes(75, false) } });
+  }
+  await group.snapshot();
+}
+
 export async function shardsLog(run: Run): Promise<void> {
   for (const isBootstrapped of [false, true]) {
     const store = new ShardedStore(run, isBootstrapped);
     for (let step = 0; step < 300; step++) await store.step(step >= 120);
   }
   await new ShardedStore(run, false).dropAfterGivingUp();
+  if (run.clusterVersion >= 9) await exceedRecordLimit(run);
 }

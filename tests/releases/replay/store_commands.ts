@@ -37,6 +37,15 @@ export function tokenCommand(random: SeededRandom): TokenCommand {
   };
 }
 
+/** Returns operations that store nothing but an idempotency record each. */
+export function keyedDeletes(count: number, usesReserve: boolean): Operation[] {
+  return Array.from({ length: count }, (_, at) => ({
+    kind: "idempotent",
+    ...{ owner: "", id: `${usesReserve}${at}`, fingerprint: "f", retentionMs: 1_000, usesReserve, isAttempt: false },
+    operations: [{ kind: "delete", key: "missing" }],
+  }));
+}
+
 const issuesToken = new Set(["acquireLock", "pollLock", "enqueueLock", "grantLock"]);
 
 type Generators<Item> = readonly (() => Item)[];
@@ -164,8 +173,16 @@ export class StoreCommands {
       kind: "idempotent",
       ...{ owner: random.pick(["", "t1"]), id: `\xff${random.integer(4)}`, fingerprint: random.pick(["f", "f", "g"]) },
       ...{ retentionMs: 1 + random.integer(3_000), usesReserve: random.chance(0.3), isAttempt: random.chance(0.3) },
-      operations: random.chance(0.1) ? [] : [random.chance(0.5) ? this.#txn() : this.#write()],
+      operations: random.chance(0.1) ? [] : [this.#keyedOperation()],
     };
+  }
+
+  #keyedOperation(): BareOperation {
+    const random = this.#random;
+    if (this.#clusterVersion < 9 || random.chance(0.8)) return random.chance(0.5) ? this.#txn() : this.#write();
+    // Renewals ignore their idempotency key.
+    if (random.chance(0.5)) return { kind: "renewLock", ...this.#recent(this.#issued.locks) };
+    return { kind: "keepLeaseAlive", lease: this.#recent(this.#issued.leases) };
   }
 
   #comparison(): Comparison {

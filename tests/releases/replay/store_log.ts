@@ -8,7 +8,7 @@ import { encodeV8Number } from "../../../kv/state/open_kv/table.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
 import { Replica, type Run } from "./replica.ts";
-import { smallLimits, type StoreCommand, StoreCommands } from "./store_commands.ts";
+import { keyedDeletes, smallLimits, type StoreCommand, StoreCommands } from "./store_commands.ts";
 
 const none = new Uint8Array();
 
@@ -70,16 +70,35 @@ async function exceedAllowances(run: Run): Promise<void> {
   await execute(...repeat((at) => ({ kind: "acquireLock", name: `${at}`.padEnd(50), leaseMs: 1_000 })));
   await execute(...repeat(() => ({ kind: "enqueueLock", name: "0".padEnd(50), leaseMs: 1_000 })));
   await execute(...repeat(() => ({ kind: "grantLease", ttlMs: 1_000 })));
-  // Each session keeps a result of 1 MiB, until the later sessions evict it.
+  // Each session keeps a result of 1 MiB, until the later sessions evict it. From version 9 on, more of them fit.
+  const hasBusySessions = run.clusterVersion >= 9;
   const batches: StoreCommand[] = [];
-  for (let count = 0; count < 6; count++) {
+  for (let count = 0; count < (hasBusySessions ? 17 : 6); count++) {
     const opened = await replica.apply({ kind: "open" });
     if (opened.kind !== "opened") throw new Error("cannot open a session");
     const batch = { kind: "batch", session: opened.session, firstSerial: 1, lowestSerial: 1 } as const;
     await replica.apply({ ...batch, commands: [read(1)] }, ({ kind }) => ({ kind }));
     batches.push({ ...batch, commands: [] });
   }
+  if (hasBusySessions) {
+    // The lower limit applies just after 30 s without a command.
+    for (const idleMs of [30_000, 1]) {
+      replica.nowMs += idleMs;
+      for (const batch of batches.splice(0, 3)) await replica.apply(batch);
+    }
+  }
   for (const batch of batches) await replica.apply(batch);
+  await replica.snapshot();
+}
+
+/** Reaches the limits of cluster version 9 on idempotency records, without and with the reserve. */
+async function exceedRecordLimits(run: Run, dataBytes: number): Promise<void> {
+  const create = () => new run.machines.Sessions(new run.machines.KvMachine());
+  const replica = new Replica<StoreCommand, SessionResult<Outcome>, ReturnType<typeof create>>(run, create);
+  const execute = (...commands: Operation[]) => replica.apply({ kind: "plain", commands });
+  replica.bootstrap();
+  await execute({ kind: "setQuota", bytes: 60_000 }, { kind: "put", key: "data", value: "x".repeat(dataBytes) });
+  for (const usesReserve of [false, true]) await execute(...keyedDeletes(300, usesReserve));
   await replica.snapshot();
 }
 
@@ -103,4 +122,6 @@ export async function storeLog(run: Run): Promise<void> {
     await replica.snapshot();
   }
   if (clusterVersion >= 8) await exceedAllowances(run);
+  if (clusterVersion < 9) return;
+  for (const dataBytes of [0, 50_000]) await exceedRecordLimits(run, dataBytes);
 }
