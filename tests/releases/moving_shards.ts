@@ -72,3 +72,33 @@ export async function writeMovingShards({ balsa }: Checkout, out: string): Promi
     for (const server of [first, second]) await coverBySnapshot(server, () => incrementOnce(clerk));
   }
 }
+
+/**
+ * Writes the store of {@link writeMovingShards} to `recovered_move/`. In each stage, group 2 is then recovered and
+ * registers its new cluster, so that the copies that it awaits count as replacements.
+ */
+export async function writeRecoveredMove({ balsa, raft }: Checkout, out: string): Promise<void> {
+  const { KvServer, realPlatform, ShardClerk, ShardController, ShardServer } = balsa;
+  const controllers = [address(movingServers.c1)];
+  await writeMovingShards({ balsa, raft }, `${out}/recovered_move`);
+  for (const stage of stages) {
+    const node = (id: keyof typeof movingServers) => ({
+      ...soleNode(id, movingServers[id]),
+      ...stageOptions(stage, { ...realPlatform, network: withoutGroup1(realPlatform.network) }),
+      dataDir: `${out}/recovered_move/moving/${id}`,
+    });
+    await raft.recoverDataDirectory(node("b1").dataDir);
+    await using _controller = await KvServer.start({ ...node("c1"), clusterName: "shard-controller" });
+    await using _first = await ShardServer.start({ ...node("a1"), group: 1, controllers });
+    await using second = await ShardServer.start({ ...node("b1"), group: 2, controllers });
+    await using control = new ShardController(controllers);
+    await using clerk = new ShardClerk(controllers);
+    await until(
+      "the registration",
+      async () => (await control.query())?.known[2]?.clusterId === second.status().clusterId,
+    );
+    // The group serves only after it has applied its registration.
+    await incrementOnce(clerk);
+    if (stage === "snapshot") await coverBySnapshot(second, () => incrementOnce(clerk));
+  }
+}

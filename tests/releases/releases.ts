@@ -17,7 +17,7 @@
  * # The types of the public API: RELEASE_api.json.gz
  * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
  *
- * # Its tests, which replace those of the previous release in `suite_long_test.ts`: RELEASE_tests.tgz
+ * # Once work on the next release begins, its tests replace those in `suite_long_test.ts`: RELEASE_tests.tgz
  * deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT
  *
  * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
@@ -29,7 +29,7 @@
  * ```
  *
  * Then pin its gates in `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add
- * `tests/e2e/upgrade_from_RELEASE_long_test.ts`.
+ * `tests/e2e/upgrade_from_RELEASE_long_test.ts`. Add it to `old_servers_long_test.ts` and `mixed_shards_long_test.ts`.
  *
  * Before a release with a new cluster version, add its commands to the logs in `replay/`. If you change the log of an
  * existing version, record all releases again. Always record from a release's checkout, never from the working tree.

@@ -7,6 +7,7 @@ import { fileURLToPath } from "node:url";
 import { extract } from "npm:tar@^8.2.0";
 import { realPlatform } from "../../mod.ts";
 import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../raft/mod.ts";
+import { readMeta, writeMeta } from "../../raft/storage/meta.ts";
 import { type SoleNode, soleNode } from "./stages.ts";
 
 /** Maps the member addresses in the stored data to free ports, so that no test depends on a fixed port. */
@@ -65,6 +66,14 @@ export class StoredData implements AsyncDisposable {
   /** Returns the options for the only node of a cluster, whose data is in `folder/id`. */
   async soleNodeIn(folder: string, id: string, n: number): Promise<StoredNode> {
     return { ...this.node, ...soleNode(id, n), dataDir: await this.nodeAt(`${folder}/${id}`) };
+  }
+
+  /** Like {@link soleNodeIn}, but makes the copy pass for the original. Adopting it would start a new cluster. */
+  async originalNodeIn(folder: string, id: string, n: number): Promise<StoredNode> {
+    const dataDir = `${this.directory}/${folder}/${id}`;
+    const fileSystem = realPlatform.fileSystem(dataDir);
+    await writeMeta(fileSystem, (await readMeta(fileSystem)).meta);
+    return { ...this.node, ...soleNode(id, n), dataDir };
   }
 
   /** Restores a backup, and returns the options for the only node of the new cluster. */

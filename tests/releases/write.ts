@@ -5,12 +5,14 @@
  *
  * @module
  */
+import { Journal } from "../raft/node/support/journal.ts";
+import { writeAdapterData } from "./adapter_data.ts";
 import { writeTtls } from "./expiring_keys.ts";
 import { writeKeyedWrites } from "./keyed_writes.ts";
 import { writeFailedJobs } from "./failed_jobs_program.ts";
 import { writeLockQueues } from "./lock_queues.ts";
 import { writeMemoryQuotas } from "./memory_quota.ts";
-import { writeMovingShards } from "./moving_shards.ts";
+import { writeMovingShards, writeRecoveredMove } from "./moving_shards.ts";
 import { writePolledLocks } from "./polled_locks.ts";
 import { program } from "./program.ts";
 import { writeSchedulingProgram } from "./scheduling_program.ts";
@@ -193,6 +195,17 @@ async function writeRecoveredStore(): Promise<void> {
   await Deno.writeTextFile(`${out}/recovered/facts.json`, JSON.stringify({ before, after }));
 }
 
+/** Writes a directory for the two kinds of state machine that no other writer runs. */
+async function writeOtherKinds(): Promise<void> {
+  const { CoordinatorServer }: typeof import("../../mapreduce/mod.ts") = await import(`${root}/mapreduce/mod.ts`);
+  const node = (id: string, n: number) => ({ ...soleNode(id, n), dataDir: `${out}/kinds/${id}`, onEvent });
+  await using coordinator = await CoordinatorServer.start(node("m1", 1));
+  await using client = coordinator.client();
+  await client.execute({ kind: "claim", worker: "w1", job: null });
+  await using custom = await raft.ReplicatedStateMachine.start({ ...node("j1", 2), machine: new Journal() });
+  await custom.submit("stored");
+}
+
 await Deno.mkdir(out, { recursive: true });
 await writeStore();
 await writeTokens();
@@ -208,5 +221,12 @@ if ("txn" in Clerk.prototype) {
   for (const write of [writeKeyedWrites, writeFailedJobs, writePolledLocks, writeMovingShards]) {
     await write({ balsa, raft }, out);
   }
+}
+// The adapters came with cluster version 9.
+const { exports } = JSON.parse(await Deno.readTextFile(`${checkout}/deno.json`));
+if ("./adapters" in exports) {
+  await writeAdapterData({ balsa, raft }, await import(`${root}/${exports["./adapters"]}`), out);
+  await writeRecoveredMove({ balsa, raft }, out);
+  await writeOtherKinds();
 }
 console.log(`Wrote the data of ${checkout} to ${out}`);
