@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { formatOf } from "./input/compression.ts";
+export { CompressionError, decompressed } from "./input/compression.ts";

@@ -30,8 +30,14 @@ const signatures = {
 /** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */
 export const signatureBytes = 265;
 
+/** The file is damaged, or in a format that cannot be unpacked. The message says which, and what to do. */
+export class CompressionError extends Error {}
+
+/** The blocks of a file or a pipe. None is empty. */
+type Blocks = IterableIterator<Uint8Array> | AsyncIterableIterator<Uint8Array>;
+
 /** Names the archive or compression format of a file that begins with `start`; null for any other file. */
-export function formatOf(start: Uint8Array): string | null {
+function formatOf(start: Uint8Array): string | null {
   const text = String.fromCharCode(...start.subarray(0, signatureBytes));
   return Object.entries(signatures).find(([, pattern]) => pattern.test(text))?.[0] ?? null;
 }
@@ -40,11 +46,13 @@ export function formatOf(start: Uint8Array): string | null {
 export function compressionOf(start: Uint8Array): "gzip" | "zstd" | null {
   const format = formatOf(start);
   if (format === null || format === "gzip" || (format === "zstd" && "createZstdDecompress" in zlib)) return format;
-  throw new Error(`it is a ${format} file, which this runtime cannot unpack; pass its contents, as text or with gzip`);
+  throw new CompressionError(
+    `it is a ${format} file, which this runtime cannot unpack; pass its contents, as text or with gzip`,
+  );
 }
 
 /** Yields the text of a file whose blocks are `first` and `rest`. Each block is valid until the next is requested. */
-export async function* decompressed(first: Uint8Array, rest: IterableIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* decompressed(first: Uint8Array, rest: Blocks): AsyncGenerator<Uint8Array> {
   const format = compressionOf(first);
   if (format === null) {
     yield first;
@@ -54,7 +62,7 @@ export async function* decompressed(first: Uint8Array, rest: IterableIterator<Ui
   for await (const block of contentOf(format, new CompressedBytes(first, rest))) {
     const inner = isFirst ? formatOf(block) : null;
     if (inner !== null) {
-      throw new Error(`it is a ${inner} file within a ${format} file; unpack it, and pass its contents`);
+      throw new CompressionError(`it is a ${inner} file within a ${format} file; unpack it, and pass its contents`);
     }
     isFirst = false;
     yield block;
@@ -63,20 +71,22 @@ export async function* decompressed(first: Uint8Array, rest: IterableIterator<Ui
 
 async function* contentOf(format: "gzip" | "zstd", source: CompressedBytes): AsyncGenerator<Uint8Array> {
   try {
-    if (format === "gzip") { while (source.beginsMember()) yield* inflated(source); }
-    else while (!source.isAtEnd()) yield* zstdFrameContent(source);
+    if (format === "gzip") { while (await source.beginsMember()) yield* inflated(source); }
+    else while (!await source.isAtEnd()) yield* zstdFrameContent(source);
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);
-    throw new Error(`it is a damaged ${format} file (${reason}); replace it with an intact copy`, { cause: error });
+    throw new CompressionError(`it is a damaged ${format} file (${reason}); replace it with an intact copy`, {
+      cause: error,
+    });
   }
 }
 
 /** A reader over the bytes of a compressed file. */
 class CompressedBytes {
   #block: Uint8Array;
-  readonly #rest: Iterator<Uint8Array>;
+  readonly #rest: Blocks;
 
-  constructor(first: Uint8Array, rest: Iterator<Uint8Array>) {
+  constructor(first: Uint8Array, rest: Blocks) {
     this.#block = first;
     this.#rest = rest;
   }
@@ -85,8 +95,8 @@ class CompressedBytes {
    * Consumes the rest of the current block, or the next block if nothing is left. Returns an empty array at the end of
    * the file.
    */
-  some(): Uint8Array {
-    const block = this.#block.length > 0 ? this.#block : this.#rest.next().value ?? this.#block;
+  async some(): Promise<Uint8Array> {
+    const block = this.#block.length > 0 ? this.#block : (await this.#rest.next()).value ?? this.#block;
     this.#block = empty;
     return block;
   }
@@ -97,25 +107,35 @@ class CompressedBytes {
   }
 
   /** Consumes and returns `count` bytes. */
-  take(count: number): Uint8Array {
-    return Uint8Array.from({ length: count }, () => {
-      const block = this.some();
+  async take(count: number): Promise<Uint8Array> {
+    const bytes = new Uint8Array(count);
+    for (let at = 0; at < count; at++) {
+      const block = await this.some();
       if (block[0] === undefined) throw new Error("unexpected end of file");
       this.putBack(block, block.length - 1);
-      return block[0];
-    });
+      bytes[at] = block[0];
+    }
+    return bytes;
+  }
+
+  /** Consumes a string that is terminated by a zero byte. */
+  async skipString(): Promise<void> {
+    for await (const chunk of this.chunks(Infinity)) {
+      const end = chunk.indexOf(0);
+      if (end >= 0) return this.putBack(chunk, chunk.length - end - 1);
+    }
   }
 
   /** Whether all bytes have been consumed. */
-  isAtEnd(): boolean {
-    this.#block = this.some();
+  async isAtEnd(): Promise<boolean> {
+    this.#block = await this.some();
     return this.#block.length === 0;
   }
 
   /** Consumes `count` bytes, and yields them in chunks that stay valid. */
-  *chunks(count: number): Generator<Uint8Array> {
+  async *chunks(count: number): AsyncGenerator<Uint8Array> {
     for (let left = count; left > 0;) {
-      const block = this.some();
+      const block = await this.some();
       if (block.length === 0) throw new Error("unexpected end of file");
       const chunk = block.slice(0, left);
       this.putBack(block, block.length - chunk.length);
@@ -128,9 +148,9 @@ class CompressedBytes {
    * Consumes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the
    * magic bytes.
    */
-  beginsMember(): boolean {
+  async beginsMember(): Promise<boolean> {
     for (const expected of [0x1f, 0x8b]) {
-      const block = this.some();
+      const block = await this.some();
       if (block[0] !== expected) return false;
       this.putBack(block, block.length - 1);
     }
@@ -145,23 +165,23 @@ const empty = new Uint8Array(0);
 // It does not use `createGunzip`, which would fail on such bytes and lose the preceding text.
 
 /** Skips the rest of a member's header. */
-function skipHeader(source: CompressedBytes): void {
-  const [method, flags = 0] = source.take(8);
+async function skipHeader(source: CompressedBytes): Promise<void> {
+  const [method, flags = 0] = await source.take(8);
   if (method !== 8) throw new Error("unknown compression method");
   if ((flags & 4) !== 0) {
-    const [low = 0, high = 0] = source.take(2);
-    source.take(low + 256 * high);
+    const [low = 0, high = 0] = await source.take(2);
+    await source.take(low + 256 * high);
   }
-  // Skip the file name and the comment, each terminated by a zero byte.
-  for (const flag of [8, 16]) while ((flags & flag) !== 0 && source.take(1)[0] !== 0);
-  if ((flags & 2) !== 0) source.take(2);
+  // Skip the file name and the comment.
+  for (const flag of [8, 16]) if ((flags & flag) !== 0) await source.skipString();
+  if ((flags & 2) !== 0) await source.take(2);
 }
 
 /** Yields the decompressed content of a member whose magic bytes have been read. */
 async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
-  skipHeader(source);
+  await skipHeader(source);
   const inflate = zlib.createInflateRaw({ chunkSize: inputBlockBytes });
-  const feeding = feed(inflate, source);
+  const feeding = feed(inflate, source).catch((error) => inflate.destroy(error));
   let checksum = 0;
   let length = 0;
   for await (const block of inflate) {
@@ -170,7 +190,7 @@ async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
     yield block;
   }
   await feeding;
-  const end = new DataView(source.take(8).buffer);
+  const end = new DataView((await source.take(8)).buffer);
   if (end.getUint32(0, true) !== checksum) throw new Error("incorrect data check");
   if (end.getUint32(4, true) !== length % 2 ** 32) throw new Error("incorrect length check");
 }
@@ -179,7 +199,7 @@ async function* inflated(source: CompressedBytes): AsyncGenerator<Uint8Array> {
 async function feed(inflate: zlib.InflateRaw, source: CompressedBytes): Promise<void> {
   for (let given = 0; !inflate.destroyed;) {
     // Copy the block, because the decompressor holds on to its input while the read buffer is reused.
-    const block = source.some().slice();
+    const block = (await source.some()).slice();
     if (block.length === 0) break;
     given += block.length;
     await new Promise<void>((resolve) => inflate.write(block, () => resolve()));
@@ -216,10 +236,10 @@ export function zstdContentBytes(start: Uint8Array): number {
 
 /** Consumes one frame, and yields its decompressed content. */
 async function* zstdFrameContent(source: CompressedBytes): AsyncGenerator<Uint8Array> {
-  const magic = source.take(4);
+  const magic = await source.take(4);
   const isSkippable = littleEndian(magic) >>> 4 === 0x184d2a5;
   if (isSkippable) {
-    for (const _ of source.chunks(littleEndian(source.take(4))));
+    for await (const _ of source.chunks(littleEndian(await source.take(4))));
     return;
   }
   if (littleEndian(magic) !== zstdMagic) throw new Error("a frame is followed by other data");
@@ -229,12 +249,12 @@ async function* zstdFrameContent(source: CompressedBytes): AsyncGenerator<Uint8A
   yield* frame.pipe(decompressor);
 }
 
-function* zstdFrameBytes(magic: Uint8Array, source: CompressedBytes): Generator<Uint8Array> {
-  const [descriptor = 0] = source.take(1);
+async function* zstdFrameBytes(magic: Uint8Array, source: CompressedBytes): AsyncGenerator<Uint8Array> {
+  const [descriptor = 0] = await source.take(1);
   const { otherBytes, sizeBytes } = zstdHeaderOf(descriptor);
-  yield Uint8Array.of(...magic, descriptor, ...source.take(otherBytes + sizeBytes));
+  yield Uint8Array.of(...magic, descriptor, ...await source.take(otherBytes + sizeBytes));
   for (let isLast = false; !isLast;) {
-    const header = source.take(3);
+    const header = await source.take(3);
     const bits = littleEndian(header);
     const isRunLength = (bits >> 1 & 3) === 1;
     isLast = (bits & 1) === 1;
@@ -242,5 +262,5 @@ function* zstdFrameBytes(magic: Uint8Array, source: CompressedBytes): Generator<
     yield* source.chunks(isRunLength ? 1 : bits >> 3);
   }
   const hasChecksum = (descriptor & 4) !== 0;
-  if (hasChecksum) yield source.take(4);
+  if (hasChecksum) yield await source.take(4);
 }

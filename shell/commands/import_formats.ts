@@ -23,7 +23,7 @@ import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { SnapshotEntry } from "../../mod.ts";
 import { maxKeyBytes, maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
-import { formatOf } from "../../mapreduce/internal.ts";
+import { CompressionError, decompressed } from "../../mapreduce/internal.ts";
 import { quote, truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
@@ -39,7 +39,7 @@ const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
   [/^PK\p{Cc}{2}/u, "it is a ZIP file, probably a spreadsheet; save it as CSV"],
 ];
 
-/** Yields a file's bytes, decompressing gzip. Throws {@link CommandFailed} for a known binary format. */
+/** Yields a file's bytes, decompressed. Throws {@link CommandFailed} for a damaged file or a known binary format. */
 export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
   const blocks = stream[Symbol.asyncIterator]();
   const first = await blocks.next();
@@ -47,33 +47,11 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
   const start = String.fromCharCode(...first.value.subarray(0, 20));
   const known = binaryFormats.find(([pattern]) => pattern.test(start));
   if (known !== undefined) throw new CommandFailed(`Cannot import this file: ${known[1]}`);
-  const all = async function* (): AsyncGenerator<Uint8Array<ArrayBuffer>> {
-    yield first.value.slice();
-    for (let next = await blocks.next(); !next.done; next = await blocks.next()) yield next.value.slice();
-  };
-  if (formatOf(first.value) !== "gzip") {
-    refuseArchive(first.value, "");
-    return yield* all();
-  }
-  let isFirst = true;
   try {
-    for await (const block of ReadableStream.from(all()).pipeThrough(new DecompressionStream("gzip"))) {
-      if (isFirst) refuseArchive(block, " within a gzip file");
-      isFirst = false;
-      yield block;
-    }
+    yield* decompressed(first.value, blocks);
   } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    throw new CommandFailed(
-      `Cannot import this file: it is a damaged gzip file (${error.message}); replace it with an intact copy`,
-    );
+    throw error instanceof CompressionError ? new CommandFailed(`Cannot import this file: ${error.message}`) : error;
   }
-}
-
-function refuseArchive(start: Uint8Array, where: string): void {
-  const format = formatOf(start);
-  if (format === null) return;
-  throw new CommandFailed(`Cannot import this file: it is a ${format} file${where}; unpack it, and pass its contents`);
 }
 
 /** A key to import. It has `ttlMs` if it expires. */

@@ -1,4 +1,4 @@
-import { assertRejects } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { gzipSync } from "node:zlib";
 import { textBytes } from "../../../shell/commands/import_formats.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
@@ -6,11 +6,19 @@ import { CommandFailed } from "../../../shell/common/failure.ts";
 Deno.test("import names archives and damaged gzip files", async () => {
   const tar = new TextEncoder().encode(`${"keys.csv".padEnd(257, "\0")}ustar`.padEnd(512, "\0"));
   const files = {
-    "a tar file;": tar,
+    "a tar file,": tar,
     "a tar file within a gzip file": gzipSync(tar),
     "a damaged gzip file": gzipSync("a,1\nb,2\n").subarray(0, -10),
   };
   for (const [message, bytes] of Object.entries(files)) {
     await assertRejects(() => Array.fromAsync(textBytes(ReadableStream.from([bytes]))), CommandFailed, message);
+  }
+});
+
+Deno.test("import reads concatenated gzip files, wherever a pipe divides them", async () => {
+  const bytes = Uint8Array.of(...gzipSync("a,1\n"), ...gzipSync("b,2\n"));
+  for (let at = 2; at < bytes.length; at++) {
+    const blocks = textBytes(ReadableStream.from([bytes.slice(0, at), bytes.slice(at)]));
+    assertEquals(await new Response(ReadableStream.from(blocks)).text(), "a,1\nb,2\n");
   }
 });
