@@ -42,6 +42,26 @@ const lowLevelCalls = new Set([
   "snapshot",
 ]);
 
+/** The exported names that most programs start from. An entry point that has any lists them before its other names. */
+const everydayNames = [
+  "Clerk",
+  "KvServer",
+  "ClerkError",
+  "CompactedError",
+  "ShardClerk",
+  "replicate",
+  "connect",
+  "ReplicatedMap",
+  "CallError",
+  "CommandError",
+  "StateError",
+  "nodeFromEnv",
+  "consoleLog",
+  "ReplicatedStateMachine",
+  "HttpApi",
+  "testMachine",
+];
+
 /** The API reference. Addresses are relative to the site's root. */
 export interface ApiReference {
   /** The pages, by address. */
@@ -160,12 +180,29 @@ class GeneratedPages {
   }
 }
 
+function listEverydayNamesFirst(page: HTMLElement): void {
+  const items = everydayNames.flatMap((name) =>
+    page.querySelector(`.namespaceItemContent > a[title="${name}"]`)?.closest(".namespaceItem") ?? []
+  );
+  if (items.length === 0) return;
+  const kinds = page.querySelectorAll("section[id]").filter((section) => section.querySelector(".namespaceItem"));
+  for (const item of items) item.remove();
+  kinds[0]?.insertAdjacentHTML(
+    "beforebegin",
+    `<section id="everyday"><h2>Everyday names</h2>${items.join("")}</section>` +
+      '<section id="low-level"><h2>Low-level and supporting names</h2>' +
+      "<p>The rest are options, results and building blocks, listed by kind.</p></section>",
+  );
+  for (const section of kinds) if (section.querySelector(".namespaceItem") === null) section.remove();
+}
+
 /** Turns an entry point's front page into a list of names, each with its summary. */
 function frontPage(page: HTMLElement, specifier: string): Content {
   for (const detail of page.querySelectorAll(".namespaceItemContentSubItems, .docNodeKindIcon")) detail.remove();
   for (const link of page.querySelectorAll(".namespaceItemContent > a")) {
     link.set_content(escape(link.getAttribute("title") ?? ""));
   }
+  listEverydayNamesFirst(page);
   const sections = page.querySelectorAll("section[id]")
     .map((section) => ({ label: section.querySelector("h2")?.text.trim() ?? "", target: `#${section.id}` }));
   return { title: specifier, html: `<h1>${specifier}</h1>${page}`, sections };

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { icon, mark } from "./pages.ts";
 import { entryPoints } from "./site_api.ts";
 import { escape } from "./site_code.ts";
 import type { Content, Link } from "./site_markdown.ts";
@@ -25,11 +26,6 @@ const projectLinks: readonly Link[] = [
   { label: "Changelog", target: "CHANGELOG.html" },
   { label: "Contributing", target: "CONTRIBUTING.html" },
 ];
-
-/** The logo: three logs, tied into a raft. */
-const mark = '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" stroke-linecap="round">' +
-  '<path d="M4 6h16M4 12h16M4 18h16" stroke="#c8903f" stroke-width="5"/>' +
-  '<path d="M8 3v18M16 3v18" stroke="#6b4a1c" stroke-width="1.5"/></svg>';
 
 function grouped(guides: readonly Link[]): [string, Link[]][] {
   const known = Object.entries(groups).map(([heading, names]): [string, Link[]] => [
@@ -62,7 +58,7 @@ export function frame(path: string, { title, html, sections }: Content, guides: 
     <meta charset="utf-8">
     <meta name="viewport" content="width=device-width, initial-scale=1">
     <title>${escape(path === "index.html" ? title : `${title} · Balsa`)}</title>
-    <link rel="icon" href="data:image/svg+xml,${encodeURIComponent(mark)}">
+    ${icon}
     <link rel="stylesheet" href="${up}docs/playground/stage.css">
     <link rel="stylesheet" href="${up}docs/guide.css">
     ${path.startsWith("api/") ? `<link rel="stylesheet" href="${up}docs/api.css">` : ""}

@@ -96,6 +96,7 @@ Deno.test({
     await page.open(`http://${endpoints[0]}/`);
     await page.untilText("#state", /^All 3 members answer; n\d leads term \d+\.$/);
     assertEquals([(await page.texts("#nodes article")).length, (await page.texts("#stage .node")).length], [3, 3]);
+    await page.untilText("#leader", /^n\d$/);
     await page.untilText("#keys", /^0$/);
     await page.untilText("#rate", /^0$/);
     {

@@ -92,6 +92,27 @@ async function killTheLeader(page: BrowserPage, site: string): Promise<void> {
   await page.untilText("#tally", new RegExp(`^(?!${writes} )\\d+ writes`));
 }
 
+async function resizePlayground(page: BrowserPage, site: string): Promise<void> {
+  await startScene(page, site, "live");
+  await page.evaluate(`addEventListener("error", (event) => console.error(event.message))`);
+  for (const width of [390, 844, 360, 1280]) {
+    await page.resize(width, 800);
+    const fits = "stage.viewBox.baseVal.width === stage.clientWidth";
+    await until("the drawing to fit", async () => await page.evaluate(fits) === true);
+    const [writes] = await page.untilText("#tally", /^\d+/);
+    await page.untilText("#tally", new RegExp(`^(?!${writes} )\\d+ writes`));
+    assert(Number(await page.evaluate("document.documentElement.scrollWidth")) <= width);
+  }
+}
+
+async function seeFrontPage(page: BrowserPage, site: string): Promise<void> {
+  for (const width of [390, 1280]) {
+    await page.resize(width, 700);
+    await load(page, `${site}/index.html`);
+    assert(Number(await page.evaluate("document.images[0].getBoundingClientRect().bottom")) < 700);
+  }
+}
+
 async function replayTrace(page: BrowserPage, site: string, directory: string): Promise<void> {
   await replaySeed(2, { chaosMs: 2_000, focus: "coups" }, `${directory}/replay.html`);
   await page.open(`${site}/replay.html`);
@@ -218,6 +239,8 @@ async function sendCommands(page: BrowserPage, site: string): Promise<void> {
 async function browseEntryPoints(page: BrowserPage, site: string): Promise<void> {
   const follow = (label: string): Promise<unknown> =>
     page.leaveBy(`[...document.links].find((link) => link.textContent === "${label}").click()`);
+  await load(page, `${site}/api/index.html`);
+  assertEquals((await page.texts(".namespaceItemContent > a")).slice(0, 2), ["Clerk", "KvServer"]);
   const names = { http: "HttpApi", testing: "testMachine", raft: "ReplicatedStateMachine" };
   for (const [entry, name] of Object.entries(names)) {
     await load(page, `${site}/docs/tips.html`);
@@ -257,6 +280,8 @@ Deno.test({
       await page.open(`${site}/index.html`);
       await page.untilText("nav a", /^Playground$/);
     });
+    await step("the front page has its picture on the first screen", () => seeFrontPage(page, site));
+    await step("the playground keeps running when its width changes", () => resizePlayground(page, site));
     await step("a new guide is listed, and its code is highlighted and can be copied", () => readNewGuide(page, site));
     await step("no page is wider than a phone", () => fitPhone(page, site, directory));
     await step("the API reference shows the Clerk's inherited methods", () => findClerkMethods(page, site));

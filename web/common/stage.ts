@@ -51,8 +51,9 @@ export class Stage {
   readonly #resized: ResizeObserver;
   #places = new Map<string, Point>();
   #cut: readonly string[] | null = null;
+  #drawnMs = 0;
 
-  /** Draws into `element`, adapting to its width. */
+  /** Draws into `element`, adapting to its size. */
   constructor(element: SVGSVGElement, tape: Tape, actions: StageActions | null) {
     this.#svg = element;
     this.#tape = tape;
@@ -61,13 +62,20 @@ export class Stage {
     this.#entry = new EntryMark(tape);
     const nodes = tape.nodes.map((name) => this.#makeNode(name));
     element.replaceChildren(this.#links, this.#entry.group, this.#messages.group, ...nodes);
-    this.#resized = new ResizeObserver(() => this.#arrange());
+    element.classList.toggle("single", nodes.length === 1);
+    // Only the style sheet sizes the element. An observer that resizes its own target causes an error event, which would
+    // end the playground's simulation.
+    this.#resized = new ResizeObserver(() => {
+      this.#arrange();
+      this.draw(this.#drawnMs);
+    });
     this.#resized.observe(element);
     this.#arrange();
   }
 
   /** Draws the cluster as it was at `ms`. */
   draw(ms: number): void {
+    this.#drawnMs = ms;
     const cut = latest(this.#tape.cuts, ms)?.links ?? [];
     if (cut !== this.#cut) this.#drawLinks(cut);
     for (const [name, marks] of this.#nodes) {
@@ -97,8 +105,8 @@ export class Stage {
   #arrange(): void {
     const width = Math.max(280, this.#svg.clientWidth);
     const { nodes } = this.#tape;
-    const height = nodes.length === 1 ? 220 : Math.min(430, Math.max(300, width * 0.8));
-    setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}`, height });
+    const height = this.#svg.clientHeight;
+    setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}` });
     const [across, down] = [Math.min(width / 2 - 55, 280), (height - 104) / 2];
     // The angle of the lowest node. With an odd number of nodes, no node is at the very bottom of the ring, so the ring
     // is stretched until the lowest nodes use the full height.

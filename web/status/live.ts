@@ -12,6 +12,7 @@ import {
   cutLinks,
   frameOf,
   keyCountOf,
+  leaderOf,
   problemOf,
   statisticsOf,
   summaryOf,
@@ -108,6 +109,7 @@ function show(cluster: ClusterStatus): void {
   document.title = `${summary}: ${cluster.clusterName}`;
   setText(byId("title", HTMLHeadingElement), summary);
   setText(byId("seen", HTMLElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
+  setText(byId("leader", HTMLElement), leaderOf(cluster)?.id ?? "No");
   main.hidden = false;
   drawLoad(cluster);
   drawStage(cluster);
