@@ -122,7 +122,7 @@ export class GroupService {
       case "drop":
         return this.#drop(request, respond);
       case "view":
-        return answerRequest(this.#access(client.caller, this.#wholeGroup), request, respond, client);
+        return answerRequest(this.#access(client.caller, this.#wholeGroup()), request, respond, client);
       case "status":
         return respond(doneToCbor(statusToCbor(this.#options.node.status())));
       case "groupStatus":
@@ -179,11 +179,11 @@ export class GroupService {
     if (problem !== null) return respond(refusalReply({ kind: "badRequest", message: problem }));
     if (request.kind === "wait" && request.query.kind === "watchSet") {
       const poll = { query: request.query, waitMs: request.waitMs, respond, hold };
-      return this.#watchSets.handle(poll, client, this.#access(client.caller, this.#wholeGroup));
+      return this.#watchSets.handle(poll, client, this.#access(client.caller, this.#wholeGroup(shard, client)));
     }
     if (request.kind === "wait" && request.query.kind === "watchShards") {
       const polled = { protocol: kvProtocol, waiting: prefixPoll(machine, request.query) };
-      const access = this.#access(client.caller, { ...this.#wholeGroup, machine: polled });
+      const access = this.#access(client.caller, { ...this.#wholeGroup(shard, client), machine: polled });
       return answerRequest(access, request, respond, client, hold);
     }
     const hosted = machine.state.serving.get(shard);
@@ -269,9 +269,9 @@ export class GroupService {
 
   /**
    * An adapter that serves views (snapshots) of the whole group. A view exposes the data of the shards, as a query
-   * does. So it is also refused while `#isOpen` is false.
+   * does. So it is also refused while `#isOpen` is false. The client takes a refusal as one for `shard`.
    */
-  get #wholeGroup(): Served<Operation, Outcome, KvQuery, KvAnswer> {
+  #wholeGroup(shard = 0, client?: Client): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { replica } = this.#options.node;
     return {
       ...this.#served(0, undefined),
@@ -279,7 +279,9 @@ export class GroupService {
       read: (_queries, consistency, callback) =>
         replica.readWith({ shard: 0, queries: [] }, consistency, (outcome) => {
           callback(
-            outcome.kind === "done" ? { kind: "done", answer: this.#isOpen ? [] : this.#elsewhere(0) } : outcome,
+            outcome.kind === "done"
+              ? { kind: "done", answer: this.#isOpen ? [] : this.#elsewhere(shard, client) }
+              : outcome,
           );
         }),
     };

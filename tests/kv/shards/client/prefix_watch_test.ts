@@ -99,27 +99,29 @@ Deno.test("shards: a prefix watch follows the other shards while one is assigned
   });
 });
 
-Deno.test("shards: a watch stays with a shard's former owner while that group's new leader opens it", async () => {
-  await inWorld({ groups: [1, 2], servers: 3, shardCount: 1 }, async (world, simulation) => {
-    const controller = world.controller();
-    await world.settled(numberOf(await controller.join(world.groups(1))), [1]);
-    await controller.join(world.groups(2));
-    const watch = world.clerk().watch({ key: "k" });
-    const watcher = world.clientNames.at(-1)!;
-    const seen = nextKeys(watch, 1);
-    await watch.started;
-    world.cutOff(world.namesOf(1), world.namesOf(2));
-    await controller.move(0, 2);
-    await simulation.sleep(1_000);
-    // Opening takes a round trip to the controller.
-    for (const from of world.namesOf(1)) {
-      for (const to of world.controllerNames) simulation.network.setLinkLatency(from, to, { minMs: 100, maxMs: 100 });
-    }
-    world.kill(world.leaderOf(1)!);
-    simulation.network.resetConnections(watcher);
-    await world.clerk().put("k", "");
-    assertEquals(await seen, ["k"]);
-    // Had the shard moved during a detour to its new owner, the watch would have been compacted.
-    assertEquals(world.namesOf(2).map((name) => simulation.network.bytesSent(watcher, name)), [0, 0, 0]);
+for (const kind of ["key", "prefix"]) {
+  Deno.test(`shards: a watch of a ${kind} stays with the former owner while a new leader opens that group`, async () => {
+    await inWorld({ groups: [1, 2], servers: 3, shardCount: 2 }, async (world, simulation) => {
+      const controller = world.controller();
+      await world.settled(numberOf(await controller.join(world.groups(1))), [1]);
+      const watch = world.clerk().watch(kind === "key" ? { key: "k" } : { prefix: "k" });
+      const watcher = world.clientNames.at(-1)!;
+      const seen = nextKeys(watch, 1);
+      await watch.started;
+      world.cutOff(world.namesOf(1), world.namesOf(2));
+      await controller.join(world.groups(2));
+      await controller.leave([1]);
+      await simulation.sleep(1_000);
+      // Opening takes a round trip to the controller.
+      for (const from of world.namesOf(1)) {
+        for (const to of world.controllerNames) simulation.network.setLinkLatency(from, to, { minMs: 100, maxMs: 100 });
+      }
+      world.kill(world.leaderOf(1)!);
+      simulation.network.resetConnections(watcher);
+      await world.clerk().put("k", "");
+      assertEquals(await seen, ["k"]);
+      // Had the shard moved during a detour to its new owner, the watch would have been compacted.
+      assertEquals(world.namesOf(2).map((name) => simulation.network.bytesSent(watcher, name)), [0, 0, 0]);
+    });
   });
-});
+}
