@@ -51,17 +51,17 @@ export const exceptions: readonly Exception[] = [
     reason: "With distant nodes, that window costs a round trip: 1,280 ms with 0.3.0, and 1,035 ms with 0.2.0.",
   },
   {
-    cells: /^import\/narrow-peers\/HTTP\//,
+    cells: /^import\/(?:narrow-peers|stall)\//,
     checks: /^release p99 get$/,
-    factor: 1.1,
-    reason: "A peer link's window oscillates, and the 12 reads during the import missed its peaks in the recording " +
-      "of 0.2.0. With a read every 20 ms, p99 is 149 ms, and 163 ms with 0.2.0.",
+    factor: 1.2,
+    reason: "A peer link's window oscillates, and only 12 reads meet the import. Over nine seeds, p99 is 99 to " +
+      "194 ms, and its median is 1.12 to 1.15 times that of 0.2.0.",
   },
   {
-    cells: /^import\/stall\/Clerk\//,
-    checks: /^release p99 get$/,
-    factor: 1.15,
-    reason: "The same narrow links give 102 to 180 ms, depending on the seed. The median of 15 seeds is 142 ms.",
+    cells: /^leases\/dead-follower\//,
+    checks: /^twin bytes$/,
+    factor: 1.05,
+    reason: "With 0.2.0, too, a ShardClerk's leases take 1.25 to 1.3 times the bytes of a Clerk's here.",
   },
   {
     cells: /^watches\/distant\/connect\//,
@@ -77,11 +77,12 @@ export const exceptions: readonly Exception[] = [
       "after a reset, but avoids waiting at a node that has just restarted.",
   },
   {
-    cells: /^jobs\/longer-route\//,
+    cells: /^jobs\/(?:longer-route|distant)\//,
     checks: /^release p99 schedule$/,
-    factor: 1.05,
+    factor: 1.1,
     reason: "Every 10 s, one call waits for the entries in flight, so that the leader can renew its speculative " +
-      "state. Since 0.3.0, they include the attempt of an effect.",
+      "state. Since 0.3.0, they include the attempt of an effect. The releases elect later, so their runs of 9 s " +
+      "end before that call.",
   },
   {
     cells: /^mixed\/narrow-client\//,
@@ -101,8 +102,9 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^ttls\/uneven-disks\//,
     checks: /^twin p99 expired$/,
-    factor: 1.1,
-    reason: "A read waits while the leader's own disk lacks a committed entry, and each shard's session adds an entry.",
+    factor: 5,
+    reason: "A read waits while the leader's own disk lacks a committed entry, and each shard's session adds an " +
+      "entry. Depending on the seed, p99 is 88 to 186 ms, and a Clerk's as low as 6 ms, as with 0.2.0.",
   },
   {
     cells: /^ttls\//,
