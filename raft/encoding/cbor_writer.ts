@@ -4,6 +4,7 @@
  * @module
  */
 import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
+import { crc32OfRange } from "./checksums.ts";
 
 const utf8Encoder = new TextEncoder();
 const doubleScratch = new DataView(new ArrayBuffer(8));
@@ -131,7 +132,7 @@ export class CborWriter {
   /** Writes raw bytes: an already encoded item, or framing around CBOR. */
   raw(encoded: Uint8Array): void {
     this.#reserve(encoded.length);
-    this.#buffer.set(encoded, this.#length);
+    copyRange(encoded, 0, encoded.length, this.#buffer, this.#length);
     this.#length += encoded.length;
   }
 
@@ -152,6 +153,15 @@ export class CborWriter {
   /** Returns all bytes written, without copying them. The result is valid until the next write. */
   view(): Uint8Array {
     return this.#buffer.subarray(0, this.#length);
+  }
+
+  /**
+   * Returns the CRC-32 of the bytes written from `start` on.
+   *
+   * @internal
+   */
+  checksumFrom(start: number): number {
+    return crc32OfRange(this.#buffer, start, this.#length);
   }
 
   #value(value: unknown, depth: number): void {
@@ -254,6 +264,15 @@ export class CborWriter {
   }
 }
 
+/** Up to this many bytes, a loop is faster than creating a view and calling native code. */
+const maxLoopBytes = 64;
+
+function copyRange(source: Uint8Array, start: number, end: number, target: Uint8Array, offset: number): void {
+  const length = end - start;
+  if (length > maxLoopBytes) target.set(length === source.length ? source : source.subarray(start, end), offset);
+  else for (let at = 0; at < length; at++) target[offset + at] = source[start + at] ?? 0;
+}
+
 function putUint32(buffer: Uint8Array, at: number, value: number): number {
   buffer[at] = value >>> 24;
   buffer[at + 1] = value >>> 16;
@@ -326,7 +345,7 @@ export class Pool {
     }
     const copy = this.#chunk.subarray(this.#used, this.#used + length);
     this.#used += length;
-    copy.set(bytes.subarray(start, end));
+    copyRange(bytes, start, end, copy, 0);
     return copy;
   }
 }

@@ -52,7 +52,7 @@ interface Confirmed {
  */
 export class Reads {
   readonly #retryMs: number;
-  readonly #onServed: (requestedMs: readonly number[]) => void;
+  readonly #onServed: (readers: readonly Reader[]) => void;
   #waiting: Reader[] = [];
   /** The unanswered rounds, in ascending order of context. There are only a few at a time. */
   #rounds: Round[] = [];
@@ -63,11 +63,11 @@ export class Reads {
   #isRetryDue = false;
 
   /**
-   * `retryMs` is how long to wait for a reply. `onServed` receives the times at which the served reads were requested.
+   * `retryMs` is how long to wait for a reply. `onServed` receives the reads that are served together.
    * Contexts start at a random number, so that a restarted node does not mistake a reply to one of its earlier rounds
    * for a reply to a new round.
    */
-  constructor(random: Random, retryMs: number, onServed: (requestedMs: readonly number[]) => void = () => {}) {
+  constructor(random: Random, retryMs: number, onServed: (readers: readonly Reader[]) => void = () => {}) {
     this.#retryMs = retryMs;
     this.#onServed = onServed;
     this.#nextContext = 1 + Math.floor(random.next() * 2 ** 31) * 2 ** 20;
@@ -107,7 +107,7 @@ export class Reads {
     this.#confirmed = confirmed.filter((one) => one.index > appliedIndex);
     for (const { index, readers } of confirmed) {
       if (index > appliedIndex) continue;
-      this.#onServed(readers.map(({ requestedMs }) => requestedMs));
+      this.#onServed(readers);
       for (const reader of readers) reader.callback({ kind: "ready", index });
     }
   }

@@ -235,7 +235,7 @@ export class FrameAssembler {
  * The checksum covers all preceding bytes of the item.
  */
 export function writeChecksum(writer: CborWriter, start: number): void {
-  writer.integer(crc32OfRange(writer.view(), start, writer.length));
+  writer.integer(writer.checksumFrom(start));
 }
 
 /** Reads and verifies the checksum at the end of `item`. Throws {@link CborError} on a mismatch. */

@@ -343,8 +343,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const isProbing = (!link.isServing || this.#route.isRefused) && this.#inFlight.newest?.link === link ||
       link.channel.defers(link);
     for (const list of this.#queue.lists) {
-      if (list.oldest === null) continue;
-      for (const batch of list) {
+      for (let next = list.oldest; next !== null;) {
+        const batch = next;
+        next = batch.next;
         const flow = this.#flows[batch.lane];
         if (!batch.isUrgent && !flow.isOpen(nowMs)) break;
         if (isProbing && batch.kind !== "stale" && batch.kind !== "wait") continue;

@@ -9,6 +9,7 @@ import {
   entryId,
   readConfiguration,
   readEntry,
+  readNodeId,
   snapshotMeta,
   writeConfiguration,
   writeEntry,
@@ -203,4 +204,16 @@ Deno.test("entry codec: the work to decode a configuration is not quadratic in i
   const manySmall = cpuMsOf(() => Array.from({ length: 256 }, () => decode(256)));
   // The same number of members in all. Quadratic work would take 256 times as long. The 50 ms cover a coarse clock.
   assertLess(cpuMsOf(() => decode(65_536)), 16 * manySmall + 50);
+});
+
+Deno.test("a member id is decoded independently of the ids before it", () => {
+  const read = (bytes: Uint8Array): string => readNodeId(new CborReader(bytes));
+  const ids = Array.from({ length: 1000 }, (_, at) => `n${at}`);
+  for (const id of [...ids, ...ids.toReversed()]) assertEquals([read(encodeCbor(id)), read(encodeCbor(id))], [id, id]);
+  // An id's Latin-1 bytes equal its code units, but are not UTF-8.
+  for (let unit = 0x80; unit <= 0xff; unit++) {
+    const id = String.fromCharCode(unit, 0x61, unit);
+    assertEquals(read(encodeCbor(id)), id);
+    assertThrows(() => read(Uint8Array.of(0x63, unit, 0x61, unit)), CborError, "UTF-8");
+  }
 });
