@@ -19,7 +19,6 @@ import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
-const runtime = Deno.env.get("RUNTIME");
 const keys = 10_000;
 
 /** One version of Balsa. */
@@ -53,11 +52,17 @@ interface Subject {
   readonly operation: Operation;
 }
 
-async function load(name: string, directory: string): Promise<Version> {
+/** Loads the version in `directory`. Its nodes run on the program `runtime`, or else on Deno. */
+export async function load(name: string, directory: string, runtime?: string): Promise<Version> {
   const url = pathToFileURL(`${directory}/mod.ts`).href;
   const { Clerk } = await import(url);
   if (runtime !== undefined) {
     const script = fileURLToPath(new URL("../embedded_node.ts", import.meta.url));
+    const { success, stderr } = await new Deno.Command(runtime, { args: [script, url] }).output();
+    if (!success) {
+      const found = new TextDecoder().decode(stderr);
+      throw new Error(`Cannot load ${name} on ${runtime}; set RUNTIME to Node 24 or later, or to Bun\n${found}`);
+    }
     const commandLine = (settings: object): string[] => [script, url, JSON.stringify(settings)];
     return { name, Clerk, options: { program: () => runtime, commandLine } };
   }
@@ -134,7 +139,8 @@ async function compare(shape: Shape, subjects: readonly Subject[], seconds: numb
   });
 }
 
-async function callsTable(versions: readonly Version[], seconds: number): Promise<Table> {
+/** Measures each shape on each version for `seconds`. */
+export async function callsTable(versions: readonly Version[], seconds: number): Promise<Table> {
   await using servers = new AsyncDisposableStack();
   const bare = servers.use(await BareAppend.start());
   const clusters = versions.map((one) => ({ ...one, nodes: servers.use(ProcessCluster.start(one.options)) }));
@@ -163,7 +169,9 @@ async function callsTable(versions: readonly Version[], seconds: number): Promis
   }
   return {
     title: "Calls, beside earlier releases",
-    note: `three nodes on ${runtime ?? "Deno"}; medians of alternating turns; CPU time is per call`,
+    note: `three nodes on ${
+      versions[0]?.options.program?.() ?? "Deno"
+    }; medians of alternating turns; CPU time is per call`,
     columns: ["load", "version", "calls/s", "p99 ms", "nodes' µs", "client's µs", "this code's speed", "and CPU time"],
     rows,
   };
@@ -171,12 +179,13 @@ async function callsTable(versions: readonly Version[], seconds: number): Promis
 
 /** Measures each shape for `seconds`, and the time to start `trials` times but at most seven. */
 export async function releases({ seconds, trials }: Sizes): Promise<Findings> {
-  const versions = [await load("this code", root)];
+  const runtime = Deno.env.get("RUNTIME");
+  const versions = [await load("this code", root, runtime)];
   for (const { name } of comparedReleases.slice(runtime === undefined ? 0 : -1)) {
     const directory = await checkOut(name);
     if (directory === null) {
       console.error(`Skipping ${name}, which is not in the Git history; run: git fetch --unshallow`);
-    } else versions.push(await load(name, directory));
+    } else versions.push(await load(name, directory, runtime));
   }
   return { tables: [await startTable(versions, Math.min(trials, 7)), await callsTable(versions, seconds)], charts: [] };
 }

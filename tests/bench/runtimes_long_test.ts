@@ -1,0 +1,29 @@
+/** Tests that the benchmark can run its nodes on Node and Bun. No speed is asserted. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { oldest } from "../../tools/targets.ts";
+import { callsTable, load } from "./sections/releases.ts";
+
+const root = fileURLToPath(new URL("../..", import.meta.url));
+
+/** Returns the path of the runtime in an npm package. */
+async function install(name: string): Promise<string> {
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const args = ["--yes", "--prefer-offline", name, "-e", "console.log(process.execPath)"];
+  const { success, stdout, stderr } = await new Deno.Command("npx", { args, cwd }).output();
+  assert(success, new TextDecoder().decode(stderr));
+  return new TextDecoder().decode(stdout).trim();
+}
+
+for (const name of ["node@24.24.0", `bun@${oldest.bun}`]) {
+  Deno.test(`bench: every load completes with nodes on ${name}`, async () => {
+    const { rows } = await callsTable([await load(name, root, await install(name))], 0.1);
+    assertEquals(rows.filter(([, version]) => version === name).length, 5);
+  });
+}
+
+Deno.test("bench: a Node that cannot load the sources is rejected", async () => {
+  const runtime = await install(`node@${oldest.node}`);
+  await assertRejects(() => load("this code", root, runtime), Error, "set RUNTIME to Node 24 or later");
+});
