@@ -133,6 +133,21 @@ class Entry implements StoreEntry {
   }
 }
 
+/**
+ * An entry whose value is an ASCII string. The class records that without a field, so an overwrite need not load the
+ * old value, which is rarely in the processor's cache.
+ */
+class AsciiEntry extends Entry {}
+
+function newEntry(value: Value, version: number, bytes: number, hash: number): StoreEntry {
+  const isAscii = typeof value === "string" && value.length === bytes;
+  return isAscii ? new AsciiEntry(value, version, bytes, hash) : new Entry(value, version, bytes, hash);
+}
+
+function memoryOf(entry: StoreEntry): number {
+  return entry.constructor === AsciiEntry ? entry.bytes : valueMemory(entry.value, entry.bytes);
+}
+
 /** Records the changes of a {@link Store}. */
 export interface StoreChanges {
   /** Called with the new entry of a key, or with undefined if the key was deleted. */
@@ -419,7 +434,7 @@ export class Store {
   load(key: string, value: Value, version: number): void {
     const kept = typeof value === "string" ? value : value.slice();
     const { bytes, hash } = measure(emptyHash, value);
-    this.#set(key, this.#entries.get(key), new Entry(kept, version, bytes, hash));
+    this.#set(key, this.#entries.get(key), newEntry(kept, version, bytes, hash));
   }
 
   /** All entries. The result is valid only until the next write. */
@@ -486,14 +501,14 @@ export class Store {
     extraBytes: number,
   ): NumericOutcome {
     if (this.countsMemory) {
-      const before = previous === undefined ? -keyMemory(key) : valueMemory(previous.value, previous.bytes);
+      const before = previous === undefined ? -keyMemory(key) : memoryOf(previous);
       if (!this.fits(valueMemory(value, bytes) + extraBytes - before)) return storeFull;
     } else {
       const added = bytes - (previous === undefined ? -utf8Bytes(key) - keyOverheadBytes : previous.bytes);
       if (added > 0 && this.#encodedBytes + added > this.quotaBytes) return storeFull;
     }
     const version = 1 + (previous?.version ?? (this.#keepsVersions ? this.deletedVersion : 0));
-    const entry = new Entry(value, version, bytes, hash);
+    const entry = newEntry(value, version, bytes, hash);
     countWork();
     const sharedKey = this.#entries.shared(key);
     this.#set(sharedKey, previous, entry);
@@ -518,8 +533,8 @@ export class Store {
   /** Adds an entry to the sizes and the hash. If `sign` is -1, subtracts the entry instead. */
   #count(keyHash: number, entry: StoreEntry, sign: 1 | -1): void {
     this.#encodedBytes += sign * entry.bytes;
-    this.#memoryBytes += sign * valueMemory(entry.value, entry.bytes);
-    const type = typeof entry.value === "string" ? 0 : 1;
+    this.#memoryBytes += sign * memoryOf(entry);
+    const type = entry.constructor === AsciiEntry || typeof entry.value === "string" ? 0 : 1;
     const versionLow = entry.version | 0;
     const versionHigh = Math.floor(entry.version / 2 ** 32) * 2 + type;
     this.#hashLow = (this.#hashLow + sign * mix(keyHash, entry.hash, versionLow, versionHigh)) | 0;

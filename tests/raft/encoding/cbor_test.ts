@@ -224,3 +224,11 @@ Deno.test("cbor: decoded byte strings share the input's buffer", () => {
   assert(Array.isArray(decoded) && decoded[0] instanceof Uint8Array);
   assertStrictEquals(decoded[0].buffer, bytes.buffer);
 });
+
+Deno.test("a byte beyond ASCII is noticed at every position of a string", () => {
+  for (let length = 1; length < 24; length++) {
+    for (let at = 0; at < length; at++) {
+      assertRefused(encodeCbor("a".repeat(length)).with(1 + at, 0xe9).toHex(), /UTF-8/);
+    }
+  }
+});
