@@ -115,7 +115,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   const replies = [...before, ...await Promise.all([...during, ...requests(others, 14)])];
   assertEquals(replies.map(({ status }) => status).sort(), [...Array(20).fill(200), ...Array(10).fill(429)]);
   for (const app of others) assertEquals((await app.fetch("/me", { headers: { cookie } })).text, '"ada"');
-  stack.use(await others[0].connect());
+  stack.use(await others[0]!.connect());
   await moreTicks();
   assertEquals(ticks(), [...new Set(ticks())]);
   assertEquals(await others[0]!.stop("SIGTERM"), 0);
