@@ -73,4 +73,13 @@ export const replicateMutants: readonly Mutant[] = [
     whyItMatters: "the loss of one node leaves none that can run commands",
     focus: "deploys",
   },
+  {
+    name: "replicate-connect-transfer-in-use-displaced",
+    origin: "a new transfer never displaces one that is in use",
+    file: "raft/replicate/feed/transfers.ts",
+    find: "if (clients === 0 || nowMs - usedMs > thresholds.idleMs) return",
+    replace: "return",
+    focus: "replicate",
+    whyItMatters: "clients that start together abort each other's loads forever",
+  },
 ];
