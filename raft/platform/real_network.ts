@@ -38,7 +38,9 @@ import { Resolver } from "./resolver.ts";
 /** Whether the runtime is a Deno release older than `version`. */
 export function isDenoBefore(version: string): boolean {
   const { deno } = globalThis.Deno?.version ?? { deno: version };
-  return deno.localeCompare(version, "en", { numeric: true }) < 0;
+  // `localeCompare` would load the collation data, which delays every start by several milliseconds.
+  const padded = (text: string): string => text.replace(/\d+/g, (digits) => digits.padStart(4, "0"));
+  return padded(deno) < padded(version);
 }
 
 /** Minimum and maximum size of the read buffer. */
