@@ -10,7 +10,7 @@
 import { constants, X509Certificate } from "node:crypto";
 import { Duplex } from "node:stream";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
-import { checkServerIdentity, connect, Server, type TLSSocket } from "node:tls";
+import { checkServerIdentity, connect, type DetailedPeerCertificate, Server, type TLSSocket } from "node:tls";
 import { isDenoBefore } from "./real_network.ts";
 import {
   isUnspecified,
@@ -540,16 +540,18 @@ export function verifyPeer(
   authorities: readonly Authority[],
 ): { readonly certificate: X509Certificate; readonly authority: Authority } | string {
   try {
-    let presented = socket.getPeerCertificate(true);
-    if (presented?.raw === undefined) return "is missing";
-    const peer = new X509Certificate(presented.raw);
+    const raw = socket.getPeerCertificate()?.raw;
+    if (raw === undefined) return "is missing";
+    const peer = new X509Certificate(raw);
+    // The chain is costly to build, and is needed only if there are intermediate certificates.
+    let presented: DetailedPeerCertificate | undefined;
     let certificate = peer;
     for (let links = 0; links <= maxIntermediates; links++) {
       const problem = problemOf(certificate);
       if (problem !== null) return problem;
       const authority = authorities.find((one) => isSignedBy(certificate, one));
       if (authority !== undefined) return socket.authorized ? { certificate: peer, authority } : rejectedByLibrary;
-      presented = presented.issuerCertificate;
+      presented = (presented ?? socket.getPeerCertificate(true)).issuerCertificate;
       if (presented?.raw === undefined) break;
       const issuer = new X509Certificate(presented.raw);
       if (!issuer.ca || !certificate.checkIssued(issuer) || !certificate.verify(issuer.publicKey)) break;
