@@ -1,6 +1,6 @@
 /**
  * One process of clients for `sections/reconnects.ts`. Prints "ready" when each client has a lease and a watch. The end
- * of its input means that the leader was killed. When the leases would have run out, it prints a {@link ClientsReport}.
+ * of its input means that the leader is being killed. When the leases would have run out, it prints a {@link ClientsReport}.
  *
  * @module
  */
@@ -11,8 +11,11 @@ import { waitMs } from "./shards_load.ts";
 
 /** What the clients went through. */
 export interface ClientsReport {
-  /** How many connections each client has opened since "ready". */
+  /** How many connections each client has opened since the crash. */
   readonly connections: readonly number[];
+  /** The leases that were lost before the crash, because the machine cannot even carry the steady load. */
+  readonly lostEarly: number;
+  /** All lost leases. */
   readonly lostLeases: number;
   /** When the last watch reported the key "go", in milliseconds since the Unix epoch; null if one never did. */
   readonly servedAtMs: number | null;
@@ -46,12 +49,15 @@ async function addClient(): Promise<void> {
 
 await runCount(4, count, (done) => void addClient().then(done, fail));
 console.log("ready");
-connections.fill(0);
 await Deno.stdin.readable.pipeTo(new WritableStream());
+connections.fill(0);
+const countLost = (): number => leases.filter(({ isHeld }) => !isHeld).length;
+const lostEarly = countLost();
 await waitMs(1.5 * ttlMs);
 const report: ClientsReport = {
   connections,
-  lostLeases: leases.filter(({ isHeld }) => !isHeld).length,
+  lostEarly,
+  lostLeases: countLost(),
   servedAtMs: servedAtMs[count - 1] ?? null,
 };
 console.log(JSON.stringify(report));

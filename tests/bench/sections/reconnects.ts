@@ -49,9 +49,9 @@ export async function reconnects({ clerks }: Sizes): Promise<Findings> {
   const leader = await nodes.leader();
   const termOf = async (id: string): Promise<number> => (await nodes.status(id))?.term ?? NaN;
   const term = await termOf(leader);
+  await Promise.all(groups.map(({ stdin }) => stdin.close()));
   await nodes.kill(leader);
   const killedMs = Date.now();
-  await Promise.all(groups.map(({ stdin }) => stdin.close()));
   await using clerk = nodes.client();
   await clerk.put("go", "");
   const reports: ClientsReport[] = (await nextOutputs()).map((text) => JSON.parse(text));
@@ -65,6 +65,7 @@ export async function reconnects({ clerks }: Sizes): Promise<Findings> {
         "new connections each",
         "at most",
         "leases lost",
+        "of them before the crash",
         "elections",
         "all watches served after ms",
       ],
@@ -73,6 +74,7 @@ export async function reconnects({ clerks }: Sizes): Promise<Findings> {
         connections.reduce((sum, one) => sum + one) / connections.length,
         Math.max(...connections),
         reports.reduce((sum, { lostLeases }) => sum + lostLeases, 0),
+        reports.reduce((sum, { lostEarly }) => sum + lostEarly, 0),
         await termOf(await nodes.leader()) - term,
         Math.max(...reports.map(({ servedAtMs }) => servedAtMs ?? Infinity)) - killedMs,
       ]],
