@@ -51,15 +51,20 @@ export function compressionOf(start: Uint8Array): "gzip" | "zstd" | null {
   );
 }
 
-/** Yields the text of a file whose blocks are `first` and `rest`. Each block is valid until the next is requested. */
-export async function* decompressed(first: Uint8Array, rest: Blocks): AsyncGenerator<Uint8Array> {
+/**
+ * Yields the text of a file whose blocks are `first` and `rest`. Each block is valid until the next is requested.
+ * Returns false if it has ignored bytes after the last gzip member, other than zeros, which are padding.
+ */
+export async function* decompressed(first: Uint8Array, rest: Blocks): AsyncGenerator<Uint8Array, boolean> {
   const format = compressionOf(first);
   if (format === null) {
     yield first;
-    return yield* rest;
+    yield* rest;
+    return true;
   }
+  const source = new CompressedBytes(first, rest);
   let isFirst = true;
-  for await (const block of contentOf(format, new CompressedBytes(first, rest))) {
+  for await (const block of contentOf(format, source)) {
     const inner = isFirst ? formatOf(block) : null;
     if (inner !== null) {
       throw new CompressionError(`it is a ${inner} file within a ${format} file; unpack it, and pass its contents`);
@@ -67,6 +72,7 @@ export async function* decompressed(first: Uint8Array, rest: Blocks): AsyncGener
     isFirst = false;
     yield block;
   }
+  return await source.hasOnlyZerosLeft();
 }
 
 async function* contentOf(format: "gzip" | "zstd", source: CompressedBytes): AsyncGenerator<Uint8Array> {
@@ -132,6 +138,15 @@ class CompressedBytes {
     return this.#block.length === 0;
   }
 
+  /** Consumes blocks until one has a byte other than zero. Returns true if none has. */
+  async hasOnlyZerosLeft(): Promise<boolean> {
+    while (!await this.isAtEnd()) {
+      const block = await this.some();
+      if (block.some((byte) => byte !== 0)) return false;
+    }
+    return true;
+  }
+
   /** Consumes `count` bytes, and yields them in chunks that stay valid. */
   async *chunks(count: number): AsyncGenerator<Uint8Array> {
     for (let left = count; left > 0;) {
@@ -145,16 +160,15 @@ class CompressedBytes {
   }
 
   /**
-   * Consumes the two magic bytes of a member. Returns false at the end of the file, or if the next bytes are not the
-   * magic bytes.
+   * Consumes the two magic bytes of a member. At the end of the file, or if the next bytes are not the magic bytes,
+   * returns false and consumes nothing.
    */
   async beginsMember(): Promise<boolean> {
-    for (const expected of [0x1f, 0x8b]) {
-      const block = await this.some();
-      if (block[0] !== expected) return false;
-      this.putBack(block, block.length - 1);
-    }
-    return true;
+    let block = await this.some();
+    if (block.length === 1) block = Uint8Array.from([...block, ...await this.some()]);
+    const isMember = block[0] === 0x1f && block[1] === 0x8b;
+    this.putBack(block, isMember ? block.length - 2 : block.length);
+    return isMember;
   }
 }
 

@@ -37,7 +37,9 @@ async function* blocksOf(path: string): AsyncGenerator<Uint8Array> {
   using file = Deno.openSync(path, { read: true });
   const blocks = fileBlocks(file);
   const first = blocks.next();
-  if (!first.done) yield* decompressed(first.value, blocks);
+  if (first.done) return;
+  const isComplete = yield* decompressed(first.value, blocks);
+  if (!isComplete) console.warn(`${path} has other bytes after its gzip data; they are ignored`);
 }
 
 function reasonOf(error: unknown): string {

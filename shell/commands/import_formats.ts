@@ -48,7 +48,12 @@ export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGener
   const known = binaryFormats.find(([pattern]) => pattern.test(start));
   if (known !== undefined) throw new CommandFailed(`Cannot import this file: ${known[1]}`);
   try {
-    yield* decompressed(first.value, blocks);
+    const isComplete = yield* decompressed(first.value, blocks);
+    if (!isComplete) {
+      throw new CommandFailed(
+        "Cannot import the rest of this file: other bytes follow its gzip data; replace it with an intact copy",
+      );
+    }
   } catch (error) {
     throw error instanceof CompressionError ? new CommandFailed(`Cannot import this file: ${error.message}`) : error;
   }

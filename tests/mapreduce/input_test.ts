@@ -158,3 +158,17 @@ testNeeding("a POSIX system")("input: a link to another input is an input too", 
     }
   });
 });
+
+Deno.test("input: ignored bytes after the gzip data are reported, unless they are padding", async () => {
+  const { warn } = console;
+  using cleanup = new DisposableStack();
+  cleanup.defer(() => void (console.warn = warn));
+  for (const [trailing, count] of [["", 0], ["\0\0", 0], ["b\n", 1]] as const) {
+    const warnings: string[] = [];
+    console.warn = (message: string) => warnings.push(message);
+    await withFile(Buffer.concat([gzipSync("a\n"), Buffer.from(trailing)]), async (path) => {
+      assertEquals(await readFileText(path, () => {}), "a\n");
+      assertEquals(warnings.filter((message) => message.startsWith(path)).length, count);
+    });
+  }
+});

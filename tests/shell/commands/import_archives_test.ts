@@ -22,3 +22,17 @@ Deno.test("import reads concatenated gzip files, wherever a pipe divides them", 
     assertEquals(await new Response(ReadableStream.from(blocks)).text(), "a,1\nb,2\n");
   }
 });
+
+Deno.test("import fails if anything but zeros follows the gzip data", async () => {
+  const member = gzipSync("a,1\n");
+  const zeros = new Uint8Array(512);
+  const read = (...blocks: Uint8Array[]) =>
+    new Response(ReadableStream.from(textBytes(ReadableStream.from(blocks)))).text();
+  assertEquals(await read(member, zeros, zeros), "a,1\n");
+  const appended = new TextEncoder().encode("b,2\n");
+  for (const rest of [[appended], [member.with(0, 0)], [member.with(1, 0)], [member.subarray(0, 1)], [zeros, member]]) {
+    for (const blocks of [[member, ...rest], [Uint8Array.from([member, ...rest].flatMap((block) => [...block]))]]) {
+      await assertRejects(() => read(...blocks), CommandFailed, "other bytes follow its gzip data");
+    }
+  }
+});
