@@ -159,7 +159,12 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
   }
   const found = await call(context, "get", key, (options) => context.store.get(key, { ...options, consistency }));
   const { output } = context;
-  if (flags.isSet("raw")) return output.raw(found.value);
+  if (flags.isSet("raw")) {
+    output.raw(found.value);
+    // The next prompt would erase an unfinished line.
+    if (output.isTerminal && !context.stdinIsFree) output.result("");
+    return;
+  }
   const [value, version] = [renderValue(found.value), found.version];
   if (flags.isSet("json")) {
     const bytes = typeof found.value === "string" ? {} : { bytes: found.value.toHex() };

@@ -74,8 +74,11 @@ export class LineRunner {
     if (asksForHelp(line)) return await this.#runWords(["help", ...line.names]);
     const [first = "", ...marked] = markValues(line);
     // "put --json a" writes the key "--json". Leading words are flags only if the line would otherwise be too long.
-    if (literalWords > 0 && typed[0]?.startsWith("--") && marked.some((word) => !word.startsWith("-"))) {
-      return void await this.#tree.parse(markValues(findCommand(this.#tree, [name, ...typed])));
+    const isTooLong = marked.some((word) => word === "-" || !word.startsWith("-"));
+    if (isTooLong && typed.slice(0, literalWords).some((word) => word.startsWith("--"))) {
+      const all = markValues(findCommand(this.#tree, words));
+      // At the prompt, a dash is a value rather than standard input.
+      return void await this.#tree.parse(all.map((word) => word === "-" ? hideWord(word) : word));
     }
     await this.#tree.parse([first, ...rest.slice(0, literalWords).map(hideWord), ...marked]);
   }

@@ -351,3 +351,28 @@ Deno.test("get --raw writes bytes unchanged, and get hints at it", async () => {
   assertStringIncludes(output.notes.join(), "get --raw");
   assertEquals(await runner.run("get logo --raw --json"), 2);
 });
+
+Deno.test("get --raw ends its line on a terminal, so that the next prompt does not erase the value", async () => {
+  const { context, output, store } = fakeContext({ isTerminal: true });
+  store.get = () => Promise.resolve({ value: "blue", version: 1 });
+  await new LineRunner(context).run("get --raw color");
+  assertEquals([output.raws, output.results], [["blue"], [""]]);
+});
+
+Deno.test("the position of a flag does not change the value", async () => {
+  const values = {
+    "put a - --json": "-",
+    "put --json a -": "-",
+    "put --ttl 1h a -": "-",
+    "put a --ttl 1h b": "b",
+    "put a --json": "--json",
+    "put a --json --ttl 1h": "--json",
+  };
+  for (const [line, value] of Object.entries(values)) {
+    const { context, output } = fakeContext();
+    const runner = new LineRunner(context);
+    assertEquals(await runner.run(line), 0, line);
+    await runner.run("get a");
+    assertEquals(output.results.at(-1), value, line);
+  }
+});
