@@ -145,7 +145,8 @@ function newEntry(value: Value, version: number, bytes: number, hash: number): S
 }
 
 function memoryOf(entry: StoreEntry): number {
-  return entry.constructor === AsciiEntry ? entry.bytes : valueMemory(entry.value, entry.bytes);
+  const { value, bytes } = entry;
+  return entry.constructor === AsciiEntry ? bytes : valueMemory(value, bytes);
 }
 
 /** Records the changes of a {@link Store}. */
