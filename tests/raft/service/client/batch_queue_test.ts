@@ -16,3 +16,17 @@ Deno.test("BatchQueue: keeps at most 16 buffers after a burst, and no oversized 
     assertEquals(reused.map(({ writer }) => writer.length), Array(kept).fill(0));
   }
 });
+
+Deno.test("BatchQueue: keeps 256 buffers while writes wait, and releases the surplus afterwards", () => {
+  for (const [hasDrained, kept] of [[false, 256], [true, 16]] as const) {
+    const queue = new BatchQueue();
+    const burst = () => Array.from({ length: 300 }, () => queue.batchFor("commands", true, false));
+    const first = burst();
+    for (const batch of first) {
+      if (hasDrained && batch === first.at(-1)) queue.takeSettled();
+      queue.recycle(batch);
+    }
+    const writers = new Set(first.map(({ writer }) => writer));
+    assertEquals(burst().filter(({ writer }) => writers.has(writer)).length, kept);
+  }
+});
