@@ -497,32 +497,47 @@ class NodeSocket extends RuntimeSocket {
   readonly #socket: TcpSocket;
   #handler: SocketHandler | null = null;
   #isPaused = false;
+  /** Received chunks. The stream's own buffer would admit only one per turn of the event loop. */
+  readonly #unread: Uint8Array[] = [];
+  /** Whether the other side has closed the connection. That is reported after the unread chunks. */
+  #hasEnded = false;
+  #isFinished = false;
 
   constructor(socket: TcpSocket) {
     super();
     this.#socket = socket;
     this.remoteAddress = formatAddress({ hostname: socket.remoteAddress ?? "", port: socket.remotePort ?? 0 });
-    socket.on("error", (error) => this.end(describeSocketError(error)));
+    socket.on("error", (error) => {
+      this.#read();
+      this.end(describeSocketError(error));
+    });
   }
 
   start(handler: SocketHandler): void {
     const socket = this.#socket;
     this.#handler = handler;
-    socket.on("readable", () => this.#readSoon());
-    let isFinished = false;
+    socket.on("data", (bytes: Uint8Array) => {
+      // Only the last chunk waits, so that the handler can pause a flood in time.
+      this.#read();
+      this.#unread.push(plainBytes(bytes));
+      this.#readSoon();
+    });
     socket.on("end", () => {
-      isFinished = this.state === "open";
-      this.end("closed by the other side");
+      this.#hasEnded = true;
+      this.#read();
     });
     socket.on("close", () => {
+      this.#read();
       this.end("closed by the other side");
-      handler.closed(this.closeReason, isFinished);
+      handler.closed(this.closeReason, this.#isFinished);
     });
   }
 
   setPaused(paused: boolean): void {
     this.#isPaused = paused;
-    if (!paused) this.#readSoon();
+    if (paused) return void this.#socket.pause();
+    this.#socket.resume();
+    this.#readSoon();
   }
 
   #readSoon(): void {
@@ -541,10 +556,13 @@ class NodeSocket extends RuntimeSocket {
 
   #read(): void {
     while (this.#handler !== null && !this.#isPaused) {
-      const bytes: Uint8Array | null = this.#socket.read();
-      if (bytes === null) return;
-      this.deliver(this.#handler, plainBytes(bytes));
+      const bytes = this.#unread.shift();
+      if (bytes === undefined) break;
+      this.deliver(this.#handler, bytes);
     }
+    if (!this.#hasEnded || this.#unread.length > 0) return;
+    this.#isFinished ||= this.state === "open";
+    this.end("closed by the other side");
   }
 
   unref(): void {

@@ -3,7 +3,10 @@
  *
  * @module
  */
-import { assert } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
+import { once } from "node:events";
+import { connect } from "node:net";
+import process from "node:process";
 import type { Socket } from "../../raft/ports/network.ts";
 import { realNetwork } from "../../raft/platform/real_network.ts";
 import { until } from "../support/until.ts";
@@ -33,3 +36,22 @@ Deno.test("network: sockets that become readable together are read before a micr
   listener.close();
   assert(seenByMicrotasks.size < count / 2, `${count} sockets were read in ${seenByMicrotasks.size} batches`);
 });
+
+// Other systems discard unread bytes at a reset, and Deno's sockets do not wait for a batch.
+if (process.platform === "linux" && process.versions["deno"] === undefined) {
+  Deno.test("network: bytes that wait for their batch are delivered before a reset", async () => {
+    let received = 0;
+    const [accepted, closed] = [Promise.withResolvers<void>(), Promise.withResolvers<string>()];
+    const listener = await realNetwork.listen("127.0.0.1:0", (socket) => {
+      socket.start({ data: (bytes) => void (received += bytes.length), closed: closed.resolve });
+      accepted.resolve();
+    });
+    const client = connect({ host: "127.0.0.1", port: Number(listener.address.split(":")[1]) });
+    await Promise.all([accepted.promise, once(client, "connect")]);
+    client.write(new Uint8Array(100));
+    client.resetAndDestroy();
+    await closed.promise;
+    listener.close();
+    assertEquals(received, 100);
+  });
+}
