@@ -10,12 +10,15 @@ import { forDrawing, root, scriptFor } from "./targets.ts";
 const pages = new URL("web/", root);
 
 /** The logo: three logs, tied into a raft. */
-export const mark: string = '<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 24 24" stroke-linecap="round">' +
+export const mark: string = '<svg viewBox="0 0 24 24" stroke-linecap="round">' +
   '<path d="M4 6h16M4 12h16M4 18h16" stroke="#c8903f" stroke-width="5"/>' +
   '<path d="M8 3v18M16 3v18" stroke="#6b4a1c" stroke-width="1.5"/></svg>';
 
+/** Outside of HTML, an SVG image needs its namespace. */
+const markFile = mark.replace("<svg", '<svg xmlns="http://www.w3.org/2000/svg"');
+
 /** The element that makes the logo a page's icon. */
-export const icon: string = `<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(mark)}">`;
+export const icon: string = `<link rel="icon" href="data:image/svg+xml,${encodeURIComponent(markFile)}">`;
 
 /** Reads a file from `web/`, and fills in the placeholders for the logo, the icon and `common/stage.html`. */
 export async function readPage(name: string): Promise<string> {
