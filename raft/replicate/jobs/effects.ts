@@ -24,7 +24,7 @@ import { timeOf } from "../../service/records.ts";
 
 const thresholds = defineThresholds("effects", {
   /** Maximum number of attempts in flight. An attempt that has timed out does not count. */
-  maxInFlight: { normal: 64, tiny: 1 },
+  maxInFlight: { normal: 64, tiny: 2 },
 });
 
 /** Maximum length of an error message, in characters. */
