@@ -351,7 +351,8 @@ export class Members extends KnownCluster implements MembersPort {
    */
   async #sendLeaderItsAddress(): Promise<void> {
     const { leader, configuration } = this.view;
-    if (leader === null || leader === this.id) return;
+    // A node that is still catching up may not know the leader's recorded address.
+    if (leader === null || leader === this.id || !membersOf(configuration).includes(leader)) return;
     const address = this.transport?.connected(leader)?.hello.address ?? "";
     if (address === "" || address === configuration.addresses.get(leader)) return;
     if (this.transport?.reachedAt(leader) !== address) return;

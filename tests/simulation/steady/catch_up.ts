@@ -52,6 +52,8 @@ export const catchUpUnderLoad: SteadyCase = {
     if (transfers !== 1 || sentBytes > factor * stateBytes) {
       throw new Violation("cost", `${sentBytes} bytes in ${transfers} transfers were sent for ${stateBytes} of state`);
     }
+    const request = world.events.find(({ event }) => event === "audit");
+    if (request !== undefined) throw new Violation("cost", `the catch-up has caused a request: ${request.message}`);
     // With the default limits, a send queue starts to drop messages at this multiple.
     if (queues.peakBytes > 2 * limits.maxUncommittedBytes) {
       throw new Violation("cost", `${leader} held ${queues.peakBytes} bytes of messages for ${follower} in memory`);
@@ -103,12 +105,13 @@ export const catchUpWithFullDisk: SteadyCase = {
     const disks = world.names.map((name) => world.simulation.process(name).disk);
     const { disk } = world.simulation.process(leader);
     const { profile, usedBytes } = disk;
-    // The other disks are full too, or the leader would hand over.
-    for (const one of disks) one.profile = { ...profile, capacityBytes: one.usedBytes };
+    disk.profile = { ...profile, capacityBytes: usedBytes };
     // The leader notices only when it has used up the space that its log has preallocated.
     const hasNoticed = (): boolean =>
       world.events.some(({ node, event }) => node === leader && ["diskFull", "snapshotFailed"].includes(event));
     await world.cluster.until("a write to fail", hasNoticed);
+    // The other disks are full too, or the leader would hand over. Any earlier, and it might get nothing to write.
+    for (const one of disks) if (one !== disk) one.profile = { ...profile, capacityBytes: one.usedBytes };
     await world.simulation.sleep(400);
     if (disk.usedBytes > usedBytes - stateBytes / 2) {
       throw new Violation("cost", `${leader} keeps ${disk.usedBytes} of ${usedBytes} bytes on a full disk`);
