@@ -112,10 +112,8 @@ export const catchUpWithFullDisk: SteadyCase = {
     await world.cluster.until("a write to fail", hasNoticed);
     // The other disks are full too, or the leader would hand over. Any earlier, and it might get nothing to write.
     for (const one of disks) if (one !== disk) one.profile = { ...profile, capacityBytes: one.usedBytes };
-    await world.simulation.sleep(400);
-    if (disk.usedBytes > usedBytes - stateBytes / 2) {
-      throw new Violation("cost", `${leader} keeps ${disk.usedBytes} of ${usedBytes} bytes on a full disk`);
-    }
+    // The next snapshot may soon use the space again.
+    await world.cluster.until("the deletion", () => disk.usedBytes <= usedBytes - stateBytes / 2, 400);
     for (const one of disks) one.profile = profile;
     load.perSecond = 1;
   },
