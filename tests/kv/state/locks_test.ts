@@ -211,3 +211,16 @@ Deno.test("LockTable: a command at a limit does not sweep the expired entries th
   assertEquals(tickets.map((outcome) => typeof outcome === "number"), [true, false]);
   for (const locks of [allLive, oneExpired, longQueue]) assert(locks.counts(200).expired > backlog - 10);
 });
+
+Deno.test("LockTable: forgetting the queues removes all waiters and tickets, and keeps the holders", () => {
+  const [locks, plain] = [new LockTable(), new LockTable()];
+  for (const [name, token] of [["a", 10], ["b", 20]] as const) {
+    plain.acquire(name, 1000, token, 0);
+    for (const ticket of [token, token + 1, token + 2]) assertEquals(locks.enqueue(name, 1000, ticket, 0), ticket);
+  }
+  locks.forgetQueues();
+  const stateOf = (table: LockTable): unknown[] => [[...table.freeze(0)], table.counts(0), table.memoryBytes];
+  assertEquals(stateOf(locks), stateOf(plain));
+  assertEquals(locks.renewWaiter("a", 11, 30, 0), notHeld);
+  assertEquals([locks.release("a", 10, 31, 0), locks.held("a", 0)], [0, null]);
+});

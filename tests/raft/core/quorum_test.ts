@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import {
   emptyConfiguration,
   hasQuorum,
@@ -32,4 +32,12 @@ Deno.test("a configuration without voters never has a quorum", () => {
   assertEquals(minOf(emptyConfiguration), -Infinity);
   assertEquals(minOf({ ...emptyConfiguration, learners: ["a"] }), -Infinity);
   assertEquals(hasQuorum(emptyConfiguration, () => true), false);
+});
+
+Deno.test("a configuration needs a voter, and a joint configuration cannot start another change", () => {
+  const current = simpleConfiguration(["a"]);
+  assertThrows(() => simpleConfiguration([], ["a"]), Error, "at least one voter");
+  assertThrows(() => jointConfiguration(current, emptyConfiguration), Error, "at least one voter");
+  const joint = jointConfiguration(current, simpleConfiguration(["b"]));
+  assertThrows(() => jointConfiguration(joint, current), Error, "must be left");
 });

@@ -21,7 +21,7 @@ import {
   type Truth,
   without,
 } from "./sample_logs.ts";
-import { batch, command, configuration, pattern } from "./samples.ts";
+import { batch, command, commands, configuration, pattern } from "./samples.ts";
 
 Deno.test("a directory whose files were all set aside has no log to repair", async () => {
   const { files } = await replacedLog();
@@ -148,4 +148,28 @@ Deno.test("entries that a snapshot covers are not missing, and a log with missin
   assertEquals(missingEntries({ ...found!, last: { index: 4, term: 2 } }), []);
   assertEquals(describeMissing([[3, 3], [5, 7]]), "entries 3, 5 to 7");
   assertEquals(await salvage(new Map([...files, ["meta", pattern(100)]])), null);
+});
+
+Deno.test("if the last batch is lost, the entries that it may have replaced count as missing", async () => {
+  const cases = [
+    { lost: commands(2, 4, 2), missing: "entries 1 to 4" },
+    // A leader never replaces entries of its own term.
+    { lost: commands(4, 4, 1), missing: "entry 4" },
+  ];
+  for (const { lost, missing } of cases) {
+    const fileSystem = new CrashFileSystem();
+    const hardState = { currentTerm: 2, votedFor: "n2" };
+    const storage = await openTiny(fileSystem, { walLimits: { segmentBytes: 4096, minimumSegmentBytes: 100 } });
+    await storage.write(batch(commands(1, 3, 1), { hardState: { currentTerm: 1, votedFor: null } }));
+    await storage.write(batch(lost, { hardState }));
+    await storage[Symbol.asyncDispose]();
+    const files = fileSystem.snapshot();
+    const { file, offset } = (await recordsOf(files)).findLast(({ type }) => type === "entries")!;
+    const bytes = files.get(file)!;
+    for (const damaged of [bytes.slice(0, offset), bytes.slice().fill(0, offset)]) {
+      const found = await salvage(new Map([...files, [file, damaged]]));
+      assertMatchesTruth(found!, { entries: [...commands(1, 4 - lost.length, 1), ...lost], hardState }, missing);
+      assertEquals(describeMissing(missingEntries(found!)), missing);
+    }
+  }
 });

@@ -28,6 +28,7 @@ import {
 } from "../../../../kv/shards/config.ts";
 import { CopyReaders } from "../../../../kv/shards/machine/state.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
+import { hashTagsSince } from "../../../../kv/version.ts";
 import { SeededRandom } from "../../../../raft/testing/mod.ts";
 import { scaled } from "../../../support/scaled.ts";
 
@@ -269,4 +270,16 @@ Deno.test("controller: reconstructed configurations place each unfinished move a
   const moves = [{ shard: 0, at: 4, from: 1, to: 2 }, { shard: 2, at: 3, from: 2, to: 1 }];
   const rows = configurationsBetween(below, above, moves).map(({ number, shards }) => [number, ...shards]);
   assertEquals(rows, [[2, 1, 2, 2], [3, 1, 2, 1], [4, 2, 2, 1]]);
+});
+
+Deno.test("controller: a store with hash tags refuses only the reads of clients that lack them", () => {
+  const read = { kind: "read", consistency: "linearizable", queries: [{ kind: "get", key: questionKey }] } as const;
+  const rulesOf = (hashTags: boolean) =>
+    controllerRules(new Controller([firstConfiguration(shardCount, "s", hashTags)], false).state, () => hashTagsSince);
+  const [tagged, untagged, older] = [rulesOf(true), rulesOf(false), hashTagsSince - 1];
+  assertStringIncludes(String(tagged.objection?.(read, older)), "uses hash tags");
+  assertEquals(tagged.objection?.(read, hashTagsSince), null);
+  assertEquals(tagged.objection?.(read), null);
+  assertEquals(tagged.objection?.({ kind: "status" }, older), null);
+  assertEquals(untagged.objection?.(read, older), null);
 });

@@ -357,3 +357,20 @@ Deno.test("group: requests and replies survive encoding and decoding, and invali
     assertEquals(read(bad), "badRequest");
   }
 });
+
+Deno.test("group: the next expiry is reported after a write, after a shard leaves or arrives, and after a restore", async () => {
+  const { one, two, session } = threeGroups();
+  const replica = new Group(2);
+  const reported = new Map<Group, number>();
+  for (const group of [one, two, replica]) group.machine.onLeases = (expiryMs) => void reported.set(group, expiryMs);
+  const commands: Operation[] = [{ kind: "grantLease", ttlMs: 60_000 }];
+  one.run({ kind: "shard", shard: 1, command: { kind: "batch", session, firstSerial: 2, lowestSerial: 1, commands } });
+  // The clock of a test group starts at 1 s, and gains 1 ms with each command.
+  const expirySeconds = (group: Group): number => Math.round((reported.get(group) ?? NaN) / 1_000);
+  assertEquals(expirySeconds(one), 61);
+  configureAll([one, two], configuration(2, 1, 2));
+  assertEquals([one, two].map(expirySeconds), [Infinity, Infinity]);
+  transfer(one, two, 1, 2);
+  await replica.machine.restore(ReadableStream.from(two.bytes()));
+  assertEquals([two, replica].map(expirySeconds), [61, 61]);
+});

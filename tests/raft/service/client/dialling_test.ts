@@ -128,3 +128,24 @@ Deno.test("service client: reaches a distant server although the near ones, whic
   await using clerk = cluster.clerk({ network, timeoutMs: 3_000 });
   assertEquals(await cluster.after(3_000, clerk.get("k")), "");
 });
+
+Deno.test("service client: each search starts afresh, so it uses a reported address only while the given one is down", async () => {
+  await using cluster = await FakeCluster.start(3);
+  const [given = "", second = ""] = cluster.named = cluster.addresses;
+  await using clerk = cluster.clerk({ timeoutMs: 1_000 }, [given]);
+  const servingAddress = async (): Promise<string | undefined> => {
+    await cluster.after(1_000, clerk.get("k"));
+    return cluster.seen.at(-1)?.address;
+  };
+  // Every eighth round of a search includes the reported addresses. Rounds of earlier searches must not count.
+  for (let restarts = 0; restarts < 10; restarts++) {
+    assertEquals(await servingAddress(), given, `after ${restarts} restarts`);
+    cluster.stopServer(given);
+    await cluster.startServer(given);
+  }
+  cluster.stopServer(given);
+  assertEquals(await servingAddress(), second);
+  await cluster.startServer(given);
+  cluster.stopServer(second);
+  assertEquals(await servingAddress(), given);
+});
