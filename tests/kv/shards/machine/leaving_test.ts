@@ -116,3 +116,11 @@ Deno.test("the log entries and snapshot frames of leaving shards have the docume
   };
   assertEquals([framesOf(one, 8), framesOf(two, 3)], [[[8, 1, 2, 2]], [[3, 1, [1, 2, 2], [[3, 3, true]]]]]);
 });
+
+Deno.test("a recovered group skips the numbers that its shards may have issued", () => {
+  const { one } = threeGroups();
+  const shards = [...one.machine.state.serving.values()];
+  const before = shards.map(({ sequence }) => sequence);
+  one.machine.recovered(2_000);
+  assertEquals(shards.map(({ sequence }, at) => sequence > before[at]! + 100), [true, true]);
+});
