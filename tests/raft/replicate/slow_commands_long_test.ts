@@ -93,8 +93,14 @@ test("a call runs at most twice, and its error gives the command and the duratio
   await using client = world.cluster.client("client", { timeoutMs: 60_000 });
   await client.call.quick();
   const [slow, quick] = [client.call.slow(ms), client.call.quick()];
-  await assertRejects(() => slow, StateError, `slow ran for ${ms} ms`);
-  assertEquals(await quick, 2);
+  await Promise.allSettled([slow, quick]);
+  // The second leader commits its run if it returns before the other two have elected a third.
+  if (world.messages("leaderChanged").filter((message) => message.startsWith("leads")).length === 2) {
+    assertEquals([await slow, await quick], [2, 3]);
+  } else {
+    await assertRejects(() => slow, StateError, `slow ran for ${ms} ms`);
+    assertEquals(await quick, 2);
+  }
   assert(world.runs.length <= 2, `seed ${seed}: ${world.runs}`);
   assertMatch(world.messages("commandSlow")[0] ?? "", new RegExp(`^slow blocked the leader for about ${ms} ms`));
 }, { seeds: 12 });
