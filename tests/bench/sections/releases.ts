@@ -118,7 +118,8 @@ const turnSeconds = 0.25;
 
 /** Returns a row for each subject. Its ratios compare it with the first subject, turn by turn. */
 async function compare(shape: Shape, subjects: readonly Subject[], seconds: number): Promise<Table["rows"]> {
-  for (const { operation } of subjects) await warmUp(shape.inFlight, seconds, operation, shape.clients);
+  // A subject that was warmed up first would be idle the longest, and measured slower than an identical one.
+  await Promise.all(subjects.map(({ operation }) => warmUp(shape.inFlight, seconds, operation, shape.clients)));
   const runs = subjects.map((subject) => ({ ...subject, turns: [] as Cost[] }));
   for (let turn = 0; turn < seconds / turnSeconds; turn++) {
     for (const { pids, operation, turns } of turn % 2 === 0 ? runs : runs.toReversed()) {
@@ -147,9 +148,11 @@ export async function callsTable(versions: readonly Version[], seconds: number):
   const rows = [];
   for (const shape of shapes) {
     await using clients = new AsyncDisposableStack();
-    const subjects = clusters.map(({ name, Clerk, nodes }): Subject => {
+    const subjects = await Promise.all(clusters.map(async ({ name, Clerk, nodes }): Promise<Subject> => {
       const newClerk = (): Clerk => clients.use(new Clerk(nodes.addresses, { timeoutMs: 60_000 }));
       const clerks = Array.from({ length: shape.clients }, newClerk);
+      // A client that has only read stays with a random node, and a get through a follower costs half as much again.
+      for (const clerk of clerks) await clerk.put("warm", value);
       // A client appears once for each call that it may still start.
       const free = clerks.flatMap((clerk) => Array<Clerk>(shape.inFlight / shape.clients).fill(clerk));
       let serial = 0;
@@ -161,7 +164,7 @@ export async function callsTable(versions: readonly Version[], seconds: number):
         }, fail);
       };
       return { name, pids: nodes.ids.map((id) => nodes.pid(id)), operation };
-    });
+    }));
     if (shape.call === "put" && shape.clients === 1) {
       subjects.push({ name: "bare append", pids: bare.pids, operation: bare.append });
     }
