@@ -125,3 +125,12 @@ Deno.test("a node that may have forgotten the first leader observes the quiet pe
   for (let tick = 1; tick < node.config.electionTimeoutTicks; tick++) node.step({ type: "tick", nowMs: 0 });
   assertEquals(collect(node), []);
 });
+
+Deno.test("a node that bootstraps after it has voted keeps its term and its vote", () => {
+  const node = newNode("a");
+  const lastLog = { index: 1, term: 1 };
+  answer(node, { type: "RequestVote", from: "c", to: "a", term: 2, lastLog, leadershipTransfer: false });
+  node.step({ type: "begin", entry: first });
+  const { currentTerm, votedFor, firstElectionTerm } = node.raft.state;
+  assertEquals([currentTerm, votedFor, firstElectionTerm], [2, "c", null]);
+});
