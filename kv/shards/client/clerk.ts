@@ -52,6 +52,7 @@ import { ConfigurationReader } from "../controller/configurations.ts";
 import { ControllerChoice } from "./controller_choice.ts";
 import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
 import { tagOf } from "../hash_tags.ts";
+import { withFormerHistory } from "./former_history.ts";
 import { leasesOf, ShardsLease, withLeases } from "./lease.ts";
 import { ShardRoute } from "./shard_route.ts";
 import { ShardRouter } from "./router.ts";
@@ -344,7 +345,8 @@ export class ShardClerk extends KeyCalls implements AsyncDisposable {
       const shards = isPrefix ? shardsWithPrefix(configuration, key) : [shardIn(configuration, key)];
       return shards.map((shard) => {
         const setOf = () => this.#watchSets.of(this.#router.lastGroupOf(shard));
-        return this.#shard(shard).watchSource(selection, { shard, isPart: shards.length > 1, setOf });
+        const source = this.#shard(shard).watchSource(selection, { shard, isPart: shards.length > 1, setOf });
+        return withFormerHistory(source, selection, shard, this.#router);
       });
     });
   }

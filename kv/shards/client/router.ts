@@ -54,6 +54,9 @@ const downMs = 500;
 /** The longest pause between two surveys for the shards of a group that is down, in milliseconds. */
 const maxSurveyPauseMs = 30_000;
 
+/** How long a former owner is asked for a shard's history, in milliseconds. It keeps that for about half as long. */
+const formerHistoryMs = 120_000;
+
 /** A period in which a group has not answered. Times are in monotonic milliseconds. */
 interface Outage {
   readonly sinceMs: number;
@@ -83,6 +86,8 @@ export class ShardRouter {
   readonly #surveyConnections: Connections;
   /** For each shard, the group that last answered one of its calls. */
   readonly #answering: GroupId[] = [];
+  /** For each shard, the groups that answered earlier, and when another one took over. */
+  readonly #answeredUntilMs: Map<GroupId, number>[] = [];
   /** For each shard that is about to move, the former owner that still serves it. */
   readonly #formerOwners = new Map<number, GroupId>();
   /** For each shard, the group that last refused it without a hint, and until when hints at that group are ignored. */
@@ -158,6 +163,8 @@ export class ShardRouter {
 
   /** Records that a group has answered a call for a shard. */
   answered(shard: number, group: GroupId): void {
+    const last = this.#answering[shard] ?? group;
+    if (last !== group) (this.#answeredUntilMs[shard] ??= new Map()).set(last, this.settings.clock.monotonicMs());
     this.#answering[shard] = group;
     this.#outages.delete(group);
   }
@@ -200,6 +207,27 @@ export class ShardRouter {
   /** Whether a group has been failing for longer than an election would explain. */
   isDown(group: GroupId): boolean {
     return this.settings.clock.monotonicMs() - (this.#outages.get(group)?.sinceMs ?? Infinity) >= downMs;
+  }
+
+  /** Calls `ask` for the servers of the groups that a shard has recently left, until it returns a result. */
+  async askFormerOwners<Result>(
+    shard: number,
+    ask: (server: RpcClient) => Promise<Result | null>,
+  ): Promise<Result | null> {
+    const configuration = this.#configuration;
+    if (configuration === null) return null;
+    for (const [group, untilMs] of this.#answeredUntilMs[shard] ?? []) {
+      const isRecent = this.settings.clock.monotonicMs() < untilMs + formerHistoryMs;
+      // A group that was given up may still run, with changes that the store has lost.
+      if (!isRecent || group === this.#answering[shard] || isGivenUp(configuration, group)) continue;
+      const { servers = [], clusterId } = configuration.known[group] ?? {};
+      for (const address of servers) {
+        const destination = { address, clusterName: clusterNameOf(group), clusterId };
+        const result = await this.#surveyConnections.open(destination).then(ask, () => null);
+        if (result !== null) return result;
+      }
+    }
+    return null;
   }
 
   /** Closes all connections. */
@@ -276,6 +304,7 @@ export class ShardRouter {
     if (found.store !== store) {
       this.#outages.clear();
       this.#formerOwners.clear();
+      this.#answeredUntilMs.length = 0;
       if (!continues(found.store, store)) this.#options.onOtherStore();
     }
     if (this.#configuration === found) this.#updateLinks(known ?? {}, found.known);

@@ -125,3 +125,25 @@ for (const kind of ["key", "prefix"]) {
     });
   });
 }
+
+Deno.test("shards: slow watches miss nothing after another watch of their client has followed two moves", async () => {
+  await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 2 }, async (world) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const clerk = world.clerk();
+    const [fast, slow] = [clerk.watch({ prefix: "" }), clerk.watch({ prefix: "" })];
+    const quiet = clerk.watch({ key: "k3" });
+    await Promise.all([fast.started, slow.started, quiet.started]);
+    for (const group of [1, 2, 3]) {
+      const seen = nextKeys(fast, 1);
+      if (group > 1) {
+        await controller.join(world.groups(group));
+        await world.settled(numberOf(await controller.leave([group - 1])), [group - 1, group]);
+      }
+      await clerk.put(`k${group}`, "");
+      await seen;
+    }
+    assertEquals((await nextKeys(slow, 3)).sort(), ["k1", "k2", "k3"]);
+    assertEquals(await nextKeys(quiet, 1), ["k3"]);
+  });
+});

@@ -1,0 +1,40 @@
+/**
+ * Reads the changes that a moved shard has left at its former owner. A client's watches of one shard share a route, so
+ * the fastest one takes the others to the new owner, which reports their positions as compacted.
+ *
+ * @module
+ */
+import type { WatchSource } from "../../client/watch.ts";
+import { clerkWatchBytes } from "../../limits.ts";
+import { kvProtocol } from "../../protocol.ts";
+import type { WatchSelection } from "../../state/watches.ts";
+import { forShard } from "../protocol.ts";
+import type { ShardRouter } from "./router.ts";
+import { encode } from "../../../raft/encoding/layout.ts";
+import { waitRequest } from "../../../raft/service/protocol.ts";
+import { itemReader } from "../../../raft/service/replies.ts";
+
+/** Returns a source that asks the shard's former owners before it reports a position as compacted. */
+export function withFormerHistory(
+  source: WatchSource,
+  selection: WatchSelection,
+  shard: number,
+  router: ShardRouter,
+): WatchSource {
+  const { clock, attemptTimeoutMs: timeoutMs } = router.settings;
+  const ask: WatchSource["ask"] = async (from, waitMs, signal) => {
+    const reading = await source.ask(from, waitMs, signal);
+    if (reading.kind === "changes") return reading;
+    const query = encode(kvProtocol.query, { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes });
+    const request = forShard(shard, waitRequest(0, query));
+    const found = await router.askFormerOwners(shard, async (server) => {
+      const outcome = await server.ask(request, itemReader(kvProtocol.answer), { clock, timeoutMs, signal });
+      const [answer] = outcome.kind === "reply" && outcome.body.kind === "done" ? outcome.body.done : [];
+      if (!answer || !("kind" in answer) || answer.kind !== "changes") return null;
+      // A server that lags behind may have nothing new.
+      return answer.changes.length > 0 || answer.index > from.index ? answer : null;
+    });
+    return found ?? reading;
+  };
+  return { ...source, ask };
+}
