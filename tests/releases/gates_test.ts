@@ -37,6 +37,12 @@ const released = {
   ttlsCountDowntimeSince: 8,
   txnSince: 8,
   upgradeRequestsSince: 8,
+  busySessionsSince: 9,
+  exactExpirySince: 9,
+  jobBackoffSince: 9,
+  progressNoticesSince: 9,
+  recordLimitsSince: 9,
+  recoveredMovesSince: 9,
 };
 
 Deno.test("released version gates are unchanged, and a new gate has an unreleased cluster version", () => {

@@ -5,6 +5,7 @@ import { unpackBundle } from "./bundle.ts";
 
 Deno.test("a sharded store works with groups and clients of 0.2.0", () => mixWith("bc2362f2"));
 Deno.test("a sharded store works with groups and clients of 0.3.0", () => mixWith("70b3e3f3"));
+Deno.test("a sharded store works with groups and clients of 0.4.0", () => mixWith("642aa849"));
 
 async function mixWith(release: string): Promise<void> {
   const dir = await Deno.makeTempDir({ prefix: "balsa-mixed-shards-" });

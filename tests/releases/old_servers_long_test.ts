@@ -10,7 +10,7 @@ const [names, addresses, controllers] = [Object.keys(peers), Object.values(peers
 /** The bundles of these releases have no sharded store. */
 const plainOnly = ["88bbc65", "13b5482"];
 
-for (const release of [...plainOnly, "bc2362f2", "70b3e3f3"]) {
+for (const release of [...plainOnly, "bc2362f2", "70b3e3f3", "642aa849"]) {
   for (const isSharded of plainOnly.includes(release) ? [false] : [false, true]) {
     Deno.test(`a ${isSharded ? "ShardClerk" : "Clerk"} fails over between servers of ${release}`, async () => {
       const dir = await Deno.makeTempDir({ prefix: "balsa-old-servers-" });

@@ -57,6 +57,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 8,
     namesHash: "085286681da474e87b6d55af7848293aef9f67fa0197924838cc0e2bd18cb6f3",
   },
+  {
+    name: "642aa849",
+    clusterVersion: 9,
+    namesHash: "55d55d52770376877de201bea755f509809803cec466aee0462dfad0159a02c1",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `NAME_replay.json` and `NAME.js.gz`. */
@@ -70,4 +75,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "13b5482", clusterVersion: 6, hasApi: false },
   { name: "bc2362f2", clusterVersion: 7, hasApi: true },
   { name: "70b3e3f3", clusterVersion: 8, hasApi: true },
+  { name: "642aa849", clusterVersion: 9, hasApi: true },
 ];
