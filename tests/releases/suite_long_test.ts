@@ -10,16 +10,16 @@ import { runSuite } from "./suite/run.ts";
 const exceptions: Record<string, string> = {
   "arguments: the tables cover every published function that has parameters":
     "It checks the test's own tables against the repository's lists of names, and runs no product code.",
-  "shards: all shards of a group share one limit on the memory of sessions":
-    "Its harness lowers an internal threshold, which no entry point publishes.",
+  "instanceof accepts the errors of a second copy, but not those of a parent class":
+    "It loads its second copy from an internal path, and that path leads to the first copy here.",
   "versions: a new command is rejected until all members support it, while other commands succeed":
     "Its harness throws the internal ShapeError, and this code does not recognize the release's copy of that class.",
 };
 
-Deno.test("releases: the tests of 0.3.0 pass unedited", async () => {
+Deno.test("releases: the tests of 0.4.0 pass unedited", async () => {
   const filter = Deno.env.get("RELEASED_TESTS") ?? "";
   const { count, failed, output } = await runSuite(
-    "70b3e3f3",
+    "642aa849",
     fileURLToPath(new URL("../..", import.meta.url)),
     filter,
   );
