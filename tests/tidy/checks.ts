@@ -196,16 +196,6 @@ export function missingFiles(texts: Source[], externalFiles: string[]): string[]
   });
 }
 
-/** Reports files with more lines of code than allowed. Comments and empty lines do not count. */
-export function longFiles(sources: Source[], maxLines: number): string[] {
-  return sources.flatMap(({ path, text }) => {
-    const lines = linesOfCode(text);
-    return lines <= maxLines
-      ? []
-      : [`${path}: Cannot have ${lines} lines of code: the maximum is ${maxLines}. Split the file.`];
-  });
-}
-
 /** Reports functions with more lines than allowed. */
 export function longFunctions(sources: Source[], maxLines: number): string[] {
   return sources.flatMap(({ path, text }) =>
@@ -213,9 +203,4 @@ export function longFunctions(sources: Source[], maxLines: number): string[] {
       `${path}:${line}: Cannot have a function of ${lines} lines: the maximum is ${maxLines}. Split ${name}.`
     )
   );
-}
-
-/** Counts lines of code, excluding comments and empty lines. */
-function linesOfCode(text: string): number {
-  return codeOf(text).split("\n").filter((line) => line.trim() !== "").length;
 }

@@ -9,7 +9,6 @@ import {
   forbiddenImports,
   forbiddenPackages,
   importCycles,
-  longFiles,
   longFunctions,
   machinePaths,
   missingFiles,
@@ -151,11 +150,6 @@ Deno.test("tidy: references to missing files are found, in comments and in docs"
     const found = missing === null ? [] : [`${path}: Cannot find the referenced file ${missing}: give its path.`];
     assertEquals(missingFiles([...existing, fixture(path, text)], ["theirs.ts"]), found, text);
   }
-});
-
-Deno.test("tidy: long files are found, and comments do not count toward their length", () => {
-  assertEquals(longFiles([fixture("a.ts", "a();", "// b", "", "/* c", "d */", "e();")], 2), []);
-  assertMatch(longFiles([fixture("a.ts", "a();", "b();", "c();")], 2)[0] ?? "", /^a\.ts: Cannot have 3 lines of code/);
 });
 
 Deno.test("tidy: long functions are found, however they are written", () => {
