@@ -73,7 +73,7 @@ export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";
 export type { ClientWaiting, WaitingReason } from "../raft/service/client/options.ts";
 export type { Consistency } from "../raft/embed/replicated_state_machine.ts";
-export type { PeerConnection } from "../raft/service/status.ts";
+export type { PeerConnection } from "../raft/embed/status.ts";
 
 export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_server.ts";
 export type { BackupSchedule } from "../raft/admin/scheduled_backups.ts";

@@ -138,7 +138,7 @@ export type {
   RunTask,
 } from "./service/served_machine.ts";
 export type { ServedMachine, Waiter, Waiting } from "./service/served_machine.ts";
-export type { PeerConnection, ServiceStatus } from "./service/status.ts";
+export type { PeerConnection, ServiceStatus } from "./embed/status.ts";
 export type { Fields, ListLimits, Shape } from "./encoding/shape.ts";
 export type { IntegerLimits, TextLimits } from "./encoding/fields.ts";
 

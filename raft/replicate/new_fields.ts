@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ClusterStatus } from "../service/status.ts";
+import type { ClusterStatus } from "../embed/status.ts";
 import type { Program, Stored } from "./program/program.ts";
 import { PlainState } from "./state/state.ts";
 

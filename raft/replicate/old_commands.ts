@@ -6,7 +6,7 @@
  */
 import { checksumOfText } from "../encoding/checksums.ts";
 import { CallError } from "../service/client/call_error.ts";
-import type { ClusterStatus, MemberReport } from "../service/status.ts";
+import type { ClusterStatus, MemberReport } from "../embed/status.ts";
 import { StateError } from "./state/copy.ts";
 import { replicatedMessages } from "./state/replicated_messages.ts";
 

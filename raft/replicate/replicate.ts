@@ -61,7 +61,7 @@ import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
 import { Service, type ServiceRules } from "../service/server/server.ts";
 import { serviceKinds, type ServiceOptions } from "../service/server/serving_node.ts";
-import type { ClusterStatus, ServiceStatus } from "../service/status.ts";
+import type { ClusterStatus, ServiceStatus } from "../embed/status.ts";
 import { OptionsCheck, tolerantNumber } from "../arguments.ts";
 import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 

@@ -15,7 +15,7 @@
  */
 import { jobHistorySince } from "../core/version.ts";
 import type { Service } from "../service/server/server.ts";
-import type { ClusterStatus } from "../service/status.ts";
+import type { ClusterStatus } from "../embed/status.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import { EffectRunner } from "./jobs/effects.ts";
 import { type Job, jobAt, resumingCounter } from "./program/job_record.ts";

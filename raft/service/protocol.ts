@@ -6,7 +6,7 @@
  * ```text
  * request  = [1, entry]                                     execute; the entry's bytes go into the log unchanged
  *          | [2, consistency, [query, …]]                   consistency: 0 linearizable, 1 lease, 2 stale
- *          | [3]                                            the node's status: a map, see status.ts
+ *          | [3]                                            the node's status: a map, see embed/status.ts
  *          | [4, waitMs, query]                             long poll: like 2, for one query that may wait 0 to 30,000 ms
  *          | [5, view]                                      the next chunk of a view of the whole state (views.ts); 0 opens a view
  *          | [6, view, query]                               like 5, for the part that the query selects; since version 6
@@ -69,6 +69,7 @@
  *
  * @module
  */
+import { statusCode } from "../embed/status.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
@@ -149,8 +150,6 @@ export const maxWaitMs = 30_000;
 
 const executeCode = 1;
 const readCode = 2;
-/** The code of a status request. */
-export const statusCode = 3;
 const waitCode = 4;
 const viewCode = 5;
 const excerptCode = 6;
@@ -398,9 +397,6 @@ export function waitRequest(waitMs: number, item: Uint8Array): BodyWriter {
     writer.raw(item);
   };
 }
-
-/** The body of a request for the node's status. */
-export const statusRequest: CborValue = [statusCode];
 
 /** Returns the body of a request for the next chunk of a view. Pass 0 as `view` to open a new view. */
 export function viewRequest(view: number): CborValue {

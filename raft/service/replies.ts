@@ -1,71 +1,20 @@
 /**
- * Replies, as a node writes them and a client reads them; see `protocol.ts`.
+ * Replies to commands and queries, as a node writes them and a client reads them; see `protocol.ts`.
  *
  * @module
  */
 import { nameOf, type NodeId } from "../core/types.ts";
 import { failedReplySince } from "../core/version.ts";
 import { CborError, type CborValue } from "../encoding/cbor.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
+import type { CborReader } from "../encoding/cbor_reader.ts";
 import type { Shape } from "../encoding/shape.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import { nullable, optional, text, toValue, union, unsigned } from "../encoding/layout.ts";
+import { toValue } from "../encoding/layout.ts";
 import type { NotDoneReason } from "../node/errors.ts";
 import { defineThresholds } from "../hooks/thresholds.ts";
+import { doneCode, doneToCbor, type Refusal, refusals, type Reply, replyReader } from "../wire/reply.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
 import type { RequestFailure } from "../wire/rpc_server.ts";
-
-/** A reply for a command or query that was not executed, or whose outcome is unknown. */
-export type Refusal =
-  /** Not executed: retry at the leader. The leader's name and address are null if they are unknown. */
-  | { readonly kind: "notLeader"; readonly leader: string | null; readonly address: string | null }
-  /** Not executed: the session has expired. */
-  | { readonly kind: "expired" }
-  /**
-   * Not executed: in a sharded store, another group serves the shard, as of the shard configuration with this number.
-   * `group` is a hint: a former owner that may still serve the shard.
-   */
-  | { readonly kind: "elsewhere"; readonly number: number; readonly group?: number | undefined }
-  /** If the kind is `unknown` or `failed`, the command may have been executed. Otherwise it was not executed. */
-  | { readonly kind: MessageKind; readonly message: string };
-
-type MessageKind =
-  | "unknown"
-  | "unavailable"
-  | "badRequest"
-  | "overloaded"
-  | "diskFull"
-  | "tooManyWaiting"
-  | "forbidden"
-  | "failed";
-
-const doneCode = 0;
-const refusals = union<Refusal>("reply", "kind", {
-  notLeader: [1, { leader: nullable(text), address: nullable(text) }],
-  unknown: [2, { message: text }],
-  unavailable: [3, { message: text }],
-  badRequest: [4, { message: text }],
-  expired: [5, {}],
-  overloaded: [6, { message: text }],
-  diskFull: [7, { message: text }],
-  tooManyWaiting: [8, { message: text }],
-  elsewhere: [9, { number: unsigned, group: optional(unsigned) }],
-  forbidden: [10, { message: text }],
-  failed: [11, { message: text }],
-});
-
-/** A node's reply. */
-export type Reply<Done> = { readonly kind: "done"; readonly done: Done } | Refusal;
-
-/** Returns a writer of a refusal. */
-export function refusalReply(refusal: Refusal): BodyWriter {
-  return (writer) => refusals.write(writer, refusal);
-}
-
-/** Encodes a reply with one value. */
-export function doneToCbor(done: CborValue): CborValue {
-  return [doneCode, done];
-}
 
 /** Returns a writer of a reply with one item. */
 export function itemReply<Item>(item: Item, shape: Shape<Item>): BodyWriter {
@@ -118,19 +67,6 @@ function countThatFits<Item>(items: readonly (Item | null)[], shape: Shape<Item>
   return items.length;
 }
 
-/** Returns a reader of replies. `readDone` reads the value of a successful reply. */
-export function replyReader<Done>(readDone: (reader: CborReader) => Done): BodyReader<Reply<Done>> {
-  return (item, offset, isOwn) => {
-    const reader = new CborReader(item, offset, { copyBytes: !isOwn });
-    try {
-      return { body: readReply(reader, readDone), end: reader.offset };
-    } catch (error) {
-      if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
-      throw new CborError(`Cannot read the reply: ${error.message}`);
-    }
-  };
-}
-
 /**
  * One item of a reply: a command's result or a query's answer. It is null if the cluster no longer has the item. It is
  * a `ShapeError` if the item does not have the expected shape.
@@ -165,13 +101,6 @@ function readItem<Item>(reader: CborReader, shape: Shape<Item>): Item | ShapeErr
     reader.skip();
     return error instanceof ShapeError ? error : new ShapeError(error.message);
   }
-}
-
-function readReply<Done>(reader: CborReader, readDone: (reader: CborReader) => Done): Reply<Done> {
-  const begin = reader.offset;
-  if (reader.array() === 2 && reader.unsigned() === doneCode) return { kind: "done", done: readDone(reader) };
-  reader.rewind(begin);
-  return refusals.read(reader);
 }
 
 /** A node's view of the membership. */

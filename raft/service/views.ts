@@ -14,7 +14,7 @@ import { CborWriter } from "../encoding/cbor_writer.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import type { Clock, Random, Timer } from "../ports/clock.ts";
 import { defineThresholds } from "../hooks/thresholds.ts";
-import { doneToCbor, type Refusal, type Reply, replyReader } from "./replies.ts";
+import { doneToCbor, type Refusal, type Reply, replyReader } from "../wire/reply.ts";
 import type { BodyReader, BodyWriter } from "../wire/rpc.ts";
 
 const thresholds = defineThresholds("views", {

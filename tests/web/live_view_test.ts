@@ -12,12 +12,7 @@ import {
   summaryOf,
   verdictOf,
 } from "../../web/status/live_view.ts";
-import {
-  type ClusterStatus,
-  type MemberReport,
-  type ServiceStatus,
-  statusFromCbor,
-} from "../../raft/service/status.ts";
+import { type ClusterStatus, type MemberReport, type ServiceStatus, statusFromCbor } from "../../raft/embed/status.ts";
 import { browserPageFile, browserPageModule, livePageFile, livePageModule } from "../../tools/live_page.ts";
 
 function up(id: string, changes: Partial<ServiceStatus> = {}): MemberReport {

@@ -79,7 +79,7 @@ import { sleep } from "../../../raft/ports/clock.ts";
 import { isLoopback, isUnspecified, parseAddress } from "../../../raft/ports/network.ts";
 import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 import { networkWith } from "../../../raft/platform/tls_network.ts";
-import { refusalReply } from "../../../raft/service/replies.ts";
+import { refusalReply } from "../../../raft/wire/reply.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import { FetchError, fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";

@@ -12,8 +12,7 @@ import { type GroupReport, reportOf, silenceOf } from "../machine/status.ts";
 import { isDone } from "../protocol.ts";
 import { arrayFrom } from "../../../raft/encoding/fields.ts";
 import { MembersClient, type MembersClientOptions } from "../../../raft/mod.ts";
-import { statusRequest } from "../../../raft/service/protocol.ts";
-import { statusFromCbor } from "../../../raft/service/status.ts";
+import { statusFromCbor, statusRequest } from "../../../raft/embed/status.ts";
 
 /** The highest cluster version that a group may need to read a shard; see `HostedShard.restoredSince`. */
 const newestShardFormat = idempotencyKeysSince;

@@ -21,7 +21,7 @@ import { Backoff } from "../../../raft/ports/clock.ts";
 import { GroupLink } from "../../../raft/service/client/group_link.ts";
 import { type ClientSettings, type Connect, noticeMs } from "../../../raft/service/client/options.ts";
 import { KnownMembers } from "../../../raft/service/client/server_choice.ts";
-import type { Refusal } from "../../../raft/service/replies.ts";
+import type { Refusal } from "../../../raft/wire/reply.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 interface ShardRouterOptions {

@@ -22,7 +22,7 @@ import {
 } from "../../../raft/service/client/channel.ts";
 import type { ServerCluster } from "../../../raft/service/client/cluster_scope.ts";
 import type { Route, RouteUser } from "../../../raft/service/client/route.ts";
-import type { Reply } from "../../../raft/service/replies.ts";
+import type { Reply } from "../../../raft/wire/reply.ts";
 
 /** Sessions and leases move with their shard, so no group's cluster limits them. */
 const anyCluster: ServerCluster = { clusterId: "" };

@@ -67,7 +67,7 @@ import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { Clock, Timer } from "../../../raft/ports/clock.ts";
 import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
 import type { ServiceRequest } from "../../../raft/service/protocol.ts";
-import type { Refusal } from "../../../raft/service/replies.ts";
+import type { Refusal } from "../../../raft/wire/reply.ts";
 import type { ServiceRules } from "../../../raft/service/server/server.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";
 

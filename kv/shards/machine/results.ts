@@ -5,7 +5,7 @@
  */
 import type { Outcome } from "../../state/store.ts";
 import type { SessionResult } from "../../../raft/service/protocol.ts";
-import type { Refusal } from "../../../raft/service/replies.ts";
+import type { Refusal } from "../../../raft/wire/reply.ts";
 
 /** The result of a command that was not executed, because the group does not currently serve the command's shard. */
 export type Elsewhere = Extract<Refusal, { readonly kind: "elsewhere" }>;

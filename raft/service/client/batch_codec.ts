@@ -7,7 +7,8 @@ import { requestTimeoutsSince } from "../../core/version.ts";
 import type { Batch } from "./calls.ts";
 import type { ClientSession } from "./client_session.ts";
 import { executeRequest, readRequest, timedRequest, waitRequest } from "../protocol.ts";
-import { itemReader, itemsReader, type Reply, type ReplyItem } from "../replies.ts";
+import { itemReader, itemsReader, type ReplyItem } from "../replies.ts";
+import type { Reply } from "../../wire/reply.ts";
 import type { Protocol } from "../served_machine.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
 

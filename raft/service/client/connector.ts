@@ -6,7 +6,7 @@
 import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
-import { askStatus } from "../status.ts";
+import { askStatus } from "../../embed/status.ts";
 import { findRival } from "./cluster_survey.ts";
 import type { ClientSettings, ServerConnection } from "./options.ts";
 import type { ServerList } from "./server_choice.ts";

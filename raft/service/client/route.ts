@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Reply } from "../replies.ts";
+import type { Reply } from "../../wire/reply.ts";
 import type { Batch } from "./calls.ts";
 import type { Channel, ChannelGroup, ChannelUser, Link, Purpose } from "./channel.ts";
 import type { ServerCluster } from "./cluster_scope.ts";

@@ -9,7 +9,7 @@ import type { CborValue } from "../../encoding/cbor_value.ts";
 import { slowestBytesPerMs } from "../../node/timing.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { readRequest } from "../protocol.ts";
-import { askStatus } from "../status.ts";
+import { askStatus } from "../../embed/status.ts";
 import type { LinkState } from "./link_state.ts";
 import type { WaitReport } from "./wait_report.ts";
 import { askTimeoutMs } from "./connector.ts";

@@ -13,7 +13,7 @@ import { slowLookupMs } from "../../platform/resolver.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
 import { RpcClient } from "../../wire/rpc_client.ts";
 import { viewRequest } from "../protocol.ts";
-import { askStatus, type ServiceStatus } from "../status.ts";
+import { askStatus, type ServiceStatus } from "../../embed/status.ts";
 import { holdMs, readChunk, type ViewChunk } from "../views.ts";
 
 /** The options of {@link fetchView}. */

@@ -21,7 +21,7 @@ import type { Consistency } from "../../embed/replicated_state_machine.ts";
 import type { OperatorRefusal } from "../../embed/open.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import { noKeys, type Waiting } from "../served_machine.ts";
-import type { Refusal } from "../replies.ts";
+import type { Refusal } from "../../wire/reply.ts";
 import { type AuditLog, type AuditOf, isAudited } from "./audit.ts";
 import { type Backend, withPreflight } from "./preflight.ts";
 import type { Served } from "./requests.ts";

@@ -7,7 +7,7 @@ import type { LogIndex } from "../../core/types.ts";
 import type { Tell } from "../../monitoring/events.ts";
 import type { SubmitOutcome } from "../../node/errors.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
-import type { Refusal } from "../replies.ts";
+import type { Refusal } from "../../wire/reply.ts";
 import type { AuditedCall } from "../served_machine.ts";
 import type { TokenCommand } from "../tokens.ts";
 

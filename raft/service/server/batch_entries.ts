@@ -6,7 +6,7 @@
 import type { SubmitOutcome } from "../../node/errors.ts";
 import { defineThresholds } from "../../hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
-import type { Refusal } from "../replies.ts";
+import type { Refusal } from "../../wire/reply.ts";
 import type { Protocol, ServedMachine } from "../served_machine.ts";
 
 const thresholds = defineThresholds("batchEntries", {

@@ -28,7 +28,7 @@
  */
 import type { Tell } from "../../monitoring/events.ts";
 import type { Clock, Timer } from "../../ports/clock.ts";
-import type { ServiceStatus } from "../status.ts";
+import type { ServiceStatus } from "../../embed/status.ts";
 
 /** A run that takes at least this many milliseconds causes a `commandSlow` event. */
 const slowMs = 100;

@@ -5,7 +5,7 @@
  * @module
  */
 import type { RaftNode } from "../../node/node.ts";
-import type { Refusal } from "../replies.ts";
+import type { Refusal } from "../../wire/reply.ts";
 import { submitInParts } from "./batch_entries.ts";
 import type { Served } from "./requests.ts";
 

@@ -21,12 +21,12 @@ import type { ServedMachine } from "../served_machine.ts";
 import type { ServiceRequest, SessionResult } from "../protocol.ts";
 import { maxSurveyMs, Overruns } from "./overruns.ts";
 import { SpeculativeExecutor } from "./speculation.ts";
-import { type Refusal, refusalReply } from "../replies.ts";
+import { type Refusal, refusalReply } from "../../wire/reply.ts";
 import { answerRequest, type Served } from "./requests.ts";
 import { SpeculativeSessions } from "./speculative_sessions.ts";
 import { type RequestHandler, type ServiceOptions, ServingNode } from "./serving_node.ts";
 import { Sessions } from "./sessions.ts";
-import { askVoters, type ClusterStatus, type ServiceStatus } from "../status.ts";
+import { askVoters, type ClusterStatus, type ServiceStatus } from "../../embed/status.ts";
 import { type TakenView, Views } from "../views.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 

@@ -12,8 +12,9 @@ import { nodeKinds, type NodeOptions, type OpenedRaft, openRaft, type OperatorRe
 import type { Clock } from "../../ports/clock.ts";
 import { Admission, type Demand } from "./admission.ts";
 import { AuditLog } from "./audit.ts";
-import { failureReply, type Refusal, refusalOf, refusalReply } from "../replies.ts";
-import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../status.ts";
+import { failureReply, refusalOf } from "../replies.ts";
+import { type Refusal, refusalReply } from "../../wire/reply.ts";
+import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../../embed/status.ts";
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 import { type Kinds, tolerantNumber } from "../../arguments.ts";
@@ -83,7 +84,6 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
   /** The node's audit log. */
   readonly audit: AuditLog;
-  readonly #options: ServiceOptions;
   readonly #statistics: RequestHandler<never>["figures"];
   readonly #admission: Admission;
   #calls = 0;
@@ -97,7 +97,6 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     figures: RequestHandler<never>["figures"],
   ) {
     this.id = options.id;
-    this.#options = options;
     this.opened = opened;
     this.replica = replica;
     this.#statistics = figures;
@@ -159,20 +158,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
 
   /** The node's status. */
   status(): ServiceStatus {
-    const { members, clientCount, maxConnections, concerns, whyNotReady } = this.opened;
-    return serviceStatusOf(this.replica.status(), {
-      ...this.#statistics(),
-      id: this.id,
-      version: this.replica.node.version,
-      clusterName: this.#options.clusterName ?? "balsa",
-      clusterId: members.clusterId,
-      calls: this.#calls,
-      connections: clientCount(),
-      maxConnections: maxConnections(),
-      concerns: concerns(),
-      notReady: whyNotReady() ?? "",
-      peers: members.peers(),
-    });
+    return serviceStatusOf(this.opened, this.replica.status(), { ...this.#statistics(), calls: this.#calls });
   }
 
   /** Asks all members for their status. */

@@ -32,7 +32,7 @@ import { type ExecutedBatch, hasRun, isAccepted, type LogCommand } from "./chang
 import type { Overruns } from "./overruns.ts";
 import type { Running, RunTask } from "../served_machine.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
-import type { Refusal } from "../replies.ts";
+import type { Refusal } from "../../wire/reply.ts";
 import type { SpeculativeSessions } from "./speculative_sessions.ts";
 
 const thresholds = defineThresholds("leaderRuns", {

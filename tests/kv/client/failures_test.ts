@@ -6,7 +6,7 @@ import { readWatched } from "../../../kv/client/watch.ts";
 import { outcomeShape } from "../../../kv/state/store.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { decodeCbor } from "../../../raft/encoding/cbor.ts";
-import { doneToCbor } from "../../../raft/service/replies.ts";
+import { doneToCbor } from "../../../raft/wire/reply.ts";
 import { assertCode } from "../assert_code.ts";
 import { FakeCluster, operationsIn } from "../fake_cluster.ts";
 

@@ -3,7 +3,7 @@ import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { Lock } from "../../../kv/client/lock.ts";
 import { type CborValue, realClock, realPlatform } from "../../../raft/mod.ts";
-import { replyReader } from "../../../raft/service/replies.ts";
+import { replyReader } from "../../../raft/wire/reply.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";

@@ -1,7 +1,7 @@
 /** Tests that all kinds of nodes are monitored in the same way. */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, MemoryPlatform, type NodeEvent, replicate, ShardServer } from "../../../mod.ts";
-import type { ClusterStatus } from "../../../raft/service/status.ts";
+import type { ClusterStatus } from "../../../raft/embed/status.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 

@@ -12,19 +12,11 @@ import {
   ServiceProtocol,
   type ServiceRequest,
   type SessionCommand,
-  statusRequest,
   waitRequest,
 } from "../../../raft/service/protocol.ts";
-import {
-  doneToCbor,
-  itemReply,
-  itemsReader,
-  listReply,
-  type Refusal,
-  refusalReply,
-  type Reply,
-  replyReader,
-} from "../../../raft/service/replies.ts";
+import { statusRequest } from "../../../raft/embed/status.ts";
+import { itemReply, itemsReader, listReply } from "../../../raft/service/replies.ts";
+import { doneToCbor, type Refusal, refusalReply, type Reply, replyReader } from "../../../raft/wire/reply.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import { mutate, randomValue } from "../encoding/random_values.ts";

@@ -1,6 +1,6 @@
 /** The limits on the snapshots that a server holds for its clients, and the release of these snapshots. */
 import { assert, assertEquals } from "@std/assert";
-import type { Refusal } from "../../../raft/service/replies.ts";
+import type { Refusal } from "../../../raft/wire/reply.ts";
 import { type ViewChunk, Views } from "../../../raft/service/views.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { seededRandom } from "../../support/seeded_random.ts";

@@ -9,7 +9,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 import type { Connect } from "../../../raft/service/client/options.ts";
-import { statusRequest } from "../../../raft/service/protocol.ts";
+import { statusRequest } from "../../../raft/embed/status.ts";
 import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
 import type { BodyReader } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";

@@ -5,7 +5,7 @@ import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
 import type { ReadOutcome, SubmitOutcome } from "../../../../raft/node/errors.ts";
 import type { ServiceRequest, SessionResult } from "../../../../raft/service/protocol.ts";
 import type { Waiter, Waiting } from "../../../../raft/service/served_machine.ts";
-import type { Refusal } from "../../../../raft/service/replies.ts";
+import type { Refusal } from "../../../../raft/wire/reply.ts";
 import { answerRequest, type Served } from "../../../../raft/service/server/requests.ts";
 import { protocol } from "../line_cluster.ts";
 

@@ -1,7 +1,7 @@
 /** Nodes of two versions in one cluster: new commands are only written once all members support them. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { CallError } from "../../../../raft/service/client/call_error.ts";
-import type { ServiceStatus } from "../../../../raft/service/status.ts";
+import type { ServiceStatus } from "../../../../raft/embed/status.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { type LineClient, LineCluster } from "../line_cluster.ts";
 

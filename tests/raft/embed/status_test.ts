@@ -1,7 +1,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { type ServiceStatus, statusFromCbor, statusToCbor } from "../../../raft/service/status.ts";
+import { type ServiceStatus, statusFromCbor, statusToCbor } from "../../../raft/embed/status.ts";
 
 const status: ServiceStatus = {
   id: "n1",

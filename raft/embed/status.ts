@@ -6,14 +6,19 @@
 import { nameOf } from "../core/types.ts";
 import type { CborValue } from "../encoding/cbor.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import type { ReplicatedStatus } from "../embed/replicated_state_machine.ts";
-import type { OpenedRaft } from "../embed/open.ts";
+import type { NodeStatus } from "../node/status.ts";
+import type { OpenedRaft } from "./open.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Network } from "../ports/network.ts";
-import { statusRequest } from "./protocol.ts";
-import { type Reply, replyReader } from "./replies.ts";
+import { type Reply, replyReader } from "../wire/reply.ts";
 import { type BodyReader, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
 import { RpcClient } from "../wire/rpc_client.ts";
+
+/** The code of a status request. */
+export const statusCode = 3;
+
+/** The body of a request for the node's status. */
+export const statusRequest: CborValue = [statusCode];
 
 /** Whether a node is connected to a peer. */
 export interface PeerConnection {
@@ -95,28 +100,24 @@ export interface ServiceStatus {
   readonly figures: Readonly<Record<string, number | string>>;
 }
 
-/** The part of a {@link ServiceStatus} that does not come from the replica. */
-type NodeStatusFields = Pick<
-  ServiceStatus,
-  | "id"
-  | "version"
-  | "clusterName"
-  | "clusterId"
-  | "sessions"
-  | "calls"
-  | "connections"
-  | "maxConnections"
-  | "concerns"
-  | "notReady"
-  | "peers"
-  | "figures"
->;
+/** The part of a {@link ServiceStatus} that comes from the layer above Raft. */
+type Statistics = Pick<ServiceStatus, "sessions" | "calls" | "figures">;
 
 /** Assembles a node's status. */
-export function serviceStatusOf(replica: ReplicatedStatus, fields: NodeStatusFields): ServiceStatus {
+export function serviceStatusOf(opened: OpenedRaft, replica: NodeStatus, statistics: Statistics): ServiceStatus {
+  const { members } = opened;
   const { storage } = replica;
   return {
-    ...fields,
+    ...statistics,
+    id: nameOf(replica.id),
+    version: members.options.version,
+    clusterName: opened.storage.meta.meta.clusterName,
+    clusterId: members.clusterId,
+    connections: opened.clientCount(),
+    maxConnections: opened.maxConnections(),
+    concerns: opened.concerns(),
+    notReady: opened.whyNotReady() ?? "",
+    peers: members.peers(),
     memberId: replica.id,
     state: replica.state === "running" && replica.waiting !== "" ? "waiting" : replica.state,
     waiting: replica.waiting,
