@@ -15,13 +15,7 @@
  *
  * @module
  */
-import {
-  deduplicationSince,
-  jobBackoffSince,
-  jobHistorySince,
-  sessionLimitsSince,
-  speculativeEntriesSince,
-} from "../../core/version.ts";
+import { deduplicationSince, sessionLimitsSince, speculativeEntriesSince } from "../../core/version.ts";
 import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
 import type { SubmitOutcome } from "../../node/errors.ts";
 import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
@@ -214,9 +208,9 @@ export class SpeculativeExecutor<Command, Result, Query, Answer> {
       return this.#refuseAll({ kind: "notDone", reason: "notLeader", leader: node.activeLeader });
     }
     if (node.clusterVersion < speculativeEntriesSince) return this.#handleOldCluster();
-    if (node.clusterVersion < deduplicationSince) this.#requestVersion(deduplicationSince);
-    else if (node.clusterVersion < jobHistorySince) this.#requestVersion(jobHistorySince);
-    else if (node.clusterVersion < jobBackoffSince) this.#requestVersion(jobBackoffSince);
+    // One version at a time, so that a cluster with an older member reaches the highest version that all support.
+    const nextVersion = Math.max(deduplicationSince, node.clusterVersion + 1);
+    if (nextVersion <= node.version) this.#requestVersion(nextVersion);
     const speculative = this.#speculative;
     // If the term has changed, another node may have been the leader since the copy was created.
     if (speculative === null || speculative.term !== node.readableState.currentTerm) return this.#begin();

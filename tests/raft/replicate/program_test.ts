@@ -99,6 +99,21 @@ test("a field that was deleted before cluster version 7 stays deleted", async (s
   assertEquals([Object.keys(await shops.state()), shops.hasEvent("fieldMissing")], [["price"], true]);
 });
 
+test("a program switches to the highest cluster version that all members support", async (shops) => {
+  const reach = (version: number): Promise<void> =>
+    shops.until(`version ${version}`, async () => {
+      await shops.simulation.sleep(500);
+      await shops.server("n1").call.sell();
+      return shops.server("n1").status().clusterVersion === version;
+    });
+  await shops.deploy(first, shops.ids, currentVersion - 1);
+  await shops.deploy(first, ["n1", "n2"], currentVersion + 1);
+  await shops.deploy(first, ["n3"], currentVersion);
+  await reach(currentVersion);
+  await shops.deploy(first, ["n3"], currentVersion + 1);
+  await reach(currentVersion + 1);
+});
+
 // The option `every` runs a command periodically. Here, only those commands run while the cluster is upgraded.
 test("a field that was deleted before cluster version 7 stays deleted if `every` causes the switch", async (shops) => {
   await shops.deploy(first, shops.ids, 6);

@@ -49,7 +49,7 @@ test("a timer that crashes its node is named and parked in version 8, and surviv
   await roll({ version: 1 });
   await cluster.until("version 9", async () => {
     await cluster.run(() => {});
-    return cluster.server("n1").status().clusterVersion === 9;
+    return cluster.server("n1").status().clusterVersion >= 9;
   });
   const [job, ...others] = await cluster.jobs();
   assertEquals([job?.name, job?.state, job?.attempts, others, crashesMs.length], ["bomb", "failed", 3, [], 4]);

@@ -70,6 +70,7 @@ class Leader {
     id: "n1",
     leader: "n1",
     state: "running",
+    version: currentVersion,
     clusterVersion: currentVersion,
     readableState: { currentTerm: 1 },
     fail: (error: Error) => this.events.push(error.message),
