@@ -15,6 +15,7 @@ import { connectCommand } from "./cli/connect.ts";
 import { demoCommand } from "./cli/demo.ts";
 import { diskCommands } from "./cli/disk.ts";
 import { mapReduceCommands } from "./cli/mapreduce.ts";
+import { requireFlags } from "./cli/missing_flags.ts";
 import { nodeCommand } from "./cli/node.ts";
 import { replicateCommands } from "./cli/replicate.ts";
 import { shardCommands } from "./cli/shards.ts";
@@ -92,9 +93,15 @@ export async function runProgram(
         root.getCommands().map((one) => one.getName()),
       );
     }
-    await root.parse(
-      helpWords(root, line) ?? markValues(withSettings(root, words, sources, (text) => output.note(text), places)),
-    );
+    const help = helpWords(root, line);
+    if (help !== null) {
+      await root.parse(help);
+      return exitCode;
+    }
+    const complete = withSettings(root, words, sources, (text) => output.note(text), places);
+    const marked = markValues(complete);
+    requireFlags(complete, commands);
+    await root.parse(marked);
     return exitCode;
   } catch (error) {
     const failure = explain(error);

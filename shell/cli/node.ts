@@ -51,6 +51,12 @@ export const nodeCommand: Command<Output> = {
     checkOption,
   ],
   choices: serverChoices,
+  examples: [
+    [
+      "A cluster of one node",
+      "balsa node --id n1 --listen 127.0.0.1:7101 --peers n1=127.0.0.1:7101 --data ./data/node",
+    ],
+  ],
   run: (output, flags) =>
     runOrCheck(
       output,

@@ -69,7 +69,7 @@ Deno.test("balsa connect explains what is wrong with its flags", async () => {
     return `${code} ${err.split("\n")[0]}`;
   };
   const servers = machines.serversFlag("n1");
-  assertMatch(await refusal(), /^2 .*Missing required option "--servers"/);
+  assertMatch(await refusal(), /^2 .*Cannot run connect without --servers/);
   assertMatch(await refusal(...servers, "--listen", "4512"), /^2 .*"4512" has no port/);
   assertMatch(
     await refusal(...servers, "--listen", "0.0.0.0:0"),

@@ -32,7 +32,10 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [["status", "--servers", "::1:7001"], "between brackets"],
   [["start", "--port", "70000"], "a whole number from 1 to 65535"],
   [["start", "now"], "No arguments allowed"],
-  [nodeWords, "Missing required option"],
+  [["node"], "without --id, --listen, --data, and --peers or --join. For example:\n  balsa node --id n1 --listen"],
+  [[...nodeWords, "--join=a:1"], "Cannot run node without --id and --listen."],
+  [["shards", "node"], "without --group, --controllers, --id, --listen, --data, and --peers or --join"],
+  [["node", "--lisen", "a:1"], 'Unknown option "--lisen"'],
   [
     [...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2=b:2"],
     "--peers lists only n1, n2; add n9",
