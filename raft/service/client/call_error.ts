@@ -89,3 +89,6 @@ export function withNewStack(error: unknown): unknown {
   if (error instanceof Error && Object.isExtensible(error)) Error.captureStackTrace?.(error, withNewStack);
   return error;
 }
+
+/** The message for the reason "closed". At the top of a module, `await using` closes a client before any request. */
+export const closedMessage = "the client was closed, by close() or at the end of its `await using` block";

@@ -69,6 +69,9 @@ Deno.test("service: bad input is rejected with a reason, and the next call works
     await cluster.startAll();
     assertEquals(await client.read("one"), "1");
     await client[Symbol.asyncDispose]();
-    assertEquals(await reasonOf(client.read("one")), "notDone closed: the client was closed");
+    assertEquals(
+      await reasonOf(client.read("one")),
+      "notDone closed: the client was closed, by close() or at the end of its `await using` block",
+    );
   });
 });
