@@ -1,5 +1,6 @@
 /**
- * Low-level entry point: the Raft layer. Most programs need only the stable API, `@balsa/balsa`.
+ * Low-level entry point: the Raft layer ({@link RaftServer}), the RSM layer ({@link ReplicatedStateMachine} and
+ * {@link replicate}), and the parts that they are built from. Most programs need only the stable API, `@balsa/balsa`.
  *
  * To replicate a custom state machine, implement {@link StateMachine} and pass it to
  * {@link ReplicatedStateMachine.start} on each node. Submit commands to the leader. Once a majority has a command on
@@ -45,14 +46,18 @@
  * @module
  */
 
+export { RaftServer, type RaftServerOptions } from "./embed/raft_server.ts";
+export type { CommittedCommand, LogConsumer } from "./node/log_applier.ts";
+export type { SnapshotData } from "./node/requested_snapshots.ts";
+
 export {
   type Consistency,
   type ReadOptions,
   ReplicatedStateMachine,
   type ReplicatedStatus,
 } from "./embed/replicated_state_machine.ts";
-export type { SubmitOptions } from "./embed/replicated_state_machine.ts";
-export type { MachineOptions } from "./node/options.ts";
+export type { SubmitOptions } from "./embed/replica.ts";
+export type { MachineOptions, ReplicaOptions } from "./node/options.ts";
 export type { ProposeCallback, ProposeOutcome, SubmitCallback } from "./node/commands.ts";
 export {
   LostDataError,

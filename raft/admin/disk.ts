@@ -170,6 +170,7 @@ export async function findForeignCommands(
 ): Promise<{ readonly owner: string; readonly indexes: readonly number[] } | null> {
   const fileSystem = platform.fileSystem(directory);
   const meta = await metaOf(fileSystem, "read");
+  if (meta.machineKind === "log") return null;
   const content = await readDirectory(fileSystem, meta);
   const [owner] = await kindsOf(content).finally(() => content.found.intact.forEach((file) => file.close()));
   if (owner === undefined) return null;

@@ -18,8 +18,11 @@ import { type FileSystem, StorageError } from "../ports/file_system.ts";
 import { type ReadDirectory, readDirectory } from "../storage/directory.ts";
 import type { Meta } from "../storage/meta.ts";
 
-/** A kind of state machine. The shard controller is a store with a reserved cluster name. */
-export type MachineKind = "store" | "program" | "group" | "coordinator" | "custom";
+/**
+ * A kind of state machine. The shard controller is a store with a reserved cluster name. "log" is a `RaftServer`, whose
+ * directory always has the record.
+ */
+export type MachineKind = "store" | "program" | "group" | "coordinator" | "custom" | "log";
 
 const descriptions: Readonly<Record<string, string>> = {
   store: "a key/value store",
@@ -27,6 +30,7 @@ const descriptions: Readonly<Record<string, string>> = {
   group: "a shard group",
   coordinator: "a MapReduce coordinator",
   custom: "a custom state machine",
+  log: "a RaftServer",
 } satisfies Record<MachineKind, string>;
 
 /** Names a kind in a message. A later release may have recorded a kind that this one does not know. */
@@ -46,10 +50,11 @@ export function kindCheck(
     if (meta.clusterId === "" || (kind === "custom" && recorded === undefined)) return;
     let kinds: readonly string[] = [];
     // The data overrides the record, because the wrong kind of server may have joined with an empty directory.
-    if (recorded !== kind && recorded !== "custom") {
+    if (recorded !== kind && recorded !== "custom" && recorded !== "log") {
       kinds = await (content ? kindsOf(content) : readKinds(fileSystem, meta));
     }
     if (recorded !== undefined && (kinds.length === 0 || kinds.includes(recorded))) kinds = [recorded];
+    if (kind === "log" && kinds.length === 0) kinds = ["a state machine"];
     const owners = kinds.map((owner) => describeKind(owner, meta.clusterName));
     const wanted = describeKind(kind, clusterName);
     if (owners.length === 0 || owners.includes(wanted)) return;

@@ -116,17 +116,16 @@ export interface ClientService<Request> {
  * Opens the data directory and the port. Rejects with a message for the operator if the options are invalid, the
  * directory belongs to another node, or the port is in use. In that case, everything that was already opened is closed.
  *
- * `service` handles client requests, which may arrive as soon as the returned promise resolves. If `service` is
- * omitted, clients are refused.
+ * `service` handles client requests, which may arrive as soon as the returned promise resolves.
  */
-export async function openRaft<Request = never>(
+export async function openRaft<Request>(
   options: NodeOptions,
-  service?: ClientService<Request>,
+  service: ClientService<Request>,
 ): Promise<OpenedRaft> {
   refuseOldDeno();
   validateNodeOptions(options);
   const { platform = realPlatform, http } = options;
-  const monitor = new Monitor(options, platform.clock, service?.clusterStatus, service?.whyNotReady);
+  const monitor = new Monitor(options, platform.clock, service.clusterStatus, service.whyNotReady);
   try {
     if (http !== undefined) await monitor.serve(http);
     return await openMonitored(options, service, platform, monitor);
@@ -138,7 +137,7 @@ export async function openRaft<Request = never>(
 
 async function openMonitored<Request>(
   options: NodeOptions,
-  service: ClientService<Request> | undefined,
+  service: ClientService<Request>,
   platform: Platform,
   monitor: Monitor,
 ): Promise<OpenedRaft> {
@@ -162,12 +161,12 @@ async function openMonitored<Request>(
     random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
-    authorizeOperator: (caller, action) => service?.authorizeOperator?.(caller, action) ?? null,
+    authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
     addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
   });
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
   const transport = peerTransport(members, { id, network, clock, random, limits, tell });
-  const rpcServer = service === undefined ? null : serverOf(service, clock, tell);
+  const rpcServer = serverOf(service, clock, tell);
   try {
     const budget = planConnections(options, platform, monitor);
     const listener = await WireListener.listen(network, listen, {
@@ -197,7 +196,7 @@ async function openMonitored<Request>(
       metrics,
       timing: options.timing,
       limits: options.limits,
-      clientCount: () => rpcServer?.connectionCount ?? 0,
+      clientCount: () => rpcServer.connectionCount,
       maxConnections: () => listener.maxConnections,
       concerns: () => monitor.concerns,
       whyNotReady: () => monitor.whyNotReady(),
@@ -240,17 +239,14 @@ function peerTransport(
 }
 
 /** Returns the listener's callbacks, which authorize incoming connections and route them by role. */
-function connectionHandlers<Request>(members: Members, transport: TcpTransport, rpcServer: RpcServer<Request> | null) {
+function connectionHandlers<Request>(members: Members, transport: TcpTransport, rpcServer: RpcServer<Request>) {
   return {
     clusterId: () => members.clusterId,
     addresses: () => members.clientAddresses(),
     authorize: (hello) => members.authorize(hello),
     onPeer: (connection, hello) => transport.accept(connection, hello),
     onMember: (connection, hello) => members.answer(connection, hello),
-    onClient: (connection) => {
-      if (rpcServer !== null) rpcServer.accept(connection);
-      else connection.connection.close("this node serves no clients");
-    },
+    onClient: (connection) => rpcServer.accept(connection),
   } satisfies Partial<WireListenerOptions>;
 }
 

@@ -7,9 +7,8 @@
 import type { LogIndex, NodeId } from "../core/types.ts";
 import { setStateGauges } from "../monitoring/state_metrics.ts";
 import { Commands, type SubmitCallback } from "../node/commands.ts";
-import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
-import { isCutOff } from "../node/leader_contact.ts";
-import { RaftNode } from "../node/node.ts";
+import type { ReadOutcome } from "../node/errors.ts";
+import type { RaftNode } from "../node/node.ts";
 import type { MembersPort, VersionObstacle } from "../node/members_port.ts";
 import type { MachineOptions, NodePorts } from "../node/options.ts";
 import type { NodeStatus } from "../node/status.ts";
@@ -18,8 +17,8 @@ import type { ReadIndexOutcome } from "../node/reads.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import { cborCodec, type CommandCodec } from "../node/state_machine.ts";
 import { StateMachineDriver } from "../node/state_machine_driver.ts";
-import { type NodeOptions, openRaft } from "./open.ts";
-import { type Clock, sleep } from "../ports/clock.ts";
+import type { NodeOptions } from "./open.ts";
+import { defaultMaxRaftState, Replica, startReplica, type SubmitOptions } from "./replica.ts";
 
 /** How fresh a read must be. */
 export type Consistency =
@@ -32,14 +31,6 @@ export type Consistency =
   | "lease"
   /** Sees what this node has applied, however old. Sends no messages. */
   | "stale";
-
-/** Options of {@link ReplicatedStateMachine.submit}. */
-export interface SubmitOptions {
-  /** How long to wait for the outcome, in milliseconds. */
-  readonly timeoutMs?: number;
-  /** Aborts the wait. A command that has already been proposed may still take effect. */
-  readonly signal?: AbortSignal | undefined;
-}
 
 /** Options of {@link ReplicatedStateMachine.read}. */
 export interface ReadOptions extends SubmitOptions {
@@ -63,22 +54,18 @@ export interface ReplicatedStatus extends NodeStatus {
 export class ReplicatedStateMachine<Command, Result, Query = never, Answer = never> implements AsyncDisposable {
   /** The underlying Raft node, for configuration changes and leadership transfer. */
   readonly node: RaftNode;
-  readonly #clock: Clock;
-  readonly #settings: ReturnType<typeof machineSettings>;
+  readonly #replica: Replica<Result, Command>;
   readonly #codec: CommandCodec<Command>;
   readonly #commands: Commands<Result, Command>;
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
-  readonly #leaderWatch: LeaderWatch;
   readonly #raiseVersion: MembersPort["raiseVersion"];
   readonly #featureDelayMs: (version: number) => number;
   /** The resources that {@link start} opened. They are closed when this object is disposed of. */
   #opened: AsyncDisposable | null = null;
 
   private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
-    this.#clock = ports.clock;
-    this.#settings = machineSettings(ports.id, options);
+    const maxRaftStateBytes = maxRaftStateOf(ports.id, options);
     this.#codec = options.machine.commandCodec ?? cborCodec();
-    this.#leaderWatch = new LeaderWatch(ports.clock);
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
     this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
     this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
@@ -86,34 +73,19 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       machine: options.machine,
       codec: this.#codec,
       commands: this.#commands,
-      maxRaftStateBytes: this.#settings.maxRaftStateBytes,
+      maxRaftStateBytes,
       clock: ports.clock,
       node: () => this.node,
     });
-    ports.metrics?.onRead((instruments) => {
-      instruments.pendingCommands.set(this.#commands.size);
-      setStateGauges(instruments, options.machine.figures?.());
-    });
-    this.node = new RaftNode({
-      ...ports,
-      // After a snapshot, keep the newest compacted entries in memory, up to a quarter of `maxRaftState` (the log size
-      // that triggers a snapshot). A follower that lags briefly can then catch up without a snapshot, and the cost in
-      // memory is small.
-      limits: { maxRetainedBytes: Math.max(0, this.#settings.maxRaftStateBytes / 4), ...ports.limits },
-      applier: this.#driver,
+    ports.metrics?.onRead((instruments) => setStateGauges(instruments, options.machine.figures?.()));
+    this.#replica = new Replica(ports, options, {
       commands: this.#commands,
+      applier: this.#driver,
       logQuota: this.#driver.logQuota,
-      onStatus: (status) => {
-        if (status.leader !== null) this.#leaderWatch.wake();
-        if (isCutOff(status)) this.#commands.cutOff();
-        options.onStatus?.(status);
-      },
-      onStopped: (reason) => {
-        this.#driver.stop();
-        this.#leaderWatch.wake();
-        options.onStopped?.(reason);
-      },
+      maxRaftStateBytes,
+      onStopped: () => this.#driver.stop(),
     });
+    this.node = this.#replica.node;
   }
 
   /**
@@ -123,16 +95,12 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   static async start<Command, Result, Query = never, Answer = never>(
     options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
   ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
-    machineSettings(options.id, options);
-    const opened = await openRaft(options);
-    try {
+    maxRaftStateOf(options.id, options);
+    return await startReplica(options, async (opened) => {
       const machine = await ReplicatedStateMachine.attach(opened, options);
       machine.#opened = opened;
       return machine;
-    } catch (error) {
-      await opened[Symbol.asyncDispose]();
-      throw error;
-    }
+    });
   }
 
   /**
@@ -192,20 +160,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * {@link UnknownOutcomeError} if the outcome is unknown.
    */
   async submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
-    const { signal, timeoutMs = this.#settings.timeoutMs } = options;
-    const bytes = this.#codec.encode(command);
-    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-    await this.#waitForLeader(timeoutMs, signal);
-    return await new Promise((resolve, reject) => {
-      const onAbort = (): void => reject(new UnknownOutcomeError("aborted", { cause: signal?.reason }));
-      signal?.addEventListener("abort", onAbort);
-      this.submitWith(bytes, (outcome) => {
-        signal?.removeEventListener("abort", onAbort);
-        if (outcome.kind === "done") resolve(outcome.result);
-        else if (outcome.kind === "notDone") reject(new NotDoneError(outcome.reason, outcome.leader));
-        else reject(new UnknownOutcomeError(outcome.reason));
-      }, deadlineMs - this.#clock.monotonicMs());
-    });
+    return await this.#replica.submit(this.#codec.encode(command), options);
   }
 
   /**
@@ -216,9 +171,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   submitWith(
     command: Uint8Array,
     callback: SubmitCallback<Result>,
-    timeoutMs: number = this.#settings.timeoutMs,
+    timeoutMs: number = this.#replica.timeoutMs,
   ): void {
-    this.#submit(command, undefined, callback, timeoutMs);
+    this.#replica.submitWith(command, undefined, callback, timeoutMs);
   }
 
   /**
@@ -228,7 +183,15 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * grows with the command's size, because a premature timeout would make the client resend the whole command.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
-    this.#submit(encoded, command, callback, this.#settings.timeoutMs + encoded.length / slowestBytesPerMs);
+    const since = this.#codec.sinceOf?.(command) ?? 0;
+    // A command that will be refused must not raise the version.
+    if (since > this.node.clusterVersion && !this.#replica.isTooLarge(encoded)) {
+      return void this.raiseVersionForCommand(since).then((reason) => {
+        if (reason === null) this.submitDecoded(command, encoded, callback);
+        else callback({ kind: "notDone", reason, leader: this.node.leader });
+      });
+    }
+    this.#replica.submitWith(encoded, command, callback, this.#replica.timeoutMs + encoded.length / slowestBytesPerMs);
   }
 
   /**
@@ -263,44 +226,16 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     return false;
   }
 
-  #submit(
-    encoded: Uint8Array,
-    command: Command | undefined,
-    callback: SubmitCallback<Result>,
-    timeoutMs: number,
-  ): void {
-    if (encoded.length > this.#settings.maxCommandBytes) {
-      return callback({ kind: "notDone", reason: "tooLarge", leader: this.node.leader });
-    }
-    const since = command === undefined ? 0 : this.#codec.sinceOf?.(command) ?? 0;
-    if (since > this.node.clusterVersion) {
-      return void this.raiseVersionForCommand(since).then((reason) => {
-        if (reason === null) this.#submit(encoded, command, callback, timeoutMs);
-        else callback({ kind: "notDone", reason: reason, leader: this.node.leader });
-      });
-    }
-    const startedMs = this.#clock.monotonicMs();
-    this.#commands.add({ encoded, command, startedMs, deadlineMs: startedMs + timeoutMs, callback });
-  }
-
   /**
    * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader
    * confirmed the read in time. If the machine's `query` throws, rejects with that error.
    */
   async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
-    const { consistency = "linearizable", signal, timeoutMs = this.#settings.timeoutMs } = options;
-    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-    for (;;) {
-      const remainingMs = deadlineMs - this.#clock.monotonicMs();
-      if (consistency !== "stale") await this.#waitForLeader(remainingMs, signal);
-      const outcome = await this.#readOnce(query, consistency, remainingMs, signal);
-      if (outcome.kind === "done") return outcome.answer;
-      if (outcome.kind === "failed") throw outcome.error;
-      const shouldRetry = outcome.reason === "notLeader" && this.#clock.monotonicMs() < deadlineMs;
-      if (!shouldRetry) throw new NotDoneError(outcome.reason, outcome.leader);
-      // Leadership has just changed. Reads are safe to retry.
-      await sleep(this.#clock, retryDelayMs);
-    }
+    const { consistency = "linearizable" } = options;
+    return await this.#replica.read<Answer>(
+      (callback, timeoutMs) => this.readWith(query, consistency, callback, timeoutMs),
+      { timeoutMs: options.timeoutMs, signal: options.signal, needsLeader: consistency !== "stale" },
+    );
   }
 
   /** Like {@link read}, but creates no promise and does not wait for a leader. The callback must not throw. */
@@ -308,7 +243,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     query: Query,
     consistency: Consistency,
     callback: (outcome: ReadOutcome<Answer>) => void,
-    timeoutMs: number = this.#settings.timeoutMs,
+    timeoutMs: number = this.#replica.timeoutMs,
   ): void {
     if (consistency === "stale") {
       return this.#driver.whenReadable(() => {
@@ -318,14 +253,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       });
     }
     const onIndex = (outcome: ReadIndexOutcome): void => {
-      switch (outcome.kind) {
-        case "ready":
-          return callback(this.#query(query));
-        case "refused":
-          return callback({ kind: "notDone", reason: outcome.reason, leader: outcome.leader });
-        case "timeout":
-          return callback({ kind: "notDone", reason: "timeout", leader: this.node.leader });
-      }
+      callback(outcome.kind === "ready" ? this.#query(query) : this.#replica.failedRead(outcome));
     };
     if (consistency === "lease") this.node.readLease(onIndex, timeoutMs);
     else this.node.readIndex(onIndex, timeoutMs);
@@ -355,39 +283,13 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * calls, and closes the resources that `start` opened.
    */
   async close(): Promise<void> {
-    await this.node.handOver();
-    const deadlineMs = this.#clock.monotonicMs() + drainMs;
-    while (this.#commands.size > 0 && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
-    await this.node.stop();
+    await this.#replica.stop();
     await this.#opened?.[Symbol.asyncDispose]();
   }
 
   /** Same as {@link close}. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
-  }
-
-  /** Waits until a leader is known, the timeout expires or the node stops. Rejects if the signal is aborted. */
-  async #waitForLeader(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    if (signal?.aborted !== true && (this.node.leader !== null || this.node.state !== "running")) return;
-    if (signal?.aborted !== true) await this.#leaderWatch.wait(timeoutMs, signal);
-    if (signal?.aborted === true) throw new NotDoneError("aborted", this.node.leader, { cause: signal.reason });
-  }
-
-  #readOnce(
-    query: Query,
-    consistency: Consistency,
-    timeoutMs: number,
-    signal: AbortSignal | undefined,
-  ): Promise<ReadOutcome<Answer>> {
-    return new Promise((resolve, reject) => {
-      const onAbort = (): void => reject(new NotDoneError("aborted", this.node.leader, { cause: signal?.reason }));
-      signal?.addEventListener("abort", onAbort);
-      this.readWith(query, consistency, (outcome) => {
-        signal?.removeEventListener("abort", onAbort);
-        resolve(outcome);
-      }, timeoutMs);
-    });
   }
 
   #query(query: Query): ReadOutcome<Answer> {
@@ -399,65 +301,11 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 }
 
-/**
- * Upper limit for `maxCommandBytes`. A frame between peers has at most 4 MiB, and must hold the command as well as the
- * other fields of its message.
- */
-const commandBytesLimit = 3 * 1024 * 1024;
-
-/** Fills in defaults. Throws a RangeError on invalid settings. */
-function machineSettings(
-  id: NodeId,
-  options: Pick<MachineOptions<never, unknown>, "maxRaftState" | "maxCommandBytes" | "timeoutMs">,
-) {
-  const { maxRaftState = 32 * 1024 * 1024, maxCommandBytes = 1.5 * 1024 * 1024, timeoutMs = 10_000 } = options;
-  if (maxRaftState !== -1 && !(maxRaftState >= 1)) {
-    throw new RangeError(
-      `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
-    );
-  }
-  if (!(maxCommandBytes >= 1 && maxCommandBytes <= commandBytesLimit)) {
-    throw new RangeError(
-      `Cannot start node ${id}: maxCommandBytes is ${maxCommandBytes}; it must be from 1 to ${commandBytesLimit}`,
-    );
-  }
-  if (!(timeoutMs > 0)) throw new RangeError(`Cannot start node ${id}: timeoutMs is ${timeoutMs}; it must be positive`);
-  return { maxRaftStateBytes: maxRaftState, maxCommandBytes, timeoutMs };
-}
-
-/** How long a stopping node waits for pending commands, and how often it checks them, in milliseconds. */
-const drainMs = 200;
-const drainPollMs = 5;
-
-/** Delay before a refused read is retried, in milliseconds. */
-const retryDelayMs = 20;
-
-/** Lets callers wait until a leader is known. */
-class LeaderWatch {
-  readonly #clock: Clock;
-  readonly #waiting = new Set<() => void>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Wakes all waiters. Call it when a leader becomes known, or when the node stops. */
-  wake(): void {
-    for (const resolve of [...this.#waiting]) resolve();
-  }
-
-  /** Resolves when {@link wake} is called, `timeoutMs` has passed or the signal is aborted, whichever happens first. */
-  wait(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
-    return new Promise((resolve) => {
-      const end = (): void => {
-        timer.cancel();
-        signal?.removeEventListener("abort", end);
-        this.#waiting.delete(end);
-        resolve();
-      };
-      const timer = this.#clock.after(timeoutMs, end);
-      signal?.addEventListener("abort", end);
-      this.#waiting.add(end);
-    });
-  }
+/** Returns the snapshot threshold in bytes. Throws a RangeError if it is invalid. */
+function maxRaftStateOf(id: NodeId, options: Pick<MachineOptions<never, unknown>, "maxRaftState">): number {
+  const { maxRaftState = defaultMaxRaftState } = options;
+  if (maxRaftState === -1 || maxRaftState >= 1) return maxRaftState;
+  throw new RangeError(
+    `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
+  );
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { defineThresholds } from "../hooks/thresholds.ts";
+import type { Storage } from "../storage/storage.ts";
 import type { MachineContext } from "./context.ts";
 import type { LogQuota } from "./options.ts";
 
@@ -123,10 +124,10 @@ export class LogPace implements LogQuota {
     if (this.#isPaced) this.#creditBytes -= bytes;
   }
 
-  /** See {@link LogQuota.maxPinnedBytes}; `catch_ups.ts` explains the amount. */
+  /** See {@link LogQuota.maxPinnedBytes}. */
   get maxPinnedBytes(): number {
     const { maxRaftStateBytes, node } = this.#machine;
-    return Math.min(node().storageSizes().snapshotBytes + 2 * maxRaftStateBytes, thresholds.pinnedBytes);
+    return pinBoundBytes(maxRaftStateBytes, node().storageSizes().snapshotBytes);
   }
 
   /** See {@link LogQuota.isExceeded}. */
@@ -136,4 +137,21 @@ export class LogPace implements LogQuota {
     const { logBytes, snapshotBytes } = node().storageSizes();
     return logBytes > followerFactor * logBoundBytes(maxRaftStateBytes, snapshotBytes);
   }
+}
+
+/** Returns the quota of a node whose program takes the snapshots. It limits only what followers may pin. */
+export function unpacedLog(storage: Storage, maxRaftStateBytes: number): LogQuota {
+  return {
+    bytes: () => Infinity,
+    fill: () => {},
+    isExceeded: false,
+    get maxPinnedBytes(): number {
+      return pinBoundBytes(maxRaftStateBytes, storage.status().snapshotBytes);
+    },
+  };
+}
+
+/** Returns how many bytes of commands followers may pin; `catch_ups.ts` explains the amount. */
+function pinBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
+  return Math.min(snapshotBytes + 2 * maxRaftStateBytes, thresholds.pinnedBytes);
 }

@@ -19,6 +19,9 @@ export const snapshotThresholds = defineThresholds("snapshot", {
 /** Maximum number of chunks waiting to be stored. Further chunks are dropped, and the leader sends them again. */
 const maxWaitingChunks = 8;
 
+/** Thrown by the chunks of a snapshot to abandon it. Any other error of theirs stops the node. */
+export class AbandonedSnapshotError extends Error {}
+
 /** The chunks last sent to a follower. */
 interface Stream {
   /** The chunk that the core last requested. */
@@ -80,6 +83,7 @@ export class SnapshotExchange {
       enqueue({ type: "snapshotSaved", snapshot, maxPinnedBytes: logQuota?.maxPinnedBytes });
       return true;
     } catch (error) {
+      if (error instanceof AbandonedSnapshotError) throw error;
       this.#isDiskFull = error instanceof DiskFullError;
       // The node continues without this snapshot; there may be enough space for the next one.
       if (error instanceof DiskFullError) tell?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);

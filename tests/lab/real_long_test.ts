@@ -24,4 +24,5 @@ realTest("rsm/TestLeaderPartition4A", false);
 realTest("kvraft/TestOnePartition4A", false);
 realTest("kvraft/TestUnreliableOneKey4A", false);
 realTest("raft/TestPersist33C", true);
+realTest("raft/TestSnapshotInit3D", true);
 realTest("rsm/TestSnapshot4C", true);

@@ -1,5 +1,5 @@
 /** Tests that each check in `checks.ts` reports the violations in its fixtures, and nothing else. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals } from "@std/assert";
 import {
   anyTypes,
   bannedNames,

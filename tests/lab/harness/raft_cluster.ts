@@ -6,9 +6,8 @@
  * @module
  */
 import { AgreedLog } from "./agreed_log.ts";
-import type { CommandIndex } from "./index_map.ts";
 import { LabCluster } from "./lab_cluster.ts";
-import { type LabState, type RaftInstance, RaftServer, type Started } from "./raft_server.ts";
+import { LabServer, type LabState, type RaftInstance, type Started } from "./raft_server.ts";
 import { RaftProcess } from "./server_processes.ts";
 import { demand, LabFailure, type LabWorld, type WorldProfile } from "./world.ts";
 
@@ -113,11 +112,11 @@ export class RaftCluster extends LabCluster<RaftInstance> {
   protected override startInstance(name: string): Promise<RaftInstance> {
     const { world } = this;
     const options = { world, name, agreed: this.#agreed, takesSnapshots: this.#takesSnapshots };
-    return world.usesProcesses ? RaftProcess.boot(options) : RaftServer.boot(options);
+    return world.usesProcesses ? RaftProcess.boot(options) : LabServer.boot(options);
   }
 
   /** Returns the command at `index`, and the number of servers that have applied it. */
-  committed(index: CommandIndex): Committed {
+  committed(index: number): Committed {
     let count = 0;
     let command: string | null = null;
     for (const { commands } of this.instances) {
@@ -138,7 +137,7 @@ export class RaftCluster extends LabCluster<RaftInstance> {
    * command, those servers have 2 s to apply it. If they do not, the test fails, unless `retries` is set. The command
    * is then proposed again, so it may be committed twice.
    */
-  async one(command: string, expected: number, retries: boolean): Promise<CommandIndex> {
+  async one(command: string, expected: number, retries: boolean): Promise<number> {
     const deadlineMs = this.#nowMs() + 10_000;
     while (this.#nowMs() < deadlineMs) {
       const started = await this.#propose(command);
@@ -161,7 +160,7 @@ export class RaftCluster extends LabCluster<RaftInstance> {
    * Waits until at least `expected` servers have applied the command at `index`, and returns the command. Returns null
    * if any server's term has advanced past `startTerm`.
    */
-  async wait(index: CommandIndex, expected: number, startTerm: number | null): Promise<string | null> {
+  async wait(index: number, expected: number, startTerm: number | null): Promise<string | null> {
     let pauseMs = 10;
     for (let round = 0; round < 30; round++) {
       if (this.committed(index).count >= expected) break;

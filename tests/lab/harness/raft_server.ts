@@ -1,25 +1,23 @@
 /**
- * The Raft server for the tests of MIT 6.5840 ("the course"): a production {@link RaftNode} with production storage and
- * transport, and an applier that records every command. The course's indexes count only commands, starting at 1. They
+ * The Raft server for the tests of MIT 6.5840 ("the course"): a production {@link RaftServer}, and a program that
+ * records every command. The course's indexes count only commands, starting at 1. They
  * differ from log indexes, because the log also holds no-op and configuration entries.
  *
  * @module
  */
-import { emptyConfiguration } from "../../../raft/core/configuration.ts";
-import type { Entry, EntryId, SnapshotMeta } from "../../../raft/core/types.ts";
+import { type CommittedCommand, type EntryId, type LogIndex, RaftServer } from "../../../mod.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import type { Applier } from "../../../raft/node/options.ts";
-import { RaftNode } from "../../../raft/node/node.ts";
-import { type OpenedRaft, openRaft } from "../../../raft/embed/open.ts";
+import type { Entry } from "../../../raft/mod.ts";
+import { sleep } from "../../../raft/ports/clock.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 import type { AppliedObserver } from "./agreed_log.ts";
-import { type CommandIndex, IndexMap, watchStorage } from "./index_map.ts";
 import type { ServerInstance } from "./lab_cluster.ts";
 import type { ServerHost } from "./world.ts";
 
 /** What the course's `Start` returns. */
 export interface Started {
   /** The index that the command will have if it is committed. */
-  readonly index: CommandIndex;
+  readonly index: number;
   /** The term in which the command was accepted. */
   readonly term: number;
 }
@@ -35,8 +33,13 @@ export interface LabState {
 /** The course takes a snapshot when (index + 1) % 10 == 0. */
 export const snapshotInterval = 10;
 
-/** Options of a {@link RaftServer}. */
-export interface RaftServerOptions {
+/** Makes leaders keep no compacted entries on disk, so that a follower that is behind a snapshot must install it. */
+export function withoutPinnedEntries(): Disposable {
+  return setThresholds({ "snapshot.pinnedBytes": 0 });
+}
+
+/** Options of a {@link LabServer}. */
+export interface LabServerOptions {
   readonly world: ServerHost;
   readonly name: string;
   /** Observes the entries that the server applies. */
@@ -55,30 +58,40 @@ export interface RaftInstance extends ServerInstance {
   start(command: string): Promise<Started | null>;
 }
 
-export class RaftServer implements Applier, RaftInstance {
+export class LabServer implements RaftInstance {
   /** See {@link RaftInstance.commands}. */
   commands: string[] = [];
-  readonly #options: RaftServerOptions;
-  /** The configuration as of the last applied entry. */
-  #configuration = emptyConfiguration;
-  #node: RaftNode | null = null;
-  #opened: OpenedRaft | null = null;
-  #map: IndexMap | null = null;
+  readonly #options: LabServerOptions;
+  #raft!: RaftServer;
+  /** The log index of the last command or snapshot that {@link commands} reflects. */
+  #index: LogIndex = 0;
   #isAlive = true;
   /** Callbacks that resolve the pending calls of {@link start} when the instance crashes. */
   readonly #starting = new Set<(started: null) => void>();
-  /** The newest snapshot that was requested while an earlier snapshot was still being saved. */
-  #pendingSnapshot: { readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array } | null = null;
-  #isSaving = false;
 
-  private constructor(options: RaftServerOptions) {
+  private constructor(options: LabServerOptions) {
     this.#options = options;
   }
 
   /** Starts an instance from the state on disk. */
-  static async boot(options: RaftServerOptions): Promise<RaftServer> {
-    const server = new RaftServer(options);
-    await server.#run();
+  static async boot(options: LabServerOptions): Promise<LabServer> {
+    const { world, name, onState } = options;
+    const server = new LabServer(options);
+    server.#raft = await RaftServer.start({
+      id: name,
+      listen: world.listenAddress(name),
+      peers: world.addressesFor(name),
+      dataDir: world.dataDir(name),
+      platform: world.boot(name),
+      // A follower that is behind a snapshot must get that snapshot, as in the course.
+      limits: { maxRetainedBytes: 0 },
+      apply: (command) => server.#apply(command),
+      restore: (chunks, snapshot) => server.#restore(chunks, snapshot),
+      onStatus: ({ currentTerm, role }) => onState?.({ term: currentTerm, isLeader: role === "leader" }),
+      onStopped: (reason) => {
+        if (reason !== null) world.fail(reason.cause ?? reason);
+      },
+    });
     return server;
   }
 
@@ -93,136 +106,80 @@ export class RaftServer implements Applier, RaftInstance {
 
   /** See {@link ServerInstance.raftStateBytes}. */
   get raftStateBytes(): number {
-    return this.#node?.storageStatus().logBytes ?? 0;
+    return this.#raft.status().storage.logBytes;
   }
 
   /** See {@link LabState}. */
   state(): LabState {
-    if (this.#node === null) return { term: 0, isLeader: false };
-    const { currentTerm, role } = this.#node.status();
+    const { currentTerm, role } = this.#raft.status();
     return { term: currentTerm, isLeader: role === "leader" };
   }
 
   /**
-   * Proposes a command. Returns null unless this server is the leader. Like the course's `Start`, it does not wait for
-   * an election.
+   * Proposes a command. Returns null unless this server is the leader. Like the course's `Start`, it waits neither for
+   * an election nor for the commit, so it calls the node directly.
    */
-  start(command: string): Promise<Started | null> {
-    if (!this.state().isLeader) return Promise.resolve(null);
-    return new Promise((resolve) => {
-      if (this.#node === null || !this.#isAlive) return resolve(null);
-      const settle = (started: Started | null): void => {
-        this.#starting.delete(settle);
-        resolve(started);
-      };
-      this.#starting.add(settle);
-      this.#node.propose(new TextEncoder().encode(command), (outcome) => {
-        if (outcome.kind === "accepted") this.#resolveIndex(outcome.entry, settle);
-        else settle(null);
-      });
+  async start(command: string): Promise<Started | null> {
+    const { node } = this.#raft;
+    // Commands cannot be numbered while a received snapshot is being restored.
+    while (this.#isAlive && node.readableState.log.firstIndex > this.#index + 1) {
+      await sleep(this.#options.world.clock, 1);
+    }
+    if (!this.#isAlive || !this.state().isLeader) return null;
+    const { promise, resolve } = Promise.withResolvers<Started | null>();
+    this.#starting.add(resolve);
+    node.propose(new TextEncoder().encode(command), (outcome) => {
+      this.#starting.delete(resolve);
+      resolve(outcome.kind === "accepted" ? this.#number(outcome.entry) : null);
     });
+    return await promise;
   }
 
   /** Crashes the instance. Anything that it applies afterwards is ignored. */
   async crash(): Promise<void> {
     this.#isAlive = false;
-    for (const settle of [...this.#starting]) settle(null);
+    for (const resolve of this.#starting) resolve(null);
     await this.#options.world.crash(this.#options.name, async () => {
-      await this.#node?.stop();
-      await this.#opened?.[Symbol.asyncDispose]();
+      // Stop the node first, so that it does not transfer leadership.
+      await this.#raft.node.stop();
+      await this.#raft.close();
     });
   }
 
-  /** See {@link Applier.apply}. */
-  apply(entries: readonly Entry[]): void {
+  #apply({ index, term, data }: CommittedCommand): void {
     if (!this.#isAlive) return;
-    try {
-      for (const entry of entries) this.#applyOne(entry);
-    } catch (error) {
-      this.#options.world.fail(error);
-      throw error;
-    }
+    const { agreed, name, takesSnapshots, world } = this.#options;
+    // The servers must also agree on the indexes that have no command.
+    for (const skipped of this.#entriesThrough(index - 1)) agreed.apply(name, skipped, null);
+    const value = new TextDecoder().decode(data);
+    agreed.apply(name, { index, term }, value);
+    this.commands.push(value);
+    this.#index = index;
+    if (!takesSnapshots || (this.commands.length + 1) % snapshotInterval !== 0) return;
+    this.#raft.snapshot(index, encodeCbor(this.commands)).catch((error) => {
+      if (this.#isAlive) world.fail(error);
+    });
   }
 
-  /** See {@link Applier.restore}. */
-  async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async #restore(chunks: AsyncIterable<Uint8Array>, snapshot: EntryId): Promise<void> {
     const parts: number[] = [];
     for await (const chunk of chunks) parts.push(...chunk);
     const commands = decodeCbor(Uint8Array.from(parts));
     if (!Array.isArray(commands)) throw new Error("Cannot restore: the snapshot is not a list of commands");
     this.commands = commands.map(String);
-    this.#configuration = snapshot.configuration;
-    this.#map?.applied(snapshot.last.index, this.commands.length);
-    if (!this.#isAlive) return;
-    try {
-      this.#options.agreed.restore(this.#options.name, snapshot.last, this.commands);
-    } catch (error) {
-      this.#options.world.fail(error);
-      throw error;
-    }
+    this.#index = snapshot.index;
+    if (this.#isAlive) this.#options.agreed.restore(this.#options.name, snapshot, this.commands);
   }
 
-  async #run(): Promise<void> {
-    const { world, name, onState } = this.#options;
-    const opened = await openRaft({
-      id: name,
-      listen: world.listenAddress(name),
-      peers: world.addressesFor(name),
-      dataDir: world.dataDir(name),
-      platform: world.boot(name),
-    });
-    this.#opened = opened;
-    this.#map = new IndexMap(opened.storage.initial.entries);
-    this.#node = new RaftNode({
-      ...opened,
-      storage: watchStorage(opened.storage, this.#map),
-      applier: this,
-      onStatus: ({ currentTerm, role }) => onState?.({ term: currentTerm, isLeader: role === "leader" }),
-      onStopped: (reason) => {
-        if (reason !== null) world.fail(reason);
-      },
-    });
-    await this.#node.run();
+  /** Returns the course's index of an entry that this leader has just appended. */
+  #number({ index, term }: EntryId): Started {
+    const pending = this.#entriesThrough(index).filter(({ kind }) => kind === "command");
+    return { index: this.commands.length + pending.length, term };
   }
 
-  #applyOne(entry: Entry): void {
-    const { agreed, name, takesSnapshots } = this.#options;
-    const value = entry.kind === "command" ? new TextDecoder().decode(entry.data) : null;
-    agreed.apply(name, entry, value);
-    if (value !== null) this.commands.push(value);
-    if (entry.kind === "configuration") this.#configuration = entry.configuration;
-    this.#map?.applied(entry.index, this.commands.length);
-    if (value === null || !takesSnapshots || (this.commands.length + 1) % snapshotInterval !== 0) return;
-    const last = { index: entry.index, term: entry.term };
-    this.#pendingSnapshot = {
-      snapshot: { last, configuration: this.#configuration },
-      bytes: encodeCbor(this.commands),
-    };
-    if (!this.#isSaving) void this.#saveSnapshots();
+  /** Returns the entries after the last applied command, up to `index`. */
+  #entriesThrough(index: LogIndex): readonly Entry[] {
+    if (index === this.#index) return [];
+    return this.#raft.node.readableState.log.slice(this.#index + 1, index - this.#index, Infinity);
   }
-
-  async #saveSnapshots(): Promise<void> {
-    this.#isSaving = true;
-    // Wait for `apply` to return, because the entry does not count as applied before then.
-    await Promise.resolve();
-    for (let pending = this.#pendingSnapshot; pending !== null; pending = this.#pendingSnapshot) {
-      this.#pendingSnapshot = null;
-      const { snapshot, bytes } = pending;
-      await this.#node?.saveSnapshot(snapshot, chunksOf(bytes));
-    }
-    this.#isSaving = false;
-  }
-
-  /** Reports the course's index of an entry that this leader accepted, as soon as the index is known. */
-  #resolveIndex(entry: EntryId, settle: (started: Started | null) => void): void {
-    const index = this.#map?.commandIndex(entry) ?? null;
-    if (index !== null) return settle({ index, term: entry.term });
-    // The index is unknown until this term's no-op has been written and any pending snapshot has been restored. Each of
-    // these takes only one disk operation, so retry soon.
-    if (this.#isAlive) this.#options.world.clock.after(1, () => this.#resolveIndex(entry, settle));
-  }
-}
-
-async function* chunksOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
-  yield bytes;
 }

@@ -8,7 +8,7 @@ import { realPlatform } from "../../../raft/embed/open.ts";
 import { realClock } from "../../../raft/ports/clock.ts";
 import { CounterServer } from "./counter_server.ts";
 import { KvLocal } from "./kv_server.ts";
-import { RaftServer } from "./raft_server.ts";
+import { LabServer, withoutPinnedEntries } from "./raft_server.ts";
 import {
   linesOf,
   type ServerEvent,
@@ -60,7 +60,8 @@ async function boot(settings: ServerSettings): Promise<Served> {
         restore: (_server: string, { index, term }: { index: number; term: number }, commands: readonly string[]) =>
           emit({ kind: "restored", index, term, commands }),
       };
-      const server = await RaftServer.boot({ world, name, agreed, takesSnapshots, onState });
+      withoutPinnedEntries();
+      const server = await LabServer.boot({ world, name, agreed, takesSnapshots, onState });
       return {
         handle: (request) => request.kind === "start" ? server.start(request.command) : noReply(),
         metrics: () => ({ raftStateBytes: server.raftStateBytes, snapshotBytes: 0, snapshotIndex: 0 }),

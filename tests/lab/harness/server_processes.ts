@@ -7,7 +7,7 @@
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
 import type { CounterCommand, CounterInstance, CounterServerOptions } from "./counter_server.ts";
 import type { KvInstance, KvInstanceOptions } from "./kv_server.ts";
-import type { RaftInstance, RaftServerOptions, Started } from "./raft_server.ts";
+import type { LabServerOptions, RaftInstance, Started } from "./raft_server.ts";
 import { ServerProcess } from "./server_process.ts";
 import type { ServerEvent } from "./server_protocol.ts";
 import type { ServerHost } from "./world.ts";
@@ -18,15 +18,15 @@ const noSettings = { maxRaftState: -1, takesSnapshots: false };
 export class RaftProcess extends ServerProcess implements RaftInstance {
   /** See {@link RaftInstance.commands}. */
   readonly commands: string[] = [];
-  readonly #options: RaftServerOptions;
+  readonly #options: LabServerOptions;
 
-  private constructor(options: RaftServerOptions) {
+  private constructor(options: LabServerOptions) {
     super(options.world, { kind: "raft", name: options.name, ...noSettings, takesSnapshots: options.takesSnapshots });
     this.#options = options;
   }
 
   /** Starts the process, and waits until the server is running. */
-  static async boot(options: RaftServerOptions): Promise<RaftProcess> {
+  static async boot(options: LabServerOptions): Promise<RaftProcess> {
     const process = new RaftProcess(options);
     await process.ready;
     return process;

@@ -5,7 +5,7 @@
  */
 import type { LabCase } from "../harness/lab_test_case.ts";
 import type { RaftCluster } from "../harness/raft_cluster.ts";
-import { snapshotInterval } from "../harness/raft_server.ts";
+import { snapshotInterval, withoutPinnedEntries } from "../harness/raft_server.ts";
 import { demand } from "../harness/world.ts";
 import { raftCase } from "./raft_case.ts";
 
@@ -22,6 +22,7 @@ async function agree(cluster: RaftCluster, count: number): Promise<void> {
 
 /** Runs thirty rounds in which a server may fall so far behind that it needs a snapshot. */
 async function snapshots(cluster: RaftCluster, fault: Fault): Promise<void> {
+  using _thresholds = withoutPinnedEntries();
   const { random } = cluster.world;
   await agree(cluster, 1);
   let leader = await cluster.checkOneLeader();

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { CoordinatorServer } from "../../../mapreduce/mod.ts";
-import { KvServer, replicate, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
+import { KvServer, RaftServer, replicate, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
 import { inspectDataDirectory } from "../../../raft/admin/disk.ts";
 import { realPlatform } from "../../../raft/embed/open.ts";
 import { ReplicatedStateMachine, type ServiceOptions } from "../../../raft/mod.ts";
@@ -96,6 +96,26 @@ const custom: Kind = {
   },
 };
 
+const log: Kind = {
+  name: "a RaftServer",
+  async start(options) {
+    let writes = 0;
+    const raft = await RaftServer.start({
+      ...options,
+      apply: () => writes++,
+      async restore(chunks) {
+        [[writes]] = await Array.fromAsync(chunks);
+      },
+    });
+    return running(raft, async () => {
+      // These bytes look like a command of a shard group.
+      const { index } = await raft.propose(Uint8Array.of(0x81, 16));
+      if (writes === 2) await raft.snapshot(index, Uint8Array.of(writes));
+      return writes;
+    });
+  },
+};
+
 /** The two kinds of a sharded store. Each starts the other in `otherDirectory`, and writes through both. */
 function shardKinds(otherDirectory: string): Kind[] {
   const other = optionsOf(otherDirectory);
@@ -169,7 +189,7 @@ for (const hasSnapshot of [false, true]) {
       for (const isRecorded of [true, false]) {
         if (!isRecorded) await recordKind(options, undefined);
         const before = await inspectDataDirectory(options.dataDir);
-        for (const intruder of kinds) {
+        for (const intruder of [...kinds, log]) {
           if (intruder !== owner && (isRecorded || intruder !== custom)) await assertRefused(intruder, owner, options);
         }
         assertEquals(await inspectDataDirectory(options.dataDir), before);
@@ -181,6 +201,29 @@ for (const hasSnapshot of [false, true]) {
     }
   });
 }
+
+Deno.test("every state machine refuses the directory of a RaftServer, with and without a snapshot", async () => {
+  await using root = await temporaryDirectory();
+  const options = optionsOf(`${root.path}/log`);
+  for (const writes of [1, 2, 3]) {
+    assertEquals(await addOnce(log, options), writes);
+    for (const intruder of [store, program, coordinator, custom, ...shardKinds(`${root.path}/other`)]) {
+      await assertRefused(intruder, log, options);
+    }
+    assertEquals((await balsa("disk", "verify", options.dataDir))[0], 0);
+  }
+});
+
+Deno.test("a RaftServer refuses an older directory that has no commands yet", async () => {
+  await using root = await temporaryDirectory();
+  const options = optionsOf(root.path);
+  {
+    await using replica = await ReplicatedStateMachine.start({ ...options, machine: new Journal() });
+    await until("a leader", () => replica.leader !== null);
+  }
+  await recordKind(options, undefined);
+  await assertRefused(log, { ...custom, name: "a state machine" }, options);
+});
 
 Deno.test("a server that never was in a cluster, or joined the wrong one, does not claim the directory", async () => {
   await using root = await temporaryDirectory();

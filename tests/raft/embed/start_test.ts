@@ -8,6 +8,7 @@ import { nameOf } from "../../../raft/core/types.ts";
 import type { NodeStatus } from "../../../raft/node/status.ts";
 import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
 import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/embed/open.ts";
+import { statusService } from "../../../raft/embed/status_service.ts";
 import { Journal } from "../node/support/journal.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 
@@ -31,6 +32,8 @@ function options(dataDir: string, changes: Partial<NodeOptions> = {}): NodeOptio
   const address = freeAddress();
   return { id: "n1", listen: address, peers: { n1: address }, dataDir, ...changes };
 }
+
+const open = (options: NodeOptions) => openRaft(options, statusService(() => null));
 
 Deno.test("a single-node cluster keeps its state when it restarts from a snapshot", async () => {
   const dataDir = await Deno.makeTempDir();
@@ -122,7 +125,7 @@ Deno.test("invalid options are refused with a message that says what to change",
   ];
   try {
     for (const [changes, message] of cases) {
-      await assertRejects(() => openRaft(options(dataDir, changes)), NodeOptionsError, message);
+      await assertRejects(() => open(options(dataDir, changes)), NodeOptionsError, message);
     }
     assertEquals([...Deno.readDirSync(dataDir)], [], "nothing was written");
   } finally {
@@ -136,8 +139,8 @@ Deno.test("if the port is in use, opening a node fails and releases the data dir
     const settings = options(dataDir);
     using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
     const listen = `127.0.0.1:${listener.addr.port}`;
-    await assertRejects(() => openRaft({ ...settings, listen }), Error, "the port is in use");
-    await using opened = await openRaft(settings);
+    await assertRejects(() => open({ ...settings, listen }), Error, "the port is in use");
+    await using opened = await open(settings);
     assertEquals(opened.address, settings.listen);
   } finally {
     await Deno.remove(dataDir, { recursive: true });
@@ -147,8 +150,8 @@ Deno.test("if the port is in use, opening a node fails and releases the data dir
 Deno.test("a data directory that is in use by another node is refused", async () => {
   const dataDir = await Deno.makeTempDir();
   try {
-    await using _opened = await openRaft(options(dataDir));
-    const error = await assertRejects(() => openRaft(options(dataDir)));
+    await using _opened = await open(options(dataDir));
+    const error = await assertRejects(() => open(options(dataDir)));
     assert(error instanceof Error && error.message.includes(dataDir), `${error}`);
   } finally {
     await Deno.remove(dataDir, { recursive: true });

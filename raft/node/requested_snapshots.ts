@@ -1,0 +1,115 @@
+/**
+ * Saves the snapshots that the program of a `RaftServer` passes in, one at a time.
+ *
+ * At most one more waits for its turn. A snapshot makes all earlier ones needless, so only the newest is kept, and the
+ * callers of the others share its outcome. A program that is faster than its disk therefore builds no backlog.
+ *
+ * @module
+ */
+import type { LogIndex } from "../core/types.ts";
+import { messageOf } from "../ports/file_system.ts";
+import { DiskFullError } from "../storage/storage.ts";
+import { NotDoneError } from "./errors.ts";
+import type { RaftNode } from "./node.ts";
+import { AbandonedSnapshotError } from "./snapshot_exchange.ts";
+
+/** The bytes of a snapshot, whole or in chunks. */
+export type SnapshotData = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+
+type Chunks = Exclude<SnapshotData, Uint8Array>;
+
+interface Request {
+  readonly index: LogIndex;
+  readonly chunks: Chunks;
+}
+
+/** The snapshots of one node that are not durable yet. */
+export class RequestedSnapshots {
+  readonly #node: () => RaftNode;
+  /** Resolves when all requests so far have ended. */
+  #idle: Promise<void> = Promise.resolve();
+  #waiting: { request: Request; readonly saved: Promise<void> } | null = null;
+  /** Ends the wait for the program's next chunk. */
+  #interrupt: (() => void) | null = null;
+
+  constructor(node: () => RaftNode) {
+    this.#node = node;
+  }
+
+  /** Resolves when a snapshot at the applied `index`, or a later one, is durable. */
+  save(index: LogIndex, data: SnapshotData): Promise<void> {
+    const request = { index, chunks: data instanceof Uint8Array ? [new Uint8Array(data)] : data };
+    if (this.#waiting === null) return this.#enqueue(request);
+    if (index > this.#waiting.request.index) {
+      discard(this.#waiting.request.chunks);
+      this.#waiting.request = request;
+    } else {
+      discard(request.chunks);
+    }
+    return this.#waiting.saved;
+  }
+
+  /** Called when the node has stopped, so that a stalled stream does not keep it from closing. */
+  stop(): void {
+    this.#interrupt?.();
+  }
+
+  #enqueue(request: Request): Promise<void> {
+    const saved: Promise<void> = this.#idle.then(() => {
+      this.#waiting = null;
+      return this.#write(waiting.request).finally(() => discard(waiting.request.chunks));
+    });
+    const waiting = { request, saved };
+    this.#waiting = waiting;
+    this.#idle = saved.catch(() => {});
+    return saved;
+  }
+
+  async #write(request: Request): Promise<void> {
+    const node = this.#node();
+    const snapshot = node.earlierSnapshotMeta(request.index);
+    if (snapshot === null) return;
+    if (await node.saveSnapshot(snapshot, this.#read(request))) return;
+    if (node.state !== "running") throw new NotDoneError("stopped", null, node.failure ? { cause: node.failure } : {});
+    throw new DiskFullError(`Cannot save the snapshot at index ${request.index}: the disk is full; free some space`);
+  }
+
+  /** Yields the program's chunks until the node stops. */
+  async *#read(request: Request): AsyncGenerator<Uint8Array> {
+    const chunks = checkedChunks(request);
+    try {
+      while (this.#node().state === "running") {
+        const next = await new Promise<IteratorResult<Uint8Array> | null>((resolve, reject) => {
+          this.#interrupt = () => resolve(null);
+          chunks.next().then(resolve, reject);
+        });
+        if (next?.done === true) return;
+        if (next !== null) yield next.value;
+      }
+      throw new Error("Cannot finish the snapshot: the node has stopped");
+    } finally {
+      this.#interrupt = null;
+      chunks.return(null).catch(() => {});
+    }
+  }
+}
+
+/** Yields the program's chunks. A fault in them fails only this snapshot. */
+async function* checkedChunks({ index, chunks }: Request): AsyncGenerator<Uint8Array> {
+  try {
+    for await (const chunk of chunks) {
+      if (!(chunk instanceof Uint8Array)) throw new TypeError("a chunk is not a Uint8Array");
+      yield chunk;
+    }
+  } catch (cause) {
+    const message = `Cannot save the snapshot at index ${index}: ${messageOf(cause)}. The log is unchanged`;
+    throw new AbandonedSnapshotError(message, { cause });
+  }
+}
+
+/** Closes a stream that will not be read, because it may hold a file open. */
+function discard(chunks: Chunks): void {
+  if (chunks instanceof ReadableStream) chunks.cancel().catch(() => {});
+  // A stream of Node.
+  else if ("destroy" in chunks && typeof chunks.destroy === "function") chunks.destroy();
+}
