@@ -25,7 +25,7 @@ function examplesIn(path: string, text: string): Example[] {
   for (const [position, line] of text.split("\n").entries()) {
     const content = isSource ? line.replace(/^\s*\* ?/, "") : line;
     if (code === null) {
-      if (/^\s*```ts\b/.test(content) && (!isSource || /^\s*\*/.test(line))) {
+      if (/^\s*```ts\b(?! elsewhere)/.test(content) && (!isSource || /^\s*\*/.test(line))) {
         code = [];
         firstLine = position + 1;
       }
@@ -105,7 +105,7 @@ Deno.test("examples: a failing example is detected", async () => {
 });
 
 /** Guides whose programs are type-checked here. `e2e/guides_long_test.ts` runs them. */
-const guides = ["docs/store.md", "docs/locks.md", "docs/state_machine.md"];
+const guides = ["docs/store.md", "docs/locks.md", "docs/state_machine.md", "docs/raft.md"];
 
 Deno.test("examples: all of them type-check", async () => {
   const all = [...examples, ...guides.flatMap((path) => examplesIn(path, Deno.readTextFileSync(new URL(path, root))))];

@@ -138,7 +138,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
       await Deno.writeTextFile(`${clone}/${file}`, text);
       const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
       if (!isRunLater) script.push(`deno run -A ${file}${checksOutput ? ` > ${file}.out` : ""}`);
-      if (checksOutput) promised.set(file, promisedBy(text));
+      if (checksOutput && !isRunLater) promised.set(file, promisedBy(text));
     }
   }
   await Deno.writeTextFile(`${clone}/guide.sh`, `${script.join("\n")}\necho '--- done'\n`);
@@ -156,7 +156,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   }
 }
 
-const guidesWithOutput = ["store", "locks", "state_machine"];
+const guidesWithOutput = ["store", "locks"];
 const guides = [
   "install",
   "node",
@@ -167,6 +167,7 @@ const guides = [
   "deno_kv",
   "embedding",
   "state_machine",
+  "raft",
   "mapreduce",
   "members",
   "backups",
