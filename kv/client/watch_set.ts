@@ -30,6 +30,12 @@ const thresholds = defineThresholds("kvWatchSet", {
 /** How long watches poll alone after a set's poll has failed, as it does at earlier releases, in milliseconds. */
 const fallbackMs = 60_000;
 
+/**
+ * Watches also poll alone once this many sets in a row were lost before their first answer. A lost reply explains one,
+ * but a server of release 0.4 drops every set that spans both prefixes of an access token.
+ */
+const maxLostSets = 3;
+
 /** The interval at which a set looks for reassigned shards, in milliseconds. */
 const routeCheckMs = 1_000;
 
@@ -148,6 +154,8 @@ export class WatchSet {
   /** The cluster in which the members' positions are valid. */
   #scope = new ClusterScope();
   #series: Series | null = null;
+  /** See {@link maxLostSets}. */
+  #lostSets = 0;
   #dueMs = Infinity;
   #disabledUntilMs = -Infinity;
   #sendTimer: Timer | null = null;
@@ -293,11 +301,14 @@ export class WatchSet {
     // After a missing answer, this one's progress could skip the changes that were in it.
     if (answer.isKnown && sequence === series.answered++) return this.#apply(answer, sequence);
     this.#endSeries();
+    if (series.answered === 0) this.#lostSets++;
+    if (this.#lostSets >= maxLostSets) return this.disable(fallbackMs);
     // The route may now lead to another group, where this set and that group's would replace each other for ever.
     if (this.#stayingMember === undefined) this.disable(0);
   }
 
   #apply({ readings, progress }: WatchSetAnswer, sequence: number): void {
+    this.#lostSets = 0;
     this.#expectAnswer();
     for (const { id, changes, index, offset } of readings) this.#settle(id, changes, index, offset);
     if (progress.length === 0) return;

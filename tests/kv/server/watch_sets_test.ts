@@ -109,20 +109,54 @@ test("a full node refuses a set instead of handing back the watches that do not 
   assertEquals(heldAt(cluster), 0);
 });
 
-test("a token's prefix fails only the watch outside it, and a revocation fails all", async (cluster, simulation) => {
-  const [token, appToken] = [`admin.${"a".repeat(64)}`, `app.${"b".repeat(64)}`];
+const token = `admin.${"a".repeat(64)}`;
+const appToken = `app.${"b".repeat(64)}`;
+
+/** Adds the admin's token, and `appToken` for the prefix "k". Returns a function that revokes the latter. */
+async function addTokens(cluster: Parameters<typeof watcherOf>[0]): Promise<() => Promise<unknown>> {
   const options = { ...cluster.platform(), token, sessions: false, sendsTokenCommands: true };
   const tokens = new ServiceClient(cluster.addresses, tokensProtocol, options);
   const add = { kind: "add", read: true, write: true } as const;
   await tokens.execute({ ...add, ...presentedToken(token), admin: true, prefix: null });
   await tokens.execute({ ...add, ...presentedToken(appToken), admin: false, prefix: "k" });
+  return () => tokens.execute({ kind: "remove", name: "app" });
+}
+
+test("one set holds watches under both prefixes of a token", async (cluster, simulation) => {
+  await addTokens(cluster);
+  const keys = keysOf(10).flatMap((key) => [key, `election/${key}`]);
+  const values = (await started(watcherOf(cluster, appToken), keys)).map(nextValue);
+  let requests = 0;
+  simulation.network.intercept(({ from, kind }) => {
+    if (from === "watcher" && kind === "request") requests++;
+    return null;
+  });
+  await simulation.sleep(1_000);
+  assertEquals(requests, 1);
+  const writer = cluster.client("writer", { token });
+  for (const key of keys) await writer.put(key, key);
+  assertEquals(await Promise.all(values), keys);
+});
+
+test("a token's prefix also applies to watches that began before the cluster had tokens", async (cluster) => {
+  const keys = ["k0", "secret", "k1"];
+  const values = (await started(watcherOf(cluster, appToken), keys)).map(nextValue);
+  await cluster.until("3 watches", () => heldAt(cluster) === 3, 100);
+  await addTokens(cluster);
+  const writer = cluster.client("writer", { token });
+  for (const key of keys) await writer.put(key, key);
+  assertEquals(await Promise.all(values), ["k0", "forbidden", "k1"]);
+});
+
+test("a token's prefix fails only the watch outside it, and a revocation fails all", async (cluster, simulation) => {
+  const revoke = await addTokens(cluster);
   const watcher = watcherOf(cluster, appToken);
   const values = (await started(watcher, keysOf(3))).map(nextValue);
   assertEquals(await nextValue(watcher.watch({ key: "started" }, { fromIndex: 1 })), "forbidden");
   const writer = cluster.client("writer", { token });
   await writer.put("k0", "allowed");
   await simulation.sleep(500);
-  await tokens.execute({ kind: "remove", name: "app" });
+  await revoke();
   await writer.put("k1", "secret");
   assertEquals(await Promise.all(values), ["allowed", "forbidden", "forbidden"]);
 });
