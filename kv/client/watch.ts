@@ -64,8 +64,8 @@ const watchCheck = checkOf<WatchOptions>(
 
 /**
  * An event of a watch. Each change is reported once, in log order. One command, such as a transaction, can change
- * several keys. A transaction reports at most one change per key. The changes of a command are yielded only after all
- * of them have arrived.
+ * several keys. A command reports at most one change per key, except that the deletion of an expired key may precede
+ * its new value. The changes of a command are yielded only after all of them have arrived.
  */
 export type WatchEvent =
   /** A key was written. */
@@ -192,7 +192,11 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
 
   /** Returns the next event. On failure, rejects with a {@link ClerkError} and closes the watch. */
   next(): Promise<IteratorResult<WatchEvent, undefined>> {
-    const result = this.#lastCall.then(() => this.#next());
+    const result = this.#lastCall.then(() => this.#next(), (error) => {
+      // Closing aborts the start, which is no failure.
+      if (!this.#isDone) throw error;
+      return this.#next();
+    });
     this.#lastCall = result.catch(() => {
       this.#isDone = true;
     });

@@ -254,3 +254,13 @@ Deno.test("Clerk: a watch yields every change exactly once while servers fail", 
     assertEquals(seen, [...expected, "kend=."], `seed ${seed}`);
   }
 });
+
+Deno.test("Clerk: closing a watch that has not started ends its loop without an error", async () => {
+  await using cluster = await FakeCluster.start(1);
+  for (const snapshot of ["never", "first"] as const) {
+    const watch = cluster.clerk().watch({ prefix: "" }, { snapshot });
+    const events = Array.fromAsync(watch);
+    await watch.return();
+    assertEquals(await events, []);
+  }
+});
