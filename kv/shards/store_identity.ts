@@ -104,7 +104,7 @@ const minRestoreSkip = 2 ** 38;
  * lists keys, the `index` of each page is the sum of all shards' sequence numbers. That sum must stay below 2^53, so
  * all shards together get 4096 numbers per millisecond.
  *
- * One shard gets at most 16 numbers per millisecond, because of `HostedShard.skipNumbers`. After a loss of data, that
+ * One shard gets at most 16 numbers per millisecond, because of `HostedShard.recovered`. After a loss of data, that
  * method sets the shard's sequence number to 16 times the cluster time. This value must exceed every number that the
  * shard has issued.
  */

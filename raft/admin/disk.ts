@@ -4,13 +4,13 @@
  * @module
  */
 import { simpleConfiguration } from "../core/configuration.ts";
-import { type ConfigurationEntry, type Entry, type EntryId, nameOf } from "../core/types.ts";
+import { type Entry, type EntryId, nameOf } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
 import { originFrom } from "../members/continued.ts";
 import { mintClusterId } from "../members/bootstrap.ts";
 import { describeKind, kindsOf, kindsOfEntry } from "../embed/machine_kind.ts";
 import type { Platform } from "../embed/platform.ts";
-import { type Random, realClock, realRandom } from "../ports/clock.ts";
+import { realClock, realRandom } from "../ports/clock.ts";
 import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
 import { RealFileSystem } from "../platform/real_file_system.ts";
 import { latestConfiguration, readDirectory } from "../storage/directory.ts";
@@ -126,7 +126,7 @@ export interface DecidedDirectory {
  * Lets a node start from a copy of its data directory. A node normally refuses a copy, because the copy may lack votes
  * and entries that the node has acknowledged since. By calling this function, the operator confirms that the copy is
  * the node's newest state, and that no process uses the original or another copy. If the node is the only member of its
- * cluster, the copy becomes a new cluster.
+ * cluster, this is the same as {@link recoverDataDirectory}.
  */
 export async function adoptDataDirectory(
   directory: string,
@@ -134,9 +134,9 @@ export async function adoptDataDirectory(
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
   const { others } = storage.decided;
-  // The copy lists no other members, but members may have joined after the copy was made. Use a new cluster id, so that
-  // such members treat the copy as a foreign node and do not count its votes.
-  if (others.length === 0) await startSingleNodeCluster(storage.opened, platform.random);
+  // No other member can reveal that the copy is outdated. The original may since have issued ids, which must not be
+  // issued again, and added members, which must not count the copy's votes.
+  if (others.length === 0) await startSingleNodeCluster(storage.opened, platform);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
 }
@@ -154,8 +154,7 @@ export async function recoverDataDirectory(
   if (storage.decided.lastIndex === 0) {
     throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
   }
-  const recoveredAtMs = Math.max(0, Math.floor(platform.clock.wallMs()));
-  await startSingleNodeCluster(storage.opened, platform.random, { isRecovery: true, recoveredAtMs });
+  await startSingleNodeCluster(storage.opened, platform);
   return storage.decided;
 }
 
@@ -209,11 +208,7 @@ export async function recoverWithout(
  * Gives a directory a new cluster id, and stores a configuration entry that makes this node the only member. The entry
  * goes into the meta file, and the node appends it to its log at the next start.
  */
-async function startSingleNodeCluster(
-  storage: FileStorage,
-  random: Random,
-  recovery: Pick<ConfigurationEntry, "isRecovery" | "recoveredAtMs"> = {},
-): Promise<void> {
+async function startSingleNodeCluster(storage: FileStorage, { clock, random }: DiskPlatform): Promise<void> {
   const { initial, meta } = storage;
   const { memberId } = meta.meta;
   const last = initial.entries.at(-1) ?? initial.snapshot.last;
@@ -227,16 +222,17 @@ async function startSingleNodeCluster(
     origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
     successorId: "",
     firstEntry: {
-      ...recovery,
       kind: "configuration",
+      isRecovery: true,
+      recoveredAtMs: Math.max(0, Math.floor(clock.wallMs())),
       index: last.index + 1,
       term: Math.max(initial.hardState.currentTerm, last.term) + 1,
       clusterTimeMs: 0,
       configuration: simpleConfiguration([memberId], [], {
         addresses: new Map([[memberId, address]]),
         formerAddresses: [...before.addresses.values(), ...before.formerAddresses].filter((other) => other !== address),
-        // Older releases cannot read an entry with `isRecovery`, so such an entry must raise the cluster version.
-        version: recovery.isRecovery === true ? Math.max(before.version, currentVersion) : before.version,
+        // Older releases would skip other sequence numbers at this entry, or could not read it.
+        version: Math.max(before.version, currentVersion),
       }),
     },
   }));

@@ -17,6 +17,12 @@
  * restored more often. It can also do so if both come from different backups of a restored cluster, and the
  * replacement's backup was taken over 50 days after that restore.
  *
+ * Plain states and shards resume after a loss through {@link sequenceAfterLoss}, each on its own scale:
+ *
+ * 1. A state resumes at the clock's number plus an offset of whole steps, and never below its own number.
+ * 2. Of two states that resume with the same offset, the later one issues higher numbers, whatever either has lost.
+ * 3. Repeated recoveries do not exhaust the numbers, because the offset stops growing.
+ *
  * These formulas affect the replicated state, so they must never change.
  *
  * @module
@@ -41,9 +47,27 @@ const periodMs = 7 * 2 ** 39;
  */
 export const skippedNumbers: number = 2 ** 38;
 
+/** How the sequence numbers of a state relate to the wall clock. */
+export interface SequenceScale {
+  /** Numbers reserved per millisecond. The state must average fewer commands than this. */
+  readonly numbersPerMs: number;
+  /** Each loss adds a step to the offset, as a margin for wrong clocks, until the offset has this many. */
+  readonly maxSteps: number;
+}
+
+/** The scale of a cluster's whole state. Its steps take at most an eighth of the numbers. */
+export const clusterScale: SequenceScale = { numbersPerMs, maxSteps: 64 };
+
+/** The scale of restores, which a store recognizes by their gap, and of recoveries before cluster version 10. */
+export const unboundedScale: SequenceScale = { numbersPerMs, maxSteps: Infinity };
+
+function numberAt(timeMs: number, scale: SequenceScale): number {
+  return scale.numbersPerMs * (Math.floor(timeMs) % periodMs);
+}
+
 /** Returns the sequence number with which a new cluster starts. */
 export function firstSequence(clusterTimeMs: number): number {
-  return numbersPerMs * (Math.floor(clusterTimeMs) % periodMs);
+  return numberAt(clusterTimeMs, clusterScale);
 }
 
 /**
@@ -58,12 +82,22 @@ export function firstSequence(clusterTimeMs: number): number {
  * rounded to whole steps, plus one step for this restore. Because of the rounding, different backups of a cluster
  * normally get the same offset. The result then depends only on the time of the restore, so a later restore gets higher
  * numbers than an earlier one.
+ *
+ * Beyond the `maxSteps` of the scale, the offset has only as many steps as it takes to reach `sequence`.
  */
-export function sequenceAfterLoss(sequence: number, savedMs: number, nowMs: number): number {
+export function sequenceAfterLoss(
+  sequence: number,
+  savedMs: number,
+  nowMs: number,
+  scale: SequenceScale = unboundedScale,
+): number {
   const step = 2 * skippedNumbers;
-  const steps = 1 + Math.max(0, Math.round((sequence - firstSequence(savedMs)) / step));
+  const steps = 1 + Math.max(0, Math.round((sequence - numberAt(savedMs, scale)) / step));
   // Normally this is `nowMs`. If the clock is behind `savedMs`, add the difference to `savedMs`. Clamping to `savedMs`
   // would give two restores the same numbers.
   const resumedMs = savedMs + Math.abs(nowMs - savedMs);
-  return Math.max(sequence + skippedNumbers, firstSequence(resumedMs) + steps * step);
+  const byClock = numberAt(resumedMs, scale);
+  if (steps <= scale.maxSteps) return Math.max(sequence + skippedNumbers, byClock + steps * step);
+  const neededSteps = Math.ceil((sequence - byClock) / step);
+  return byClock + Math.max(scale.maxSteps, neededSteps) * step;
 }

@@ -49,8 +49,7 @@ for (const { name: release } of releases.filter(({ clusterVersion }) => clusterV
 
   Deno.test(`data of ${release}: a recovered group completes its moves`, async () => {
     await using data = await StoredData.of(release);
-    const node = (id: keyof typeof movingServers) =>
-      data.originalNodeIn("recovered_move/moving", id, movingServers[id]);
+    const node = (id: keyof typeof movingServers) => data.soleNodeIn("recovered_move/moving", id, movingServers[id]);
     const controllers = [address(movingServers.c1)];
     await using _controller = await KvServer.start({ ...await node("c1"), clusterName: "shard-controller" });
     await using _first = await ShardServer.start({ ...await node("a1"), group: 1, controllers });

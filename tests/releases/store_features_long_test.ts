@@ -109,7 +109,7 @@ for (const { name: release } of releases.filter(({ clusterVersion }) => clusterV
   });
 }
 
-for (const { name: release, clusterVersion } of releases.filter(({ clusterVersion }) => clusterVersion >= 8)) {
+for (const { name: release } of releases.filter(({ clusterVersion }) => clusterVersion >= 8)) {
   Deno.test(`data of ${release}: repeated writes get the results that are stored under their idempotency keys`, async () => {
     await using data = await StoredData.of(release);
     await using _server = await KvServer.start(await data.soleNodeIn("keyed", "n1", 1));
@@ -138,9 +138,7 @@ for (const { name: release, clusterVersion } of releases.filter(({ clusterVersio
 
   Deno.test(`data of ${release}: leaving shards complete their moves, with their idempotency keys`, async () => {
     await using data = await StoredData.of(release);
-    // From cluster version 9 on, an adopted group freezes its leaving shards.
-    const open = clusterVersion >= 9 ? "originalNodeIn" : "soleNodeIn";
-    const node = (id: keyof typeof movingServers) => data[open]("moving", id, movingServers[id]);
+    const node = (id: keyof typeof movingServers) => data.soleNodeIn("moving", id, movingServers[id]);
     const controllers = [address(movingServers.c1)];
     await using _controller = await KvServer.start({ ...await node("c1"), clusterName: "shard-controller" });
     await using _first = await ShardServer.start({ ...await node("a1"), group: 1, controllers });

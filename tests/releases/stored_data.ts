@@ -63,13 +63,11 @@ export class StoredData implements AsyncDisposable {
     return `${this.directory}/${path}`;
   }
 
-  /** Returns the options for the only node of a cluster, whose data is in `folder/id`. */
+  /**
+   * Returns the options for the only node of a cluster, whose data is in `folder/id`. The copy is made to pass for the
+   * original, because adopting it would switch its cluster version.
+   */
   async soleNodeIn(folder: string, id: string, n: number): Promise<StoredNode> {
-    return { ...this.node, ...soleNode(id, n), dataDir: await this.nodeAt(`${folder}/${id}`) };
-  }
-
-  /** Like {@link soleNodeIn}, but makes the copy pass for the original. Adopting it would start a new cluster. */
-  async originalNodeIn(folder: string, id: string, n: number): Promise<StoredNode> {
     const dataDir = `${this.directory}/${folder}/${id}`;
     const fileSystem = realPlatform.fileSystem(dataDir);
     await writeMeta(fileSystem, (await readMeta(fileSystem)).meta);

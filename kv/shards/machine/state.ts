@@ -23,13 +23,13 @@ import type { Restoring } from "../../../raft/service/served_machine.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";
 import { type SessionLimits, sessionLimitsFor } from "../../../raft/service/session_table.ts";
+import type { SequenceScale } from "../../../raft/service/sequence.ts";
 
 /**
- * Sequence numbers reserved per millisecond of cluster time. When a shard's newest commands are lost in a failure, the
- * shard continues at sequence number `numbersPerMs * clusterTimeMs`. A shard executes fewer commands per millisecond
- * than this on average, so the lost commands all had lower numbers, and no number is reused.
+ * A shard takes no steps ahead of the clock: if it is lost entirely, the clock alone must lead to a number above all
+ * that it has issued. Its rate is lower than a cluster's, because the index of a page is the sum over all shards.
  */
-const numbersPerMs = 16;
+const shardScale: SequenceScale = { numbersPerMs: 16, maxSteps: 0 };
 
 /** What a group's quota counts. */
 type Accounting = Pick<GroupState, "countsMemory">;
@@ -101,6 +101,10 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return this.sessionAllowance;
   }
 
+  protected override get sequenceScale(): SequenceScale {
+    return shardScale;
+  }
+
   /** See `Sessions.timeStepped`. */
   override timeStepped(fromMs: number, toMs: number): void {
     super.timeStepped(fromMs, toMs);
@@ -131,12 +135,9 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return result;
   }
 
-  /**
-   * Call this if the shard's newest commands were lost in a failure. Skips the sequence numbers that they may have
-   * used, and forces watches to restart.
-   */
-  skipNumbers(clusterTimeMs: number): void {
-    this.resumeAt(numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
+  /** Stands in for `recovered` in logs before cluster version 10. It can resume twice at the same number. */
+  recoveredByLogTime(clusterTimeMs: number): void {
+    this.resumeAt(shardScale.numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
   }
 
   /**

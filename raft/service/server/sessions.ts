@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { sequenceScalesSince } from "../../core/version.ts";
 import { mixWord } from "../../encoding/checksums.ts";
 import { ShapeError } from "../../encoding/fields.ts";
 import { endFrame, FrameReader } from "../../encoding/snapshot_frames.ts";
@@ -21,7 +22,14 @@ import { digestOf } from "../../node/value_digest.ts";
 import type { Restoring, ServedMachine } from "../served_machine.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import { replyThresholds } from "../replies.ts";
-import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../sequence.ts";
+import {
+  clusterScale,
+  firstSequence,
+  sequenceAfterLoss,
+  type SequenceScale,
+  skippedNumbers,
+  unboundedScale,
+} from "../sequence.ts";
 import {
   headFrame,
   headFrom,
@@ -115,6 +123,11 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     return sessionLimitsFor(this.inner.quotaBytes, this.#clusterVersion);
   }
 
+  /** The scale on which the sequence number resumes after a recovery. */
+  protected get sequenceScale(): SequenceScale {
+    return this.#clusterVersion >= sequenceScalesSince ? clusterScale : unboundedScale;
+  }
+
   /** See `StateMachine.usesVersion`. */
   usesVersion(clusterVersion: number): void {
     this.#clusterVersion = clusterVersion;
@@ -139,7 +152,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   recovered(clusterTimeMs = 0, recoveredAtMs?: number): void {
     const later = recoveredAtMs === undefined
       ? this.#sequence + skippedNumbers
-      : sequenceAfterLoss(this.#sequence, clusterTimeMs, recoveredAtMs);
+      : sequenceAfterLoss(this.#sequence, clusterTimeMs, recoveredAtMs, this.sequenceScale);
     this.skipTo(later);
     this.inner.skipped?.(this.#sequence);
   }

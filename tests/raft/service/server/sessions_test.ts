@@ -84,6 +84,21 @@ Deno.test("Sessions: a recovery may lose commands, and their sequence numbers ar
   assertEquals(survivor.apply(batch(1, 1, 1, "a"), at(0)), results("1"), "an earlier session still works");
 });
 
+Deno.test("Sessions: from version 10 on, years of daily recoveries do not exhaust the sequence numbers", () => {
+  const dayMs = 86_400_000;
+  const fits = [9, 10].map((clusterVersion) => {
+    const machine = newMachine();
+    machine.usesVersion(clusterVersion);
+    for (let day = 20_000; day < 22_000; day++) {
+      const before = machine.sequence;
+      machine.recovered(day * dayMs, day * dayMs + 1_000);
+      assertEquals(machine.sequence >= before + 64 * dayMs, true, `day ${day}`);
+    }
+    return machine.sequence < 2 ** 48;
+  });
+  assertEquals(fits, [false, true]);
+});
+
 Deno.test("Sessions: an abandoned command is skipped, even on a retry", () => {
   const machine = newMachine();
   machine.apply(open, at(0));
