@@ -10,6 +10,7 @@ import { currentVersion } from "../core/version.ts";
 import type { CborValue } from "../encoding/cbor_value.ts";
 import { ClusterClock } from "../members/clocks.ts";
 import { mintMemberId } from "../members/bootstrap.ts";
+import type { LeaderChecks } from "../node/members_port.ts";
 import type { OperatorRefusal } from "../members/known_cluster.ts";
 import { Members } from "../members/members.ts";
 import { openStorage, type OpenStorageOptions } from "../members/open_storage.ts";
@@ -110,6 +111,12 @@ export interface ClientService<Request> {
   readonly clusterStatus?: ClusterStatusSource;
   /** Returns why the service cannot serve, for `/readyz`; null if it can. */
   readonly whyNotReady?: () => string | null;
+  /**
+   * What the service needs in order to lead.
+   *
+   * @internal
+   */
+  readonly leaderChecks?: LeaderChecks;
 }
 
 /**
@@ -161,6 +168,7 @@ async function openMonitored<Request>(
     random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
+    leaderChecks: service.leaderChecks,
     authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
     addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
   });
@@ -168,7 +176,6 @@ async function openMonitored<Request>(
   const transport = peerTransport(members, { id, network, clock, random, limits, tell });
   const rpcServer = serverOf(service, clock, tell);
   try {
-    const budget = planConnections(options, platform, monitor);
     const listener = await WireListener.listen(network, listen, {
       version,
       clusterName,
@@ -176,7 +183,7 @@ async function openMonitored<Request>(
       clock,
       tell,
       metrics,
-      ...budget,
+      ...planConnections(options, platform, monitor),
       origin: () => storage.meta.meta.origin ?? undefined,
       ...connectionHandlers(members, transport, rpcServer),
     });

@@ -9,7 +9,7 @@ import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import type { OpenStorageOptions } from "./open_storage.ts";
 import { type AddressSources, advertisedAddress } from "./own_address.ts";
 import { NodeClient } from "./protocol.ts";
-import type { ClusterView } from "../node/members_port.ts";
+import type { ClusterView, LeaderChecks } from "../node/members_port.ts";
 import type { Random } from "../ports/clock.ts";
 import type { MetaFile } from "../storage/meta.ts";
 import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "../wire/hello.ts";
@@ -51,6 +51,8 @@ export interface MembersOptions
   readonly askTimeoutMs: number;
   /** Returns why a caller may not change members; null if it may. */
   readonly authorizeOperator?: (caller: Caller, action: string) => OperatorRefusal | null;
+  /** What the node's service needs in order to lead. */
+  readonly leaderChecks?: LeaderChecks | undefined;
 }
 
 /** A node's view of its cluster. */
@@ -122,12 +124,12 @@ export class KnownCluster {
 
   /**
    * Connects to the node at `address` in order to send member requests. If the connection fails, returns the reason.
-   * `timeoutFactor` multiplies the usual timeout.
+   * `timeoutFactor` multiplies the usual timeout. Rejects if `signal` is aborted.
    */
-  async dial(address: string, timeoutFactor = 1): ReturnType<typeof NodeClient.dial> {
+  async dial(address: string, timeoutFactor = 1, signal?: AbortSignal): ReturnType<typeof NodeClient.dial> {
     const { network, clock, askTimeoutMs } = this.options;
     const timeoutMs = timeoutFactor * askTimeoutMs;
-    return await NodeClient.dial(address, { network, clock, timeoutMs, hello: this.hello("member", "") });
+    return await NodeClient.dial(address, { network, clock, timeoutMs, signal, hello: this.hello("member", "") });
   }
 
   /**
@@ -139,6 +141,11 @@ export class KnownCluster {
     if (voters.length === 0) return true;
     const names = [...addresses.keys()].map(nameOf).filter((name) => name !== nameOf(this.id));
     return [...addresses.values(), ...names.map((name) => this.options.peers?.[name])].includes(address);
+  }
+
+  /** Returns the highest cluster version that a member supports; undefined unless it is connected. */
+  versionOf(id: NodeId): number | undefined {
+    return this.transport?.connected(id)?.hello.version;
   }
 
   /** Permanently closes all connections to and from other members. */

@@ -3,7 +3,7 @@
  *
  * Each transfer pauses writes, and each crash of a leader costs an election. So a preferred node must first stay
  * healthy for a while, and for much longer after each transfer that did not last. The other nodes keep that count,
- * because a node that crashes would forget it.
+ * because a node that crashes would forget it. A node that is due must also be able to serve (`successors.ts`).
  *
  * @module
  */
@@ -38,19 +38,21 @@ export class LeaderPreference {
   }
 
   /**
-   * Returns the voter to transfer leadership to now, or null. Called once per election timeout. `runOf` identifies the
+   * Returns the voters that are due for a transfer. Called once per election timeout. `runOf` identifies the
    * process of a member that could take over, and returns undefined for other members.
    */
-  tick(status: NodeStatus, nowMs: number, runOf: (id: NodeId) => number | undefined): NodeId | null {
+  tick(status: NodeStatus, nowMs: number, runOf: (id: NodeId) => number | undefined): NodeId[] {
     if (status.role === "leader") this.#checkNames(status);
-    const [before, [requiredIndex, nextIndex]] = [this.#healthy, this.#commitIndexes];
+    const before = this.#healthy;
+    const [requiredIndex, nextIndex] = this.#commitIndexes;
     this.#healthy = new Map();
     this.#commitIndexes = [nextIndex, status.commitIndex];
     if (status.leader !== null && this.#names.includes(nameOf(status.leader))) {
       if (nowMs - this.#unpreferredMs >= maxDelayMs) this.#transfers.clear();
-      return null;
+      return [];
     }
     this.#unpreferredMs = nowMs;
+    const due: NodeId[] = [];
     for (const { id, matchIndex } of status.progress) {
       const name = nameOf(id);
       const run = this.#names.includes(name) ? runOf(id) : undefined;
@@ -58,15 +60,22 @@ export class LeaderPreference {
       const known = before.get(id);
       const health = known?.run === run ? known : { sinceMs: nowMs, run };
       this.#healthy.set(id, health);
-      const transfers = this.#transfers.get(name) ?? 0;
-      const delayMs = delaysMs[transfers] ?? maxDelayMs;
-      if (nowMs - health.sinceMs < delayMs) continue;
-      this.#transfers.set(name, transfers + 1);
-      this.#healthy.clear();
-      this.#emit?.("leaderPreferred", `transfers leadership to ${name}, which has kept up for ${delayMs / 1000} s`);
-      return id;
+      if (nowMs - health.sinceMs >= this.#delayMs(name)) due.push(id);
     }
-    return null;
+    return due;
+  }
+
+  /** Counts and reports a transfer to a voter that was due. */
+  recordTransfer(id: NodeId): void {
+    const name = nameOf(id);
+    const seconds = this.#delayMs(name) / 1000;
+    this.#emit?.("leaderPreferred", `transfers leadership to ${name}, which has kept up for ${seconds} s`);
+    this.#transfers.set(name, (this.#transfers.get(name) ?? 0) + 1);
+    this.#healthy.clear();
+  }
+
+  #delayMs(name: string): number {
+    return delaysMs[this.#transfers.get(name) ?? 0] ?? maxDelayMs;
   }
 
   /** An unknown name is no error, because that node may be added later. */

@@ -20,6 +20,8 @@ import {
 } from "./next_membership.ts";
 import { hasLeft } from "./own_address.ts";
 import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
+import { StalledLeader } from "./stalled_leader.ts";
+import type { Successors } from "./successors.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
 import type { NodeStatus } from "../node/status.ts";
 import type { ProposeOutcome } from "../node/commands.ts";
@@ -34,6 +36,10 @@ export class MembershipManager {
   /** Tracks which members are connected, and at which addresses. */
   readonly #transport: TcpTransport;
   readonly #preference: LeaderPreference;
+  readonly #successors: Successors;
+  readonly #stalledLeader: StalledLeader;
+  /** When preferred nodes may next be asked to lead, in monotonic milliseconds; Infinity while they are being asked. */
+  #askPreferredAtMs = -Infinity;
   /** Handshake replies, keyed by address. Each came from an unexpected node when this node dialled a member. */
   readonly #found = new Map<string, { readonly reply: HelloReply; readonly atMs: number }>();
   /**
@@ -56,10 +62,12 @@ export class MembershipManager {
   #delayMs = 0;
 
   /** The node need not be the leader yet. */
-  constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport) {
+  constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport, successors: Successors) {
     this.#cluster = cluster;
     this.#node = node;
     this.#transport = transport;
+    this.#successors = successors;
+    this.#stalledLeader = new StalledLeader(cluster, node, successors);
     this.#preference = new LeaderPreference(cluster.options.preferredLeaders ?? [], cluster.options.tell);
   }
 
@@ -76,7 +84,8 @@ export class MembershipManager {
     this.#isNewTerm(status);
     if (status.role !== "leader") this.#supportedSinceMs.clear();
     if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
-    this.#transferToPreferred(status);
+    void this.#transferToPreferred(status);
+    void this.#stalledLeader.tick();
     this.#advanceRounds(status);
     const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
@@ -231,14 +240,24 @@ export class MembershipManager {
     if (successor !== undefined) this.#node.transferLeadership(successor);
   }
 
-  #transferToPreferred(status: NodeStatus): void {
+  async #transferToPreferred(status: NodeStatus): Promise<void> {
+    const { clock } = this.#cluster.options;
+    const runOf = (id: NodeId): number | undefined =>
+      this.#mayTransferTo(id, status) ? this.#transport.connected(id)?.hello.run : undefined;
+    const due = this.#preference.tick(status, clock.monotonicMs(), runOf);
+    if (due.length === 0 || clock.monotonicMs() < this.#askPreferredAtMs) return;
+    this.#askPreferredAtMs = Infinity;
+    const successor = await this.#successors.find(due, ["older"]);
+    this.#askPreferredAtMs = clock.monotonicMs() + askPreferredMs;
+    if (successor === null || !this.#mayTransferTo(successor, this.#node.status())) return;
+    this.#preference.recordTransfer(successor);
+    this.#node.transferLeadership(successor);
+  }
+
+  #mayTransferTo(id: NodeId, status: NodeStatus): boolean {
     const { voters, version } = status.configuration;
     const isIdle = isSettled(status) && status.transferTarget === null;
-    const successor = this.#preference.tick(status, this.#cluster.options.clock.monotonicMs(), (id) => {
-      const canLead = isIdle && voters.includes(id) && this.#isHeard(id) && this.#versionOf(id) >= version;
-      return canLead ? this.#transport.connected(id)?.hello.run : undefined;
-    });
-    if (successor !== null) this.#node.transferLeadership(successor);
+    return isIdle && voters.includes(id) && this.#isHeard(id) && this.#versionOf(id) >= version;
   }
 
   /**
@@ -308,7 +327,10 @@ export class MembershipManager {
     const node = this.#node;
     if (name === nameOf(node.id)) return { kind: "done" };
     const { voters } = status.configuration;
-    const successor = voters.find((id) => id !== node.id && (name === "" ? this.#isHeard(id) : nameOf(id) === name));
+    const candidates = voters.filter((id) => id !== node.id && (name === "" ? this.#isHeard(id) : nameOf(id) === name));
+    const hasChoice = candidates.length > 1;
+    const found = hasChoice ? await this.#successors.find(candidates, ["older", "silent"], electionTimeoutMs) : null;
+    const successor = found ?? candidates[0];
     if (successor === undefined) {
       const who = name === ""
         ? "no other voter answers"
@@ -355,7 +377,7 @@ export class MembershipManager {
   }
 
   #versionOf(id: NodeId): number {
-    return this.#transport.connected(id)?.hello.version ?? 0;
+    return this.#cluster.versionOf(id) ?? 0;
   }
 
   #view({ configuration, progress }: NodeStatus): LeaderView {
@@ -405,6 +427,9 @@ export class MembershipManager {
 
 /** Pause before a leader retries a change of the configuration, in milliseconds. */
 const retryMs = 5;
+
+/** Pause before a preferred node that could not serve is asked again, in milliseconds. */
+const askPreferredMs = 1_000;
 
 const anotherChange = busy("another change of members is in progress");
 

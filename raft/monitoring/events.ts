@@ -33,6 +33,7 @@ export const nodeEvents = {
 
   founded: ["warn", "A new, empty cluster was bootstrapped."],
   peersNotMembers: ["warn", "The node's `peers` list nodes that are not members."],
+  leaderStalled: ["warn", "The leader cannot begin to serve, and is transferring leadership."],
   preferredNotMember: ["warn", "A preferred leader is not a member."],
   addressUnusable: ["warn", "The cluster has no address for the node, or cannot reach it at the one in `advertise`."],
   peerLost: ["warn", "A connection to or from another member was closed, or cannot be established."],

@@ -129,16 +129,13 @@ export function isCutOff(
   return votedFor === id && leader === null && role !== "candidate";
 }
 
-/**
- * Returns the voter with the longest log, considering only voters that the leader has heard from within the last
- * `silentTicks` ticks. Returns null if there is no such voter.
- */
-export function successorIn(
+/** Returns the voters that the leader has heard from within the last `silentTicks` ticks, longest log first. */
+export function successorsIn(
   { progress, configuration: { voters } }: Pick<RaftStatus, "progress" | "configuration">,
   silentTicks: number,
-): NodeId | null {
+): NodeId[] {
   const eligible = progress.filter((peer) =>
     voters.includes(peer.id) && peer.matchIndex > 0 && peer.silentTicks < silentTicks
   );
-  return eligible.toSorted((left, right) => right.matchIndex - left.matchIndex)[0]?.id ?? null;
+  return eligible.toSorted((left, right) => right.matchIndex - left.matchIndex).map(({ id }) => id);
 }

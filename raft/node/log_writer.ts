@@ -69,18 +69,18 @@ export class LogWriter {
 
   /**
    * Called once per election timeout. Retries a write that failed because the disk is full, and reports a write that
-   * hangs. Returns the voter to transfer leadership to, or null.
+   * hangs. Returns the voters with a healthier disk, if one of them should take over.
    */
-  tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">): NodeId | null {
+  tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">): NodeId[] {
     const batch = this.#batch;
-    if (batch === null) return null;
+    if (batch === null) return [];
     this.#timeouts++;
     if (this.#writing === null) this.#try(batch);
     else this.#reportStall();
-    if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return null;
+    if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return [];
     const hasBatch = (voter: NodeId): boolean =>
       progress.some(({ id, matchIndex }) => id === voter && matchIndex >= batch.last.index);
-    return hasQuorum(configuration, hasBatch) ? configuration.voters.find(hasBatch) ?? null : null;
+    return hasQuorum(configuration, hasBatch) ? configuration.voters.filter(hasBatch) : [];
   }
 
   /** Stops the writer. If a write in flight completes later, no messages are sent and the core is not notified. */

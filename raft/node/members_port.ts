@@ -33,6 +33,12 @@ export interface ManagedNode {
   transferLeadership(to: NodeId): void;
   /** See `RaftNode.handOver`. */
   handOver(): Promise<void>;
+  /**
+   * See `RaftNode.successorCandidates`.
+   *
+   * @internal
+   */
+  successorCandidates(): NodeId[];
   /** See `RaftNode.readIndex`. */
   readIndex(callback: ReadIndexCallback, timeoutMs: number): void;
 }
@@ -78,12 +84,27 @@ export interface MembersPort {
   /** Called once per election timeout. */
   tick(): void;
   /**
+   * Returns a candidate that could serve as the leader, or else one that has not denied it within the timeout, or else
+   * null. See `members/successors.ts`.
+   *
+   * @internal
+   */
+  findSuccessor?(candidates: readonly NodeId[], timeoutMs?: number): Promise<NodeId | null>;
+  /**
    * Raises the cluster version to `version` if all members support it. `understoodForMs` (default 0) is how long they
    * must have supported it without interruption. Support is checked only during a call, so a caller that sets
    * `understoodForMs` must call repeatedly. Resolves to null on success, otherwise to the reason for the failure. See
    * `core/version.ts`.
    */
   raiseVersion(version: number, understoodForMs?: number): Promise<VersionObstacle | null>;
+}
+
+/** A service's part in the choice of a leader; see `members/successors.ts`. */
+export interface LeaderChecks {
+  /** Finds out why the service could not begin to serve if this node led; null if it could. */
+  whyUnable(): Promise<string | null>;
+  /** Whether the service has yet to begin serving in this term. Called only on a leader. */
+  isStalled(): boolean;
 }
 
 /**

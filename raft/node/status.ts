@@ -38,6 +38,12 @@ export interface NodeStatus extends RaftStatus {
   readonly agreedIndex: LogIndex;
   /** Whether the disk is full. If so, the node refuses commands. */
   readonly isDiskFull: boolean;
+  /**
+   * Whether the node is loading a snapshot that it has received.
+   *
+   * @internal
+   */
+  readonly isRestoring?: boolean;
   /** How far the node's state lags behind the leader's log, in milliseconds. */
   readonly lagMs?: number;
   /** The followers that this node is bringing up to date with a snapshot. */

@@ -215,6 +215,11 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
       }),
       onStatus: () => this.#executor?.onStatus(),
       whyNotReady: () => this.#sessions.inner.whyNotReady?.() ?? null,
+      leaderChecks: {
+        whyUnable: () => Promise.resolve(this.#sessions.inner.unavailableReason?.(this.node.version) ?? null),
+        // A machine that is unavailable chooses its successor itself.
+        isStalled: () => false,
+      },
     };
   }
 

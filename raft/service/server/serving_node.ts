@@ -18,6 +18,7 @@ import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } f
 import type { BodyReader } from "../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../wire/rpc_server.ts";
 import { type Kinds, tolerantNumber } from "../../arguments.ts";
+import type { LeaderChecks } from "../../node/members_port.ts";
 
 /** Options of one node of a service; see `NodeOptions` and `MachineOptions`. */
 export type ServiceOptions =
@@ -53,6 +54,8 @@ export interface RequestHandler<Request> {
   onStatus(): void;
   /** See `ServedMachine.whyNotReady`. */
   whyNotReady?(): string | null;
+  /** What the service needs in order to lead. */
+  readonly leaderChecks: LeaderChecks;
 }
 
 /** The parts of a {@link ServingNode} that differ between a service and a shard group. */
@@ -136,6 +139,10 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       authorizeOperator: (caller, action) =>
         handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller, action),
       whyNotReady: () => handler?.whyNotReady?.() ?? null,
+      leaderChecks: {
+        whyUnable: () => handler?.leaderChecks.whyUnable() ?? Promise.resolve("it is starting"),
+        isStalled: () => handler?.leaderChecks.isStalled() ?? false,
+      },
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {

@@ -15,7 +15,8 @@ Deno.test("LeaderPreference: the delay grows with each transfer, until the prefe
   const delaysInSeconds = [0, 10, 10, 10, 3_599, 3_600].map((ledSeconds) => {
     preference.tick(following, nowMs += 1_000 * ledSeconds, () => 1);
     const startMs = nowMs;
-    while (nowMs - startMs < 4e6 && preference.tick(leading, nowMs, () => 1) === null) nowMs += 1_000;
+    while (nowMs - startMs < 4e6 && preference.tick(leading, nowMs, () => 1).length === 0) nowMs += 1_000;
+    preference.recordTransfer("n2");
     return (nowMs - startMs) / 1_000;
   });
   assertEquals(delaysInSeconds, [5, 60, 600, 3_600, 3_600, 5]);
@@ -24,5 +25,5 @@ Deno.test("LeaderPreference: the delay grows with each transfer, until the prefe
 Deno.test("LeaderPreference: a restart between two ticks starts the delay again", () => {
   const preference = new LeaderPreference(["n2"], undefined);
   const ticks = [[0, 1], [5_000, 2], [10_000, 2]] as const;
-  assertEquals(ticks.map(([nowMs, run]) => preference.tick(leading, nowMs, () => run)), [null, null, "n2"]);
+  assertEquals(ticks.map(([nowMs, run]) => preference.tick(leading, nowMs, () => run)), [[], [], ["n2"]]);
 });

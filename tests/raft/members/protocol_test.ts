@@ -74,6 +74,7 @@ const requests: Samples<MemberRequest> = {
   time: [[{ kind: "time" }, [9]]],
   upgrade: [[{ kind: "upgrade", version: 9 }, [10, 9]]],
   delay: [[{ kind: "delay" }, [11]]],
+  canLead: [[{ kind: "canLead" }, [12]]],
 };
 
 const answers: Samples<MemberReply> = {

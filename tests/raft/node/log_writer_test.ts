@@ -147,9 +147,9 @@ Deno.test("a leader with a full disk transfers leadership immediately if a quoru
   log.write(batchUpTo(4));
   await settle();
   await answer(new DiskFullError("disk full"));
-  assertEquals(log.tick(statusWith({ n2: 4, n3: 4 })), "n2");
-  assertEquals(log.tick(statusWith({ n2: 3, n3: 4 })), null, "n2 may be unable to store its vote");
-  assertEquals(log.tick(statusWith()), null);
+  assertEquals(log.tick(statusWith({ n2: 4, n3: 4 })), ["n2", "n3"]);
+  assertEquals(log.tick(statusWith({ n2: 3, n3: 4 })), [], "n2 may be unable to store its vote");
+  assertEquals(log.tick(statusWith()), []);
 });
 
 Deno.test("a leader whose disk hangs transfers leadership to a voter after the second election timeout", async () => {
@@ -157,12 +157,12 @@ Deno.test("a leader whose disk hangs transfers leadership to a voter after the s
   const replicated = statusWith({ n2: 4, n3: 9, learner: 9 });
   log.write(batchUpTo(4));
   await settle();
-  assertEquals([log.tick(replicated), log.tick(replicated)], [null, "n2"]);
-  assertEquals(log.tick(statusWith({ n2: 3, n3: 9, learner: 9 })), null);
+  assertEquals([log.tick(replicated), log.tick(replicated)], [[], ["n2", "n3"]]);
+  assertEquals(log.tick(statusWith({ n2: 3, n3: 9, learner: 9 })), []);
   await answer("written");
-  assertEquals(log.tick(replicated), null);
+  assertEquals(log.tick(replicated), []);
   log.write(batchUpTo(5));
-  assertEquals(log.tick(replicated), null);
+  assertEquals(log.tick(replicated), []);
 });
 
 Deno.test("a write that hangs is reported after 5 s, then once a minute, and when it finishes", async () => {

@@ -1,0 +1,123 @@
+/**
+ * Finds a voter that could serve as the leader. A complete log is not enough: the voter may still be restoring a
+ * snapshot, or its service may depend on something that it cannot reach. Only the voter knows, so the leader asks it.
+ *
+ * 1. An answer describes the present. It is requested for one transfer and never stored. Asking pauses no writes.
+ * 2. A leader that serves gives way to a preferred node only if that node is able (`leader_preference.ts`).
+ * 3. A leader that has not begun to serve gives way only to a voter that passes the check that the leader fails
+ *    (`stalled_leader.ts`). So a cause that all voters share moves nothing, and transfers form no circle.
+ * 4. A leader with a failing disk stays if all candidates are unable. One that must leave waits only briefly for an
+ *    able voter, and then takes any.
+ * 5. Elections, and an operator's transfer to a named node, are not restricted. Rule 3 corrects their outcome.
+ *
+ * @module
+ */
+import type { NodeId } from "../core/types.ts";
+import { leadChecksSince } from "../core/version.ts";
+import type { ManagedNode } from "../node/members_port.ts";
+import type { KnownCluster } from "./known_cluster.ts";
+import { NodeClient } from "./protocol.ts";
+
+/** Whether a voter could serve as the leader. One of an `older` release cannot be asked. */
+export type Ability = "able" | "unable" | "older" | "silent";
+
+/** A node whose state or disk lags by this much would keep clients waiting, in milliseconds. */
+export const maxLagMs = 1_000;
+
+/** How long the best candidate may take to answer before another able one is chosen, in milliseconds. */
+const graceMs = 100;
+
+/** The default timeout of a search, in milliseconds. A voter may have to ask another cluster first. */
+const searchTimeoutMs = 10_000;
+
+/** A TLS handshake with a distant member needs more than the usual timeout. */
+const dialTimeoutFactor = 4;
+
+/** Returns why a follower's state or disk would keep it from serving as the leader; null if they would not. */
+export function whyUnable(node: ManagedNode): string | null {
+  const { state, isRestoring, isDiskFull, lagMs = 0, storage: { inFlightMs = 0 } } = node.status();
+  if (state !== "running") return `it has ${state}`;
+  if (isRestoring) return "it is restoring a snapshot";
+  if (!node.hasCaughtUp || lagMs >= maxLagMs) return "it is catching up";
+  if (isDiskFull) return "its disk is full";
+  return inFlightMs >= maxLagMs ? "its disk hangs" : null;
+}
+
+/** Asks voters whether they could serve as the leader. */
+export class Successors {
+  readonly #cluster: KnownCluster;
+  /** The functions that end the running searches. */
+  readonly #searches = new Set<() => void>();
+
+  /** Asks nobody until {@link find} is called. */
+  constructor(cluster: KnownCluster) {
+    this.#cluster = cluster;
+  }
+
+  /**
+   * Returns an able candidate, preferring earlier ones. Without one, returns the first whose ability is among the
+   * `fallbacks`, or else null.
+   */
+  async find(
+    candidates: readonly NodeId[],
+    fallbacks: readonly Ability[],
+    timeoutMs: number = searchTimeoutMs,
+  ): Promise<NodeId | null> {
+    const answers = await this.#collect(candidates, timeoutMs);
+    const able = candidates.find((id) => answers.get(id) === "able");
+    return able ?? candidates.find((id) => fallbacks.includes(answers.get(id) ?? "silent")) ?? null;
+  }
+
+  /** Ends the running searches. */
+  stop(): void {
+    for (const end of this.#searches) end();
+  }
+
+  /** Asks all candidates at once, until the choice is clear. */
+  async #collect(candidates: readonly NodeId[], timeoutMs: number): Promise<ReadonlyMap<NodeId, Ability>> {
+    const { clock } = this.#cluster.options;
+    const answers = new Map<NodeId, Ability>();
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
+    const requests = new AbortController();
+    const timers = [clock.after(timeoutMs, end)];
+    const endIfClear = (): void => {
+      const best = candidates.find((id) => !answers.has(id) || answers.get(id) === "able");
+      if (best === undefined || answers.has(best)) end();
+    };
+    for (const id of candidates) {
+      void this.#ask(id, requests.signal).then((ability) => {
+        if (requests.signal.aborted) return;
+        answers.set(id, ability);
+        if (ability === "able") timers.push(clock.after(graceMs, end));
+        endIfClear();
+      });
+    }
+    endIfClear();
+    this.#searches.add(end);
+    await ended;
+    this.#searches.delete(end);
+    for (const timer of timers) timer.cancel();
+    requests.abort();
+    return answers;
+  }
+
+  async #ask(id: NodeId, signal: AbortSignal): Promise<Ability> {
+    const cluster = this.#cluster;
+    const version = cluster.versionOf(id);
+    const address = cluster.addressOf(id);
+    if (version === undefined || address === null) return "silent";
+    if (Math.min(version, cluster.options.version) < leadChecksSince) return "older";
+    try {
+      const asked = await cluster.dial(address, dialTimeoutFactor, signal);
+      if (!(asked instanceof NodeClient)) return "silent";
+      using _asked = asked;
+      if (signal.aborted || asked.hello.nodeId !== id) return "silent";
+      signal.addEventListener("abort", () => asked[Symbol.dispose]());
+      const { kind } = await asked.request({ kind: "canLead" }, searchTimeoutMs);
+      return kind === "done" ? "able" : "unable";
+    } catch {
+      // The connection was closed, or the search has ended.
+      return "silent";
+    }
+  }
+}

@@ -1,0 +1,93 @@
+/** A group's new leader needs the controller, so leadership goes to the servers that reach it. */
+import { assertEquals } from "@std/assert";
+import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
+import { MembersClient } from "../../../../raft/mod.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { SimulatedCluster } from "../../../support/simulated_cluster.ts";
+
+const listen = "127.0.0.1:7100";
+const wrongController = { controllers: ["127.0.0.1:7199"] };
+
+class Group extends SimulatedCluster<ShardServer, { controllers: string[] }, ShardClerk, { timeoutMs: number }> {
+  constructor(simulation: Simulation, preferredLeaders: string[]) {
+    super(simulation, {
+      start: (options) => ShardServer.start({ group: 1, controllers: [listen], ...options }),
+      connect: (_, options) => new ShardClerk([listen], options),
+    }, { preferredLeaders, onEvent() {} });
+  }
+
+  async startController(): Promise<void> {
+    const node = { id: "c", listen, peers: { c: listen }, dataDir: "data", platform: this.platform("c") };
+    await KvServer.start({ ...node, clusterName: "shard-controller", onEvent() {} });
+  }
+
+  async restartCutOff(id: string): Promise<void> {
+    await this.start(id, wrongController);
+    await this.until(`${id} to be ready`, () => this.server(id).status().notReady === "");
+  }
+}
+
+/** Runs a scenario in a group that serves while n1 is down. */
+function test(name: string, preferred: string[], scenario: (group: Group, clerk: ShardClerk) => Promise<void>): void {
+  Deno.test(`group leadership: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    const group = new Group(simulation, preferred);
+    await simulation.run(async () => {
+      await Promise.all([group.startController(), group.startAll()]);
+      await new ShardController([listen], { ...group.platform(), shardCount: 1 }).join({ 1: group.addresses });
+      await group.stop("n1");
+      const clerk = group.client();
+      await clerk.put("key", "before");
+      await scenario(group, clerk);
+    });
+  });
+}
+
+async function assertNoElection(group: Group): Promise<void> {
+  const { term } = group;
+  await group.simulation.sleep(25_000);
+  assertEquals(group.term, term);
+}
+
+test("a healthy preferred node leads after 5 s", ["n1"], async (group, clerk) => {
+  await group.start("n1");
+  await group.until("n1 to lead", () => group.leader() === "n1", 5_800);
+  await clerk.put("key", "after", { timeoutMs: 500 });
+});
+
+test("a preferred node waits for the controller, and the group serves meanwhile", ["n1"], async (group, clerk) => {
+  group.kill("c");
+  await group.start("n1");
+  await assertNoElection(group);
+  await clerk.put("key", "after", { timeoutMs: 500 });
+  await group.startController();
+  await group.until("n1 to lead", () => group.leader() === "n1", 4_000);
+});
+
+test("a preferred node that cannot reach the controller gets no transfer", ["n1"], async (group, clerk) => {
+  await group.restartCutOff("n1");
+  await assertNoElection(group);
+  await clerk.put("key", "after", { timeoutMs: 500 });
+});
+
+test("a leader that cannot reach the controller gives way once, even if preferred", ["n1"], async (group, clerk) => {
+  await group.restartCutOff("n1");
+  await new MembersClient(group.addresses, group.platform()).lead("n1");
+  await clerk.put("key", "after", { timeoutMs: 8_000 });
+  await assertNoElection(group);
+});
+
+test("a leader that stops passes over a node that cannot reach the controller", [], async (group, clerk) => {
+  await group.restartCutOff("n1");
+  await group.stop(group.leader()!);
+  await clerk.put("key", "after", { timeoutMs: 1_000 });
+});
+
+test("a leader stays while no node reaches the controller, and when it returns", [], async (group, clerk) => {
+  await group.start("n1");
+  group.kill("c");
+  await new MembersClient(group.addresses, group.platform()).lead();
+  await assertNoElection(group);
+  await Promise.all([assertNoElection(group), group.startController()]);
+  await clerk.put("key", "after");
+});
