@@ -76,6 +76,7 @@ export class RaftServer implements AsyncDisposable {
       commands,
       applier: new LogApplier(options, commands),
       logQuota: unpacedLog(opened.storage, defaultMaxRaftState),
+      limitsProposals: true,
       maxRaftStateBytes: defaultMaxRaftState,
       onStopped: () => this.#snapshots.stop(),
     });
@@ -84,7 +85,7 @@ export class RaftServer implements AsyncDisposable {
 
   /**
    * Opens the data directory and the port, restores the newest snapshot, and connects to the other members. Resolves
-   * before the first call of `apply`, and possibly before the cluster has a leader.
+   * before the first call of `apply` or `onStatus`, and possibly before the cluster has a leader.
    */
   static async start(options: RaftServerOptions): Promise<RaftServer> {
     startCheck.assert("RaftServer.start()", options);

@@ -46,6 +46,8 @@ interface ReplicaParts<Result, Command> {
   readonly commands: Commands<Result, Command>;
   readonly applier: Applier;
   readonly logQuota: LogQuota | undefined;
+  /** Whether `maxCommandBytes` also holds for `node.propose`. Released programs with a state machine may exceed it. */
+  readonly limitsProposals?: boolean;
   /** Called when the node has stopped, before the program is notified. */
   readonly onStopped: () => void;
   /** The expected size of the log between two snapshots; negative if there are none. */
@@ -75,7 +77,7 @@ export async function startReplica<Server>(
   let opened: OpenedRaft | null = null;
   opened = await openRaft(options, statusService(() => opened));
   try {
-    return await start(opened);
+    return await start({ ...opened, defersFirstTurn: true });
   } catch (error) {
     await opened[Symbol.asyncDispose]();
     throw error;
@@ -110,6 +112,7 @@ export class Replica<Result, Command = never> {
       applier,
       commands,
       logQuota,
+      maxProposalBytes: parts.limitsProposals ? maxCommandBytes : undefined,
       onStatus: (status) => {
         if (status.leader !== null) this.#leaderWatch.wake();
         if (isCutOff(status)) commands.cutOff();

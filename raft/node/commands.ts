@@ -42,7 +42,7 @@ export type ProposeOutcome =
   /** The command was not appended on any node. `leader` is the node to ask instead, if known. */
   | {
     readonly kind: "refused";
-    readonly reason: RefusalReason | "stopped" | "diskFull";
+    readonly reason: RefusalReason | "stopped" | "diskFull" | "tooLarge";
     readonly leader: NodeId | null;
   }
   /** The node failed while it was appending the entry. */
