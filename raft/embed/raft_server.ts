@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OptionsCheck } from "../arguments.ts";
+import { isBytes, OptionsCheck } from "../arguments.ts";
 import type { EntryId, LogIndex, NodeId } from "../core/types.ts";
 import { describeType } from "../encoding/fields.ts";
 import { Commands } from "../node/commands.ts";
@@ -120,7 +120,7 @@ export class RaftServer implements AsyncDisposable {
    */
   async propose(data: Uint8Array, options: SubmitOptions = {}): Promise<EntryId> {
     callCheck.assert("propose()", options);
-    if (!(data instanceof Uint8Array)) {
+    if (!isBytes(data)) {
       throw new TypeError(`Cannot call propose(): data is ${describeType(data)}; give a Uint8Array`);
     }
     return await this.#replica.submit(new Uint8Array(data), options);

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { isBytes } from "../arguments.ts";
 import type { LogIndex } from "../core/types.ts";
 import { messageOf } from "../ports/file_system.ts";
 import { DiskFullError } from "../storage/storage.ts";
@@ -21,6 +22,13 @@ type Chunks = Exclude<SnapshotData, Uint8Array>;
 interface Request {
   readonly index: LogIndex;
   readonly chunks: Chunks;
+  /** Closes a stream, read or not, because it may hold a file open. */
+  readonly close?: () => void;
+}
+
+interface NodeStream extends AsyncIterable<Uint8Array> {
+  on(event: "error", listener: () => void): void;
+  destroy(): void;
 }
 
 /** The snapshots of one node that are not durable yet. */
@@ -38,13 +46,13 @@ export class RequestedSnapshots {
 
   /** Resolves when a snapshot at the applied `index`, or a later one, is durable. */
   save(index: LogIndex, data: SnapshotData): Promise<void> {
-    const request = { index, chunks: data instanceof Uint8Array ? [new Uint8Array(data)] : data };
+    const request = requestOf(index, data);
     if (this.#waiting === null) return this.#enqueue(request);
     if (index > this.#waiting.request.index) {
-      discard(this.#waiting.request.chunks);
+      this.#waiting.request.close?.();
       this.#waiting.request = request;
     } else {
-      discard(request.chunks);
+      request.close?.();
     }
     return this.#waiting.saved;
   }
@@ -57,7 +65,7 @@ export class RequestedSnapshots {
   #enqueue(request: Request): Promise<void> {
     const saved: Promise<void> = this.#idle.then(() => {
       this.#waiting = null;
-      return this.#write(waiting.request).finally(() => discard(waiting.request.chunks));
+      return this.#write(waiting.request).finally(() => waiting.request.close?.());
     });
     const waiting = { request, saved };
     this.#waiting = waiting;
@@ -98,7 +106,7 @@ export class RequestedSnapshots {
 async function* checkedChunks({ index, chunks }: Request): AsyncGenerator<Uint8Array> {
   try {
     for await (const chunk of chunks) {
-      if (!(chunk instanceof Uint8Array)) throw new TypeError("a chunk is not a Uint8Array");
+      if (!isBytes(chunk)) throw new TypeError("a chunk is not a Uint8Array");
       yield chunk;
     }
   } catch (cause) {
@@ -107,9 +115,26 @@ async function* checkedChunks({ index, chunks }: Request): AsyncGenerator<Uint8A
   }
 }
 
-/** Closes a stream that will not be read, because it may hold a file open. */
-function discard(chunks: Chunks): void {
-  if (chunks instanceof ReadableStream) chunks.cancel().catch(() => {});
-  // A stream of Node.
-  else if ("destroy" in chunks && typeof chunks.destroy === "function") chunks.destroy();
+/** Takes ownership of the program's data. */
+function requestOf(index: LogIndex, data: SnapshotData): Request {
+  if (isBytes(data)) return { index, chunks: [new Uint8Array(data)] };
+  if (data instanceof ReadableStream) {
+    // Unlike the stream's iterator, a reader can cancel it while a read is pending.
+    const reader = data.getReader();
+    return { index, chunks: chunksOf(reader), close: () => void reader.cancel().catch(() => {}) };
+  }
+  if (isNodeStream(data)) {
+    // Without a listener, an error before the first read would end the process. A later read still throws it.
+    data.on("error", () => {});
+    return { index, chunks: data, close: () => data.destroy() };
+  }
+  return { index, chunks: data };
+}
+
+async function* chunksOf(reader: ReadableStreamDefaultReader<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value;
+}
+
+function isNodeStream(chunks: Chunks): chunks is NodeStream {
+  return ["on", "destroy"].every((name) => typeof Reflect.get(chunks, name) === "function");
 }
