@@ -18,9 +18,12 @@ export function requireFlags<Context>(line: CommandLine, commands: readonly Comm
 
   // Each requirement is met by any one of its flags.
   const requirements = line.command.getOptions(true).filter(({ required }) => required).map(({ flags }) => flags);
-  if (known.includes("--join")) requirements.push(["--peers", "--join"]);
-  const missing = requirements.filter((flags) => !flags.some((flag) => given.includes(flag)));
+  const isMissing = (flags: readonly string[]): boolean => !flags.some((flag) => given.includes(flag));
+  const missing = requirements.filter(isMissing);
   if (missing.length === 0) return;
+  // If only these are missing, the command itself explains how to choose between them.
+  const clusterFlags = ["--peers", "--join"];
+  if (known.includes("--join") && isMissing(clusterFlags)) missing.push(clusterFlags);
 
   const list = new Intl.ListFormat("en").format(missing.map((flags) => flags.join(" or ")));
   const [, example] = command.examples?.[0] ?? [];

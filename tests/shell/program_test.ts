@@ -42,7 +42,7 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   ],
   [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1", "--peers", "n1=a:1"], '"127.0.0.1" has no port'],
   [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2"], '"n2" has no id'],
-  [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1"], "without --peers or --join"],
+  [[...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1"], "without --peers or --join: for a new cluster"],
   [
     [...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1", "--peers", "n1=a:1", "--join", "a:1"],
     "with both --peers and --join",
