@@ -33,5 +33,12 @@ export function statusService(current: () => OpenedRaft | null): ClientService<C
 
 function statusOf(opened: OpenedRaft | null): ServiceStatus | null {
   if (opened === null || opened.members.node === null) return null;
-  return serviceStatusOf(opened, opened.members.node.status(), { sessions: 0, figures: {} });
+  return serviceStatusOf(opened, opened.members.node.status(), { sessions: 0, calls: callsOf(opened), figures: {} });
+}
+
+/** Counts the commands and the linearizable reads that the node has answered. */
+function callsOf({ metrics }: OpenedRaft): number {
+  if (metrics === undefined) return 0;
+  const { commands, reads } = metrics.instruments;
+  return [...commands.counts, ...reads.counts].reduce((sum, count) => sum + count, 0);
 }
