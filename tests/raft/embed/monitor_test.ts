@@ -1,6 +1,6 @@
 /** Tests that all kinds of nodes are monitored in the same way. */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { KvServer, MemoryPlatform, type NodeEvent, replicate, ShardServer } from "../../../mod.ts";
+import { KvServer, MemoryPlatform, type NodeEvent, RaftServer, replicate, ShardServer } from "../../../mod.ts";
 import type { ClusterStatus } from "../../../raft/embed/status.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
@@ -68,15 +68,15 @@ Deno.test("monitor: replicate() and shard servers serve readiness and metrics to
   }
 });
 
-Deno.test("monitor: /status.json reports all members, for a store and for a shard group", async () => {
+Deno.test("monitor: /status.json reports all members, for a log, a store and a shard group", async () => {
   const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
-  for (const group of [null, 1]) {
+  for (const kind of ["log", "store", "group"]) {
     const { platform, http } = options();
-    const start = (id: keyof typeof peers, more = {}): Promise<KvServer | ShardServer> => {
+    const start = (id: keyof typeof peers, more = {}): Promise<AsyncDisposable> => {
       const given = { id, listen: peers[id], peers, dataDir: id, platform, ...more };
-      return group === null
-        ? KvServer.start(given)
-        : ShardServer.start({ ...given, group, controllers: ["127.0.0.1:9"] });
+      if (kind === "log") return RaftServer.start({ ...given, apply() {} });
+      if (kind === "store") return KvServer.start(given);
+      return ShardServer.start({ ...given, group: 1, controllers: ["127.0.0.1:9"] });
     };
     await using _first = await start("n1", { http, maxConnections: 50 });
     const second = await start("n2");

@@ -1,5 +1,7 @@
 /** The Raft layer through its public calls, in virtual time. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { Readable } from "node:stream";
+import { runInNewContext } from "node:vm";
 import {
   Clerk,
   ClerkError,
@@ -8,8 +10,10 @@ import {
   nameOf,
   NotDoneError,
   RaftServer,
+  ReplicatedStateMachine,
   UnknownOutcomeError,
 } from "../../../mod.ts";
+import { askStatus } from "../../../raft/embed/status.ts";
 import { DiskFullError, recoverDataDirectory } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { scaled } from "../../support/scaled.ts";
@@ -66,6 +70,9 @@ async function lose(cluster, id) {
   cluster.kill(id);
   await cluster.simulation.sleep(2_000);
 }
+
+const listen = "127.0.0.1:1";
+const aloneInMemory = () => ({ id: "n1", listen, peers: { n1: listen }, dataDir, platform: new MemoryPlatform() });
 
 function restart(cluster, id, options) {
   cluster.kill(id);
@@ -154,6 +161,31 @@ for (const lines of [[], ["a"]]) {
   });
 }
 
+test(
+  "a proposal that a received snapshot covers has an unknown outcome",
+  {},
+  async ({ cluster, leader, simulation }) => {
+    const id = nameOf(leader.raft.id);
+    simulation.network.disconnect(id);
+    const reason = reasonOf(leader.add("a"), UnknownOutcomeError);
+    await simulation.sleep(3_000);
+    const successor = cluster.server(cluster.leader());
+    await successor.raft.snapshot((await successor.add("b")).index, encode(["b"]));
+    simulation.network.reconnect(id);
+    await successor.add("c");
+    assertEquals(await reason, "compacted");
+  },
+);
+
+test("its status tells a member from a node that waits, and counts calls", { size: 1 }, async ({ cluster, leader }) => {
+  await cluster.start("n2", { join: cluster.addresses });
+  await Promise.all([leader.add("a"), leader.add("b"), leader.read()]);
+  const options = { ...cluster.platform(), clusterName: "", timeoutMs: 1_000, signal: new AbortController().signal };
+  const member = await askStatus(cluster.address("n1"), options);
+  const outsider = await askStatus(cluster.address("n2"), options);
+  assertEquals([member.state, member.calls, outsider.state, outsider.calls], ["running", 3, "waiting", 0]);
+});
+
 test("of several waiting snapshots, only the newest is read", { size: 1 }, async ({ cluster, leader }) => {
   const entries = await Promise.all(["a", "b", "c"].map((line) => leader.add(line)));
   let cancelled = 0;
@@ -205,6 +237,62 @@ test("a stalled snapshot does not keep the node from closing", { size: 1 }, asyn
   assertEquals(await (await restart(cluster, "n1")).read(), ["a"]);
 });
 
+test("a stalled stream is cancelled when the node closes", { size: 1 }, async ({ leader }) => {
+  const { index } = await leader.add("a");
+  const stalled = Promise.withResolvers();
+  let isCancelled = false;
+  const stream = new ReadableStream({ pull: stalled.resolve, cancel: () => isCancelled = true }, { highWaterMark: 0 });
+  const reason = reasonOf(leader.raft.snapshot(index, stream));
+  await stalled.promise;
+  await leader.raft.close();
+  assertEquals([await reason, isCancelled], ["stopped", true]);
+});
+
+Deno.test("RaftServer: streams are saved, and one that fails before it is read does not end the process", async () => {
+  const options = aloneInMemory();
+  const unopenable = () => new Readable({ construct: (done) => done(new Error("no such file")) });
+  for (const Stream of [Readable, ReadableStream]) {
+    const { raft, add } = await startJournal(options);
+    const { index } = await add("a");
+    const needless = unopenable();
+    const closed = new Promise((resolve) => needless.on("close", resolve));
+    await raft.snapshot(0, needless);
+    await closed;
+    await assertRejects(() => raft.snapshot(index, unopenable()), Error, "no such file");
+    const bytes = encode([Stream.name]);
+    await raft.snapshot(index, Stream.from([bytes.subarray(0, 3), bytes.subarray(3)]));
+    await raft.close();
+    await using restarted = await startJournal(options);
+    assertEquals(restarted.lines, [Stream.name]);
+  }
+});
+
+Deno.test("RaftServer: a snapshot that restore has not read to its end is deleted in its turn", async () => {
+  const options = { ...aloneInMemory(), restore: (chunks) => chunks[Symbol.asyncIterator]().next() };
+  for (let run = 0; run < 2; run++) {
+    await using journal = await startJournal(options);
+    for (const line of ["a", "b", "c"]) await journal.raft.snapshot((await journal.add(line)).index, encode([]));
+  }
+  const names = await options.platform.fileSystem(dataDir).list();
+  assertEquals(names.filter((name) => name.endsWith(".snap")).length, 2);
+});
+
+test("bytes may come from another realm", { size: 1 }, async ({ cluster, leader }) => {
+  const foreign = (value) => runInNewContext("Uint8Array").from(encode(value));
+  await leader.raft.snapshot((await leader.raft.propose(foreign("a"))).index, foreign(["a"]));
+  await leader.raft.snapshot((await leader.raft.propose(foreign("b"))).index, [foreign(["a", "b"])]);
+  await assertRejects(() => leader.raft.propose(new Uint16Array(1)), TypeError, "give a Uint8Array");
+  assertEquals((await restart(cluster, "n1")).lines, ["a", "b"]);
+});
+
+test("the size limit also holds for the proposals of its node", { maxCommandBytes: 5 }, async ({ leader }) => {
+  const propose = (line) => new Promise((resolve) => leader.raft.node.propose(encode(line), resolve));
+  assertEquals(await propose("abcd"), { kind: "refused", reason: "tooLarge", leader: leader.raft.id });
+  await propose("abc");
+  await leader.add("z");
+  assertEquals(leader.lines, ["abc", "z"]);
+});
+
 test("a missing or failing restore is reported, and loses nothing", {}, async ({ cluster, leader, other }) => {
   await lose(cluster, other);
   await leader.raft.snapshot((await leader.add("a")).index, encode(["a"]));
@@ -218,9 +306,13 @@ test("a missing or failing restore is reported, and loses nothing", {}, async ({
   assertEquals(await (await restart(cluster, other)).read(), ["a"]);
 });
 
-const badApplies = { "threw": () => JSON.parse("{"), "returned a promise": () => Promise.resolve() };
-for (const [problem, apply] of Object.entries(badApplies)) {
-  test(`an apply that ${problem} stops the node, and loses nothing`, { size: 1 }, async ({ cluster }) => {
+const badApplies = [
+  ["a throwing apply", "threw", () => JSON.parse("{")],
+  ["an async apply", "returned a promise", () => Promise.resolve()],
+  ["an async apply of another realm", "returned a promise", runInNewContext("async () => {}")],
+];
+for (const [name, problem, apply] of badApplies) {
+  test(`${name} stops the node, and loses nothing`, { size: 1 }, async ({ cluster }) => {
     const events = [];
     const broken = await restart(cluster, "n1", { apply, onEvent: (event) => events.push(event) });
     const { cause } = await assertRejects(() => broken.add("a"), UnknownOutcomeError);
@@ -244,8 +336,7 @@ test("a Clerk learns that the node is not a store", { size: 1 }, async ({ cluste
 });
 
 Deno.test("RaftServer: apply can use the server, because start resolves first", async () => {
-  const listen = "127.0.0.1:1";
-  const options = { id: "n1", listen, peers: { n1: listen }, dataDir, platform: new MemoryPlatform() };
+  const options = aloneInMemory();
   const seen = [];
   for (let run = 0; run < 2; run++) {
     await using raft = await RaftServer.start({ ...options, apply: () => seen.push(raft.address) });
@@ -253,6 +344,18 @@ Deno.test("RaftServer: apply can use the server, because start resolves first", 
   }
   assertEquals(seen, [listen, listen, listen]);
 });
+
+for (const [Layer, own] of [[RaftServer, { apply() {} }], [ReplicatedStateMachine, { machine: { apply() {} } }]]) {
+  Deno.test(`${Layer.name}: onStatus can use the server, also after a restart`, async () => {
+    const options = { ...aloneInMemory(), ...own };
+    for (let run = 0; run < 2; run++) {
+      const { promise, resolve, reject } = Promise.withResolvers();
+      const onStatus = () => server.leader !== null && resolve(server.leader);
+      await using server = await Layer.start({ ...options, onStatus, onStopped: reject });
+      assertEquals(await promise, server.id);
+    }
+  });
+}
 
 Deno.test("RaftServer: under crashes and partitions, all nodes apply one log, and reads see every acknowledged command", async () => {
   for (let seed = 1; seed <= scaled(10); seed++) {

@@ -1,7 +1,17 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { type ServiceStatus, statusFromCbor, statusToCbor } from "../../../raft/embed/status.ts";
+import { MemoryPlatform } from "../../../mod.ts";
+import { servePort } from "../../../raft/embed/open.ts";
+import {
+  askStatus,
+  type ServiceStatus,
+  statusFromCbor,
+  statusRequest,
+  statusToCbor,
+} from "../../../raft/embed/status.ts";
+import { doneToCbor } from "../../../raft/wire/reply.ts";
+import { readAnyBody } from "../../../raft/wire/rpc.ts";
 
 const status: ServiceStatus = {
   id: "n1",
@@ -60,4 +70,21 @@ Deno.test("status: a value of the wrong shape is rejected", () => {
   for (const name of Object.keys(members).filter((name) => !["leader", "figures"].includes(name))) {
     assertThrows(() => statusFromCbor({ ...members, [name]: [true] }), ShapeError, "must be", name);
   }
+});
+
+Deno.test("status: is requested after the barrier, if there is one", async () => {
+  const platform = new MemoryPlatform();
+  const requests: CborValue[] = [];
+  using port = await servePort({ id: "n1", listen: "127.0.0.1:1", platform, clusterName: "balsa", clusterId: "q7w2" }, {
+    readRequest: readAnyBody,
+    onRequest(request, respond) {
+      requests.push(request);
+      respond(doneToCbor(statusToCbor(status)));
+    },
+  });
+  const { network, clock } = platform;
+  const options = { network, clock, clusterName: "", timeoutMs: 60_000, signal: new AbortController().signal };
+  await askStatus(port.address, options);
+  await askStatus(port.address, { ...options, barrier: ["barrier"] });
+  assertEquals(requests, [statusRequest, ["barrier"], statusRequest]);
 });
