@@ -5,6 +5,8 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { KvServer } from "../../mod.ts";
+import { buildPackage } from "../../tools/npm.ts";
 import { buildRelease } from "../../tools/release.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { serveJsr } from "./jsr.ts";
@@ -263,4 +265,36 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   await test.step("the release includes the site", async () => {
     assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1 id="balsa">Balsa/);
   });
+});
+
+// These versions of Node replace the launcher's process with Deno, which inherits the state of its pipes.
+Deno.test("installation: the npm command loses nothing in full or empty pipes", async (test) => {
+  const listen = `127.0.0.1:${freePorts(1)[0]}`;
+  await using folder = await Folder.create({ BALSA_SERVERS: listen });
+  await buildPackage(`${folder.path}/balsa.tgz`);
+  await folder.write("package.json", "{}");
+  await folder.do("npm install --no-audit --no-fund ./balsa.tgz");
+  const dataDir = `${folder.path}/data`;
+  await using _server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, onEvent() {} });
+
+  for (const version of ["22", "24"]) {
+    await test.step(`Node ${version}`, async () => {
+      const entries = Array.from({ length: 500 }, (_, at) => ({ key: `k${100 + at}`, value: version.repeat(1000) }));
+      await folder.write("keys", entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
+      // Tiny blocks keep the pipe before `slowly` full, and the one after it empty.
+      await folder.write(
+        "pipes.sh",
+        `node=$(npx --yes --package=node@${version} -- node -p process.execPath)
+        export PATH="$(dirname "$node"):$PATH" ${ownCache}
+        [[ $(node -p 'process.version + " " + typeof process.execve') == v${version}.*function ]]
+        slowly() { dd bs=16 2>/dev/null; }
+        balsa=node_modules/.bin/balsa
+        cat keys | $balsa import
+        $balsa export | slowly | cmp - keys
+        npx --no balsa snapshot save - | slowly | $balsa snapshot export - | slowly | cmp - keys
+        slowly < keys | $balsa lock pipes -- cat | cmp - keys`,
+      );
+      await folder.do("bash -ex -o pipefail pipes.sh");
+    });
+  }
 });
