@@ -1,6 +1,14 @@
 import { assert, assertEquals } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
-import { atomicWrite, atomicWriteOutput, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
+import {
+  atomicWrite,
+  atomicWriteOutput,
+  encodings,
+  snapshotRead,
+  snapshotReadOutput,
+  watch,
+  watchOutput,
+} from "../../../kv/state/open_kv/messages.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 import { bytesOf, LocalTable, mutation, write } from "./store.ts";
 
@@ -96,4 +104,21 @@ Deno.test("KV Connect over HTTP: every path works, and the second one causes the
 Deno.test("KV Connect: a versionstamp beyond the range of versions becomes a check that fails", () => {
   const { checks } = atomicWrite.decode(atomicWrite.encode(write([], [{ key: "a", version: 2 ** 60 }])));
   assertEquals(checks, [{ key: "a", version: -1 }]);
+});
+
+Deno.test("KV Connect over HTTP: reads and watches label V8's format 16 as 15, and alter nothing else", async () => {
+  const handle = connectHandler(new LocalTable());
+  const cases = [[encodings.v8, 16, 15], [encodings.v8, 17, 17], [encodings.bytes, 16, 16]] as const;
+  for (const [encoding, written, expected] of cases) {
+    const data = Uint8Array.of(0xff, written, 0x54);
+    await handle(post("/v3/atomic_write", atomicWrite.encode(write([mutation("set", "a", { encoding, data })]))));
+    const ranges = [{ start: "a", end: "b", limit: 1, reverse: false }];
+    const read = await handle(post("/v3/snapshot_read", snapshotRead.encode({ ranges })));
+    assertEquals(snapshotReadOutput.decode(await read.bytes()).ranges[0]?.values[0]?.value, data.with(1, expected));
+    const watching = await handle(post("/v3/watch", watch.encode({ keys: [{ key: "a" }] })));
+    const reader = watching.body!.getReader();
+    const { value: frame } = await reader.read();
+    await reader.cancel();
+    assertEquals(watchOutput.decode(frame!.subarray(4)).keys[0]?.entry?.value, data.with(1, expected));
+  }
 });
