@@ -3,4 +3,4 @@
  *
  * @module
  */
-export { CompressionError, decompressed } from "./input/compression.ts";
+export { CompressionError, compressionOf, decompressed } from "./input/compression.ts";

@@ -1,4 +1,3 @@
-// deno-lint-ignore-file no-control-regex
 /**
  * Recognizes compressed input by its first bytes. gzip and zstd are decompressed. Archives, and formats for which the
  * runtime has no decompressor, are refused by name, because mapping them as text would give a wrong result without
@@ -9,26 +8,11 @@
 import { Readable } from "node:stream";
 import * as zlib from "node:zlib";
 import { inputBlockBytes } from "../limits.ts";
+import { archiveFormatOf, archiveSignatureBytes } from "../../raft/encoding/archive_formats.ts";
 import { crc32 } from "../../raft/encoding/checksums.ts";
 
-/** The magic bytes of each format, as Latin-1. Where they are printable, the pattern is long enough to exclude text. */
-const signatures = {
-  gzip: /^\x1f\x8b/,
-  zstd: /^(?:\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18)/,
-  bzip2: /^BZh[1-9](?:1AY&SY|\x17rE8P\x90)/,
-  xz: /^\xfd7zXZ\0/,
-  zip: /^PK(?:\x03\x04|\x05\x06|\x07\x08)/,
-  "7z": /^7z\xbc\xaf\x27\x1c/,
-  lz4: /^\x04\x22\x4d\x18/,
-  lzip: /^LZIP\x01/,
-  rar: /^Rar!\x1a\x07/,
-  ".Z": /^\x1f\x9d/,
-  // The oldest tar format has no magic, so the field of its checksum stands in.
-  tar: /^(?:.{257}ustar(?: {2})?\0|.{148}[ 0-7]{6}\0 )/s,
-};
-
 /** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */
-export const signatureBytes = 265;
+export const signatureBytes = archiveSignatureBytes;
 
 /** The file is damaged, or in a format that cannot be unpacked. The message says which, and what to do. */
 export class CompressionError extends Error {}
@@ -36,15 +20,9 @@ export class CompressionError extends Error {}
 /** The blocks of a file or a pipe. None is empty. */
 type Blocks = IterableIterator<Uint8Array> | AsyncIterableIterator<Uint8Array>;
 
-/** Names the archive or compression format of a file that begins with `start`; null for any other file. */
-function formatOf(start: Uint8Array): string | null {
-  const text = String.fromCharCode(...start.subarray(0, signatureBytes));
-  return Object.entries(signatures).find(([, pattern]) => pattern.test(text))?.[0] ?? null;
-}
-
 /** Returns the compression of a file that begins with `start`; null for text. Throws for an unsupported format. */
 export function compressionOf(start: Uint8Array): "gzip" | "zstd" | null {
-  const format = formatOf(start);
+  const format = archiveFormatOf(start);
   if (format === null || format === "gzip" || (format === "zstd" && "createZstdDecompress" in zlib)) return format;
   throw new CompressionError(
     `it is a ${format} file, which this runtime cannot unpack; pass its contents, as text or with gzip`,
@@ -65,7 +43,7 @@ export async function* decompressed(first: Uint8Array, rest: Blocks): AsyncGener
   const source = new CompressedBytes(first, rest);
   let isFirst = true;
   for await (const block of contentOf(format, source)) {
-    const inner = isFirst ? formatOf(block) : null;
+    const inner = isFirst ? archiveFormatOf(block) : null;
     if (inner !== null) {
       throw new CompressionError(`it is a ${inner} file within a ${format} file; unpack it, and pass its contents`);
     }
@@ -80,6 +58,7 @@ async function* contentOf(format: "gzip" | "zstd", source: CompressedBytes): Asy
     if (format === "gzip") { while (await source.beginsMember()) yield* inflated(source); }
     else while (!await source.isAtEnd()) yield* zstdFrameContent(source);
   } catch (error) {
+    if (error instanceof CompressionError) throw error;
     const reason = error instanceof Error ? error.message : String(error);
     throw new CompressionError(`it is a damaged ${format} file (${reason}); replace it with an intact copy`, {
       cause: error,
@@ -229,6 +208,8 @@ async function feed(inflate: zlib.InflateRaw, source: CompressedBytes): Promise<
 // frame itself.
 
 const zstdMagic = 0xfd2fb528;
+/** The largest window that the decompressor accepts. `zstd --long` can write valid frames with a larger one. */
+const maxZstdWindowBytes = 128 * 1024 * 1024;
 
 function littleEndian(bytes: Uint8Array): number {
   return bytes.reduceRight((sum, byte) => 256 * sum + byte, 0);
@@ -246,6 +227,16 @@ export function zstdContentBytes(start: Uint8Array): number {
   if (littleEndian(start.subarray(0, 4)) !== zstdMagic) return 0;
   const { otherBytes, sizeBytes } = zstdHeaderOf(start[4] ?? 0);
   return littleEndian(start.subarray(5 + otherBytes, 5 + otherBytes + sizeBytes));
+}
+
+/** Returns the window size of a frame, given its header with the magic bytes (RFC 8878, section 3.1.1.1.2). */
+function zstdWindowBytes(header: Uint8Array): number {
+  const [descriptor = 0, window = 0] = header.subarray(4);
+  const isSingleSegment = (descriptor & 0x20) !== 0;
+  if (isSingleSegment) return zstdContentBytes(header);
+  const exponent = window >> 3;
+  const mantissa = window & 7;
+  return 2 ** (10 + exponent) * (1 + mantissa / 8);
 }
 
 /** Consumes one frame, and yields its decompressed content. */
@@ -266,7 +257,11 @@ async function* zstdFrameContent(source: CompressedBytes): AsyncGenerator<Uint8A
 async function* zstdFrameBytes(magic: Uint8Array, source: CompressedBytes): AsyncGenerator<Uint8Array> {
   const [descriptor = 0] = await source.take(1);
   const { otherBytes, sizeBytes } = zstdHeaderOf(descriptor);
-  yield Uint8Array.of(...magic, descriptor, ...await source.take(otherBytes + sizeBytes));
+  const frameHeader = Uint8Array.of(...magic, descriptor, ...await source.take(otherBytes + sizeBytes));
+  if (zstdWindowBytes(frameHeader) > maxZstdWindowBytes) {
+    throw new CompressionError("it is compressed with a window over 128 MiB; unpack it first, with zstd -d --long=31");
+  }
+  yield frameHeader;
   for (let isLast = false; !isLast;) {
     const header = await source.take(3);
     const bits = littleEndian(header);

@@ -32,6 +32,7 @@ import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/pro
 import { simpleConfiguration } from "../core/configuration.ts";
 import { type EntryId, nameOf } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
+import { archiveFormatOf, archiveSignatureBytes } from "../encoding/archive_formats.ts";
 import { CborError, type CborValue, decodeCbor } from "../encoding/cbor.ts";
 import { CborWriter } from "../encoding/cbor_writer.ts";
 import { ShapeError } from "../encoding/fields.ts";
@@ -216,9 +217,11 @@ export async function backupIn(source: Source, name: string): Promise<Backup> {
   try {
     const stats = await (typeof source === "string" ? stat(source) : source.stat());
     if (stats.isDirectory()) throw fail("it is a directory; give one of the backups in it");
+    const isStream = stats.isFIFO() || stats.isSocket();
+    if (isStream) throw fail("it is a pipe; give a file, or pipe the backup into balsa snapshot with - as the file");
     const { size } = stats;
     const { head, headEnd } = await readHead(source);
-    if (head === null) throw fail("it is not a Balsa backup; create one with: balsa snapshot save FILE");
+    if (head === null) throw fail(await whyNoBackup(source));
     const [found, version, clusterName, clusterId] = head;
     if (found !== magic || typeof clusterName !== "string" || typeof clusterId !== "string") throw fail(damaged);
     if (version !== formatVersion) {
@@ -238,6 +241,14 @@ export async function backupIn(source: Source, name: string): Promise<Backup> {
     if (error instanceof BackupError) throw error;
     throw fail(error instanceof SnapshotFormatError ? `${damaged} (${error.message})` : messageOf(error), error);
   }
+}
+
+/** Says what to do with a file that does not begin like a backup. */
+async function whyNoBackup(source: Source): Promise<string> {
+  const [start = new Uint8Array()] = await Array.fromAsync(read(source, 0, archiveSignatureBytes));
+  const format = archiveFormatOf(start);
+  if (format === null) return "it is not a Balsa backup; create one with: balsa snapshot save FILE";
+  return `it is compressed or archived (${format}); unpack it first`;
 }
 
 /**

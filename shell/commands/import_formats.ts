@@ -23,7 +23,7 @@ import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
 import { decodeHex, encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
 import type { SnapshotEntry } from "../../mod.ts";
 import { maxKeyBytes, maxKeyTtlMs, type OpenKvEntry } from "../../kv/internal.ts";
-import { CompressionError, decompressed } from "../../mapreduce/internal.ts";
+import { CompressionError, compressionOf, decompressed } from "../../mapreduce/internal.ts";
 import { quote, truncate } from "../../raft/internal.ts";
 import { CommandFailed, didYouMean } from "../common/failure.ts";
 
@@ -39,24 +39,77 @@ const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
   [/^PK\p{Cc}{2}/u, "it is a ZIP file, probably a spreadsheet; save it as CSV"],
 ];
 
-/** Yields a file's bytes, decompressed. Throws {@link CommandFailed} for a damaged file or a known binary format. */
-export async function* textBytes(stream: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+/**
+ * Yields a file's bytes, decompressed. Throws {@link CommandFailed} for a damaged file or a known binary format.
+ * `onCompressed` is called before the first bytes of a compressed file.
+ */
+export async function* textBytes(
+  stream: ReadableStream<Uint8Array>,
+  onCompressed: () => void = () => {},
+): AsyncGenerator<Uint8Array> {
   const blocks = stream[Symbol.asyncIterator]();
   const first = await blocks.next();
   if (first.done) return;
-  const start = String.fromCharCode(...first.value.subarray(0, 20));
-  const known = binaryFormats.find(([pattern]) => pattern.test(start));
-  if (known !== undefined) throw new CommandFailed(`Cannot import this file: ${known[1]}`);
+  refuseBinary(first.value, "Cannot import this file");
   try {
-    const isComplete = yield* decompressed(first.value, blocks);
-    if (!isComplete) {
-      throw new CommandFailed(
-        "Cannot import the rest of this file: other bytes follow its gzip data; replace it with an intact copy",
-      );
+    if (compressionOf(first.value) !== null) onCompressed();
+    let isFirst = true;
+    for await (const block of wholeContent(first.value, blocks)) {
+      if (isFirst) refuseBinary(block, "Cannot import this compressed file; unpack it first");
+      isFirst = false;
+      yield block;
     }
   } catch (error) {
-    throw error instanceof CompressionError ? new CommandFailed(`Cannot import this file: ${error.message}`) : error;
+    throw importFailure(error);
   }
+}
+
+async function* wholeContent(first: Uint8Array, rest: AsyncIterableIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const isComplete = yield* decompressed(first, rest);
+  if (isComplete) return;
+  throw new CommandFailed(
+    "Cannot import the rest of this file: other bytes follow its gzip data; replace it with an intact copy",
+  );
+}
+
+/**
+ * Throws {@link CommandFailed} if a regular file is compressed and damaged. This takes a pass of its own, because a
+ * checksum follows the values that it protects. Restores the file's position.
+ */
+export async function verifyChecksums(file: Deno.FsFile): Promise<void> {
+  const position = await file.seek(0, Deno.SeekMode.Current);
+  const blocks = blocksOf(file);
+  try {
+    const first = await blocks.next();
+    if (first.done) return;
+    refuseBinary(first.value, "Cannot import this file");
+    if (compressionOf(first.value) === null) return;
+    for await (const _ of decompressed(first.value, blocks));
+  } catch (error) {
+    throw importFailure(error);
+  } finally {
+    await file.seek(position, Deno.SeekMode.Start);
+  }
+}
+
+/** Unlike `file.readable`, this leaves the file open. */
+async function* blocksOf(file: Deno.FsFile): AsyncGenerator<Uint8Array> {
+  while (true) {
+    const block = new Uint8Array(64 * 1024);
+    const length = await file.read(block);
+    if (length === null) return;
+    yield block.subarray(0, length);
+  }
+}
+
+function refuseBinary(firstBlock: Uint8Array, attempt: string): void {
+  const start = String.fromCharCode(...firstBlock.subarray(0, 20));
+  const known = binaryFormats.find(([pattern]) => pattern.test(start));
+  if (known !== undefined) throw new CommandFailed(`${attempt}: ${known[1]}`);
+}
+
+function importFailure(error: unknown): unknown {
+  return error instanceof CompressionError ? new CommandFailed(`Cannot import this file: ${error.message}`) : error;
 }
 
 /** A key to import. It has `ttlMs` if it expires. */

@@ -59,6 +59,12 @@ for (const isSharded of [false, true]) {
       await expect(`${save} | head -c 1`, 1, /^balsa: Cannot write the backup to standard output: .*incomplete\n$/);
       if (!isSharded) assertEquals(await expect(`${save} --cluster other`, 1, /Cannot save the backup: /), "");
       assertMatch(await expect(`gunzip < $D/backup.gz | ${snapshot} verify -`, 0, /^$/), /is intact: .* 500 keys/);
+      await expect(`${snapshot} verify $D/backup.gz`, 1, /\(gzip\); unpack it first/);
+      await expect(`${snapshot} verify <(:)`, 1, /it is a pipe; .* with - as the file/);
+      const keys = `printf 'key,value\\ncolor,blue\\n' | gzip`;
+      const importing = `${snapshot.replace("snapshot", "import")} --servers ${old}`;
+      await expect(`${keys} | ${importing}`, 0, /1 key imported\n$/);
+      await expect(`${keys} | head -c -1 | ${importing}`, 1, /values may be wrong/);
 
       const target = isSharded
         ? `--servers ${restored} --group 1=${group}`

@@ -36,3 +36,19 @@ Deno.test("import fails if anything but zeros follows the gzip data", async () =
     }
   }
 });
+
+Deno.test("import advises unpacking a compressed backup, and a zstd file whose window is too large", async () => {
+  const read = (bytes: Uint8Array) => new Response(ReadableStream.from(textBytes(ReadableStream.from([bytes])))).text();
+  const frame = (windowLog: number) => Uint8Array.of(0x28, 0xb5, 0x2f, 0xfd, 0, (windowLog - 10) << 3, 9, 0, 0, 65);
+  assertEquals(await read(frame(27)), "A");
+  await assertRejects(
+    () => read(frame(28)),
+    CommandFailed,
+    "file: it is compressed with a window over 128 MiB; unpack",
+  );
+  await assertRejects(
+    () => read(gzipSync("\0\0\0\0\0lbalsa-backup")),
+    CommandFailed,
+    "unpack it first: it is a backup",
+  );
+});

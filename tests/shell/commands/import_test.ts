@@ -1,5 +1,6 @@
 /** Tests the file formats that import accepts, and the input that it rejects. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
 import { keyLine } from "../../../shell/commands/import_formats.ts";
@@ -340,5 +341,14 @@ Deno.test("import: rejects a TTL that is not a positive integer", async () => {
     const { code, notes, keys } = await imported(`{"key":"a","value":"1","ttlMs":${ttlMs}}`);
     assertEquals([code, keys], [1, []]);
     assertStringIncludes(notes, `"ttlMs" is ${ttlMs}; use an integer from 1 to`);
+  }
+});
+
+Deno.test("import: writes nothing from a compressed file with a wrong checksum", async () => {
+  const text = `key,value\n${Array.from({ length: 40 }, (_, at) => `k${at},${"x".repeat(50_000)}\n`).join("")}`;
+  for (const bytes of [gzipSync(text), zstdCompressSync(text, { params: { [constants.ZSTD_c_checksumFlag]: 1 } })]) {
+    const { code, notes, keys } = await imported(bytes.with(-1, bytes.at(-1)! ^ 1));
+    assertEquals([code, keys.length], [1, 0]);
+    assertStringIncludes(notes, "it is a damaged");
   }
 });
