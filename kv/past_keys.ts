@@ -31,7 +31,8 @@ export interface PastKeys {
 
 /** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, damaged, or not a store's. */
 export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise<PastKeys> {
-  const { machine, ...points } = await replayDataDirectory(new RealFileSystem(directory), limit, (clusterName) => {
+  const fileSystem = new RealFileSystem(directory, { readOnly: true });
+  const { machine, ...points } = await replayDataDirectory(fileSystem, limit, (clusterName) => {
     const group = groupOfCluster(clusterName);
     return group === null ? new Sessions(new KvMachine()) : new ShardGroupMachine(group);
   });

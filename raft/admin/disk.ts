@@ -39,13 +39,19 @@ export const realDisk: DiskPlatform = {
   fileSystem: (directory) => new RealFileSystem(directory, { keepsOwner: true }),
 };
 
+/** The local machine, for tools that must also work on a read-only mount. */
+const readOnlyDisk: DiskPlatform = {
+  ...realDisk,
+  fileSystem: (directory) => new RealFileSystem(directory, { readOnly: true }),
+};
+
 /**
  * Reads all files of a directory and verifies all checksums. Modifies no file. Rejects if a node has the directory
  * open. `platform` defaults to the local machine.
  */
 export function inspectDataDirectory(
   directory: string,
-  platform: Pick<Platform, "fileSystem"> = realDisk,
+  platform: Pick<Platform, "fileSystem"> = readOnlyDisk,
 ): Promise<DirectoryReport> {
   return examineDirectory(platform.fileSystem(directory));
 }
@@ -165,7 +171,7 @@ export async function recoverDataDirectory(
  */
 export async function findForeignCommands(
   directory: string,
-  platform: DiskPlatform = realDisk,
+  platform: DiskPlatform = readOnlyDisk,
 ): Promise<{ readonly owner: string; readonly indexes: readonly number[] } | null> {
   const fileSystem = platform.fileSystem(directory);
   const meta = await metaOf(fileSystem, "read");

@@ -228,14 +228,20 @@ export class RealFileSystem implements FileSystem {
   readonly directory: string;
   readonly #latency = new SyncLatency();
   readonly #keepsOwner: boolean;
+  readonly #readOnly: boolean;
 
   /**
    * `directory` does not have to exist yet. With `keepsOwner`, what root creates is given to the directory's user, so
-   * that a node can open it after an offline command under `sudo`.
+   * that a node can open it after an offline command under `sudo`. With `readOnly`, opening an existing file and locking
+   * the directory need no write access.
    */
-  constructor(directory: string, { keepsOwner = false }: { readonly keepsOwner?: boolean } = {}) {
+  constructor(
+    directory: string,
+    { keepsOwner = false, readOnly = false }: { readonly keepsOwner?: boolean; readonly readOnly?: boolean } = {},
+  ) {
     this.directory = directory;
     this.#keepsOwner = keepsOwner;
+    this.#readOnly = readOnly;
   }
 
   /** Creates the directory (mode 0700), and opens its lock file to check that it can be written. */
@@ -260,7 +266,11 @@ export class RealFileSystem implements FileSystem {
   /** Locks the directory until the lock is disposed of or the process exits. */
   async lock(): Promise<DirectoryLock> {
     const path = this.#path(lockFileName);
-    const lock = await lockFile(path, `${process.pid}\n`);
+    // A reader also records its process id if it can, so that a node that finds the lock held names the right process.
+    const lock = await lockFile(path, `${process.pid}\n`).catch((error) => {
+      if (!this.#readOnly) throw error;
+      return lockWithoutWriting(path);
+    });
     if (lock !== null) return lock;
     throw new StorageError(
       "locked",
@@ -277,9 +287,10 @@ export class RealFileSystem implements FileSystem {
     return entries.filter((entry) => entry.isFile()).map(({ name }) => name).sort();
   }
 
-  /** Opens a file for reading and writing. */
+  /** Opens a file for reading, and for writing unless `readOnly` is set. */
   async open(name: string, options: FileOptions = {}): Promise<StorageFile> {
-    const flags = options.create === true ? "wx+" : "r+";
+    const access = this.#readOnly ? "r" : "r+";
+    const flags = options.create === true ? "wx+" : access;
     const file = await promisify<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
     try {
       if (options.create === true) this.#inheritOwner(this.#path(name));
@@ -456,7 +467,8 @@ const windowsExclusive = 0x1000_0000;
 
 /**
  * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The
- * operating system releases the lock when the process exits.
+ * operating system releases the lock when the process exits. If `text` is null, the file is opened only for reading,
+ * and the lock may be shared with other readers, because NFS grants an exclusive lock only to a writer.
  *
  * Deno, Node and Bun use different means, but all acquire the same lock, so each respects the locks of the others:
  *
@@ -466,46 +478,62 @@ const windowsExclusive = 0x1000_0000;
  *   open file, which the command shares with this process. So this process still holds the lock after the command has
  *   exited.
  */
-export async function lockFile(path: string, text: string): Promise<DirectoryLock | null> {
+export async function lockFile(path: string, text: string | null): Promise<DirectoryLock | null> {
   return typeof Deno === "undefined" ? await lockByOpening(path, text) : await lockOnDeno(path, text);
 }
 
-async function lockOnDeno(path: string, text: string): Promise<DirectoryLock | null> {
-  const file = await Deno.open(path, { read: true, write: true }).catch((error) => {
+function lockWithoutWriting(path: string): Promise<DirectoryLock | null> {
+  return lockFile(path, null).catch((error) => {
+    const next = "Run as the node's user, or use a copy of the directory on a local disk.";
+    throw new StorageError("io", `Cannot lock ${path}: ${reasonOf(error)}. ${next}`, error);
+  });
+}
+
+async function lockOnDeno(path: string, text: string | null): Promise<DirectoryLock | null> {
+  const file = await Deno.open(path, { read: true, write: text !== null }).catch((error) => {
     // On Windows, Node and Bun lock the file by opening it.
     if (isHeld(error)) return null;
     throw error;
   });
   if (file === null) return null;
-  if (!await file.tryLock(true)) {
+  try {
+    if (!await file.tryLock(text !== null)) {
+      file.close();
+      return null;
+    }
+    if (text !== null) {
+      await file.truncate(0);
+      await file.write(new TextEncoder().encode(text));
+    }
+  } catch (error) {
     file.close();
-    return null;
+    throw error;
   }
-  await file.truncate(0);
-  await file.write(new TextEncoder().encode(text));
   return heldUntilDisposed(() => {
     using closing = file;
     if (subprocessesShareLocks) closing.unlockSync();
   });
 }
 
-async function lockByOpening(path: string, text: string): Promise<DirectoryLock | null> {
-  const { O_RDWR } = fs.constants;
+async function lockByOpening(path: string, text: string | null): Promise<DirectoryLock | null> {
+  const access = text === null ? fs.constants.O_RDONLY : fs.constants.O_RDWR;
   const exclusive = { darwin: macExclusive, win32: windowsExclusive }[process.platform as string] ?? 0;
   let file: number;
   try {
-    file = fs.openSync(path, O_RDWR | exclusive);
+    file = fs.openSync(path, access | exclusive);
   } catch (error) {
     if (isHeld(error)) return null;
     throw error;
   }
   try {
-    if (exclusive === 0 && !await flock(file)) {
+    if (exclusive === 0 && !await flock(file, text === null ? "-s" : "-x")) {
       fs.closeSync(file);
       return null;
     }
-    fs.ftruncateSync(file);
-    fs.writeSync(file, text, 0);
+    if (text !== null) {
+      fs.ftruncateSync(file);
+      fs.writeSync(file, text, 0);
+    }
   } catch (error) {
     fs.closeSync(file);
     throw error;
@@ -514,9 +542,9 @@ async function lockByOpening(path: string, text: string): Promise<DirectoryLock 
 }
 
 /** Locks an open file with the `flock` command. Returns false if the file is already locked. */
-function flock(file: number): Promise<boolean> {
+function flock(file: number, mode: "-s" | "-x"): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const command = spawn("flock", ["-n", "0"], { stdio: [file, "ignore", "ignore"] });
+    const command = spawn("flock", [mode, "-n", "0"], { stdio: [file, "ignore", "ignore"] });
     command.once("error", (error) => {
       reject(new Error("cannot run the command `flock` to acquire the lock; install util-linux", { cause: error }));
     });

@@ -34,6 +34,8 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
   const limit = before === null ? { index: Infinity } : readLimit(before);
   const { reached, oldest, newest, entries } = await pastKeysIn(directory, limit).catch((error) => {
     if (error instanceof StorageError || !(error instanceof Error)) throw error;
+    const isSystemError = "errno" in error;
+    if (isSystemError) throw new CommandFailed(`Cannot read ${directory}: ${error.message}`);
     throw new CommandFailed(
       `Cannot print the keys of ${directory}: its state is not that of a key/value store (${error.message})`,
     );

@@ -4,6 +4,7 @@ import { type Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "
 import { replicate } from "../../../mod.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { freeAddress } from "../../support/free_ports.ts";
+import { balsa } from "../../support/machines.ts";
 import { until } from "../../support/until.ts";
 import { RecordedOutput } from "../fakes.ts";
 
@@ -125,4 +126,23 @@ Deno.test("disk export: refuses a program's directory, and a point that could be
     ) {
       assertEquals((await exported(directory, "--before", point)).exitCode, 2, point);
     }
+  }));
+
+Deno.test("disk verify, inspect and export need no write access, and still respect a node's lock", () =>
+  inDirectory(async (directory) => {
+    // Unlike file modes, Deno's permissions also restrict root.
+    const run = async (command: string): Promise<string> => {
+      const args = [...balsa.toSpliced(1, 0, `--deny-write=${directory}`), "disk", command, directory];
+      const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), { args }).output();
+      return `${code} ${new TextDecoder().decode(code === 0 ? stdout : stderr)}`;
+    };
+    {
+      await using server = await KvServer.start(node(directory));
+      await using clerk = server.clerk();
+      await clerk.put("color", "blue");
+      assertMatch(await run("verify"), /^1 .*held by process/);
+    }
+    assertMatch(await run("verify"), /^0 .* is sound/);
+    assertMatch(await run("inspect"), /^0 /);
+    assertEquals(await run("export"), '0 {"key":"color","value":"blue"}\n');
   }));
