@@ -67,3 +67,4 @@ export { isUnknownKind } from "./service/client/call_error.ts";
 export { RpcConnectError } from "./wire/rpc_client.ts";
 export { stalledMs } from "./embed/health.ts";
 export { realClock, sleep } from "./ports/clock.ts";
+export { FetchError } from "./service/client/view_fetch.ts";

@@ -5,6 +5,7 @@
  */
 import { statSync } from "node:fs";
 import process from "node:process";
+import { setTimeout as delay } from "node:timers/promises";
 import type { RangeEntry } from "../../mod.ts";
 import {
   type BackupContents,
@@ -24,6 +25,7 @@ import {
 import {
   type Backup,
   type BackupInfo,
+  FetchError,
   isLoopback,
   parseAddress,
   readAddress,
@@ -181,7 +183,10 @@ async function saving<Result>(
   const clear = "\r\x1b[K";
   const show = (text: string): void => void (output.isStderrTerminal && output.control(clear + text));
   const onProgress = (bytes: number): void => show(`${renderBytes(bytes)} saved …`);
-  const saveIn = (path: string, signal: AbortSignal) => run(path, { signal, onProgress }).finally(() => show(""));
+  const saveIn = (path: string, signal: AbortSignal): Promise<Result> =>
+    whenAvailable(() => run(path, { signal, onProgress }), () => show("Waiting for a server …")).finally(() =>
+      show("")
+    );
   if (file !== "-") return await interruptible(`${file} was not saved`, (signal) => saveIn(file, signal));
   const [result, backup] = await interruptible(
     "nothing was saved",
@@ -189,6 +194,29 @@ async function saving<Result>(
   );
   await writeToOutput(backup);
   return result;
+}
+
+/** How long a save waits for nodes that may be starting. It is bounded, so that a scheduled job reports an outage. */
+const availableTimeoutMs = 10_000;
+const retryMs = 500;
+
+/** Repeats `save` while no node provides the state, for up to {@link availableTimeoutMs}. */
+async function whenAvailable<Result>(save: () => Promise<Result>, onWaiting: () => void): Promise<Result> {
+  const deadlineMs = performance.now() + availableTimeoutMs;
+  while (true) {
+    try {
+      return await save();
+    } catch (error) {
+      if (!isUnavailable(error) || performance.now() >= deadlineMs) throw error;
+    }
+    onWaiting();
+    await delay(retryMs);
+  }
+}
+
+function isUnavailable(error: unknown): boolean {
+  if (error instanceof FetchError) return !error.isForbidden;
+  return error instanceof Error && isUnavailable(error.cause);
 }
 
 async function verify(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {

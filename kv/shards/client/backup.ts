@@ -143,7 +143,10 @@ async function* allShards(
     const reports = await controller.statuses(configuration);
     // An unreachable group may hold the only copy of a shard.
     const silent = waitsOf(reports, configuration).find((wait) => wait.silent !== null);
-    if (silent !== undefined) throw new BackupError(`${waitText(silent)}; see: balsa shards status`);
+    if (silent !== undefined) {
+      const cause = new FetchError(waitText(silent));
+      throw new BackupError(`${cause.message}; see: balsa shards status`, { cause });
+    }
     const sizeBefore = merged.shards.size;
     for (const { group, latest } of reports) {
       // A lost shard is in the snapshot if its transfer has not begun.
