@@ -95,7 +95,16 @@ export class TokensClient implements AsyncDisposable {
   async add(token: Token, options: ServiceCallOptions = {}): Promise<string> {
     callCheck.assert("add()", options, { token: [token, tokenKind] });
     const attempt = `Cannot add the token ${quote(token.name)}`;
-    const created = newToken(token, this.#addresses, this.#tls);
+    // A caller without type checks may omit members. A forgotten prefix must not grant access to all keys.
+    const { name, read = false, write = false, admin = false, prefix = null } = token;
+    if (token.prefix === undefined && !admin) {
+      throw new CallError(
+        "notDone",
+        "invalid",
+        `${attempt}: \`prefix\` is missing; give a string, or null for all keys`,
+      );
+    }
+    const created = newToken({ name, read, write, admin, prefix }, this.#addresses, this.#tls);
     if ("problem" in created) throw new CallError("notDone", "invalid", `${attempt}: ${created.problem}`);
     await this.#execute(attempt, created.command, options);
     return created.text;

@@ -41,3 +41,20 @@ Deno.test("TokensClient: a new token works until it is removed, and invalid argu
     await assertRejects(() => tokens.list({ signal: 1 } as never), CallError, "list()");
   });
 });
+
+Deno.test("TokensClient: omitted rights are denied, and only an admin token may omit its prefix", async () => {
+  using simulation = new Simulation({ seed: 1, guard: false });
+  const cluster = new LineCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await using first = new TokensClient(cluster.addresses, cluster.platform());
+    const token = await first.add({ name: "ops", admin: true } as never);
+    await using tokens = new TokensClient(cluster.addresses, { ...cluster.platform(), token });
+    await assertRejects(() => tokens.add({ name: "app", read: true } as never), CallError, "or null for all keys");
+    await tokens.add({ name: "app", read: true, prefix: "app/" } as never);
+    assertEquals(await tokens.list(), [
+      { name: "ops", read: false, write: false, admin: true, prefix: null },
+      { name: "app", read: true, write: false, admin: false, prefix: "app/" },
+    ]);
+  });
+});
