@@ -70,6 +70,7 @@ spec:
             - name: BALSA_ID
               valueFrom:
                 fieldRef: { fieldPath: metadata.name }
+            # If pods have IPv6 addresses, write [::] instead of 0.0.0.0, here and in BALSA_HTTP.
             - { name: BALSA_LISTEN, value: "0.0.0.0:7001" }
             - name: BALSA_PEERS
               value: >-

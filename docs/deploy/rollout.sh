@@ -1,11 +1,25 @@
 #!/bin/sh
-# Replaces the outdated pods of kubernetes.yaml, one at a time; see ../deploy.md. Usage: sh rollout.sh [NAMESPACE]
+# Replaces the outdated pods of kubernetes.yaml, one at a time; see ../deploy.md.
 # It evicts them, so the disruption budget refuses to stop a pod while another one is unready.
+# Usage: sh rollout.sh [NAMESPACE [SECONDS]]. It exits with 1 after SECONDS without progress.
 set -eu
 namespace=${1:-default}
+timeout=${2:-600}
 kube() { kubectl --namespace "$namespace" "$@"; }
 field() { kube get statefulset/balsa --output "jsonpath={$1}"; }
 
+explain() {
+  echo "Cannot finish the rollout: no progress for $waited s. Outdated pods: ${pods:-none}"
+  kube get pods --selector app=balsa || :
+  echo "Find out why a pod is unready: kubectl --namespace $namespace describe pod POD, and its logs."
+  if [ -n "$pods" ]; then
+    echo "While several pods are unready, the disruption budget refuses every eviction. If the applied file fixes them,"
+    echo "replace each pod that is both outdated and unready: kubectl --namespace $namespace delete pod POD"
+  fi
+  echo "If the file is wrong, apply a corrected one. Then run this script again."
+}
+
+waited=0
 while :; do
   kube wait statefulset/balsa --for "jsonpath={.status.observedGeneration}=$(field .metadata.generation)" >/dev/null
   revision=$(field .status.updateRevision)
@@ -16,8 +30,14 @@ while :; do
     if printf '{"apiVersion":"policy/v1","kind":"Eviction","metadata":{"name":"%s"}}' "$pod" |
       kube create --raw "/api/v1/namespaces/$namespace/pods/$pod/eviction" --filename - >/dev/null; then
       echo "Evicted $pod"
+      waited=0
       break
     fi
   done
+  if [ "$waited" -ge "$timeout" ]; then
+    explain >&2
+    exit 1
+  fi
   sleep 5
+  waited=$((waited + 5))
 done

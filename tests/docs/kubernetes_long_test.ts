@@ -80,3 +80,14 @@ testNeeding("sh")(
     assertEquals([code, new TextDecoder().decode(stdout)], [0, "Evicted balsa-2\nEvicted balsa-2\nEnded at 5\n"]);
   },
 );
+
+testNeeding("sh")("Kubernetes: rollout.sh names the next step after a time without progress", async () => {
+  const run = (standIn: string) =>
+    new Deno.Command("sh", { args: ["-c", `${standIn}\n${read("rollout.sh")}`, "sh", "default", "10"] }).output();
+  // The whole rollout takes longer than the limit, but no step does.
+  assertEquals((await run(kubectl)).code, 0);
+  const refusing = kubectl.replace('case "$step', 'case "0');
+  const { code, stdout, stderr } = await run(refusing);
+  assertEquals([code, new TextDecoder().decode(stdout)], [1, "Ended at 2\n"]);
+  assertMatch(new TextDecoder().decode(stderr), /no progress for 10 s\. Outdated pods: balsa-2\n.*delete pod POD/s);
+});
