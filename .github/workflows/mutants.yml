@@ -14,5 +14,5 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: npx --yes deno@2.9.6 task sim:mutants
