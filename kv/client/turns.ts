@@ -2,41 +2,138 @@
  * Lets one Clerk's updates of a key take turns, so that they do not invalidate each other's reads. Turns only save
  * attempts: the key version still decides which write succeeds.
  *
+ * A turn passes the key's value on to the next, so a busy key takes one round trip for each update. If calls come
+ * faster than that, the excess times out in the queue, unexecuted.
+ *
  * @module
  */
 import type { CallOptions } from "./options.ts";
 import type { SharedDeadline } from "./shared_time.ts";
+import type { ReadResult } from "../state/store.ts";
 import type { Clock } from "../../raft/ports/clock.ts";
 
-/** A first-in, first-out queue for each key. */
-export class Turns {
-  /** For each key with a queue, a promise that resolves when all of its turns have ended. */
-  readonly #tails = new Map<string, Promise<unknown>>();
+/**
+ * A call is *late* if it has used half of its timeout, and has less time left than this many updates take. Late calls
+ * go last. Otherwise, under overload, each call would get its turn just in time to send a write and miss the answer.
+ */
+const marginUpdates = 4;
 
-  /**
-   * Waits until the earlier turns have ended, the call times out, or its signal is aborted. In each case, the caller
-   * must end its turn with the returned function, which is idempotent.
-   */
-  async take(
-    key: string,
-    clock: Clock,
-    { signal, sinceMs, timeoutMs }: SharedDeadline<CallOptions>,
-  ): Promise<() => void> {
-    const previous = this.#tails.get(key);
-    const turn = Promise.withResolvers<void>();
-    const tail: Promise<unknown> = Promise.all([previous, turn.promise]).then(() => {
-      if (this.#tails.get(key) === tail) this.#tails.delete(key);
-    });
-    this.#tails.set(key, tail);
-    if (previous === undefined || signal?.aborted) return turn.resolve;
-    const interrupted = Promise.withResolvers<void>();
-    const interrupt = (): void => interrupted.resolve();
-    const remainingMs = Math.max(0, sinceMs + timeoutMs - clock.monotonicMs());
-    const timer = remainingMs < Infinity ? clock.after(remainingMs + 1, interrupt) : null;
-    signal?.addEventListener("abort", interrupt);
-    await Promise.race([previous, interrupted.promise]);
-    signal?.removeEventListener("abort", interrupt);
+/** The updates of one key. */
+interface Queue {
+  /** In order of arrival. */
+  readonly waiting: Set<Turn>;
+  running: Turn | null;
+  /** The number of turns so far. */
+  arrivals: number;
+  /** The key's last known state, and the value of `arrivals` when the request that found it was sent. */
+  known: { readonly state: ReadResult; readonly arrivals: number } | null;
+  /** How long the last successful update took from the start of its turn, in milliseconds. */
+  updateMs: number;
+  readonly onEmpty: () => void;
+}
+
+/** A queue for each key that is being updated. */
+export class Turns {
+  readonly #queues = new Map<string, Queue>();
+
+  /** Joins the queue of a key. The caller must end the turn. */
+  join(key: string, clock: Clock, limits: SharedDeadline<CallOptions>): Turn {
+    const queue = this.#queues.get(key) ?? {
+      waiting: new Set(),
+      running: null,
+      arrivals: 0,
+      known: null,
+      updateMs: Infinity,
+      onEmpty: () => this.#queues.delete(key),
+    };
+    this.#queues.set(key, queue);
+    return new Turn(queue, clock, limits);
+  }
+}
+
+/** One call's place in a queue. */
+export class Turn {
+  readonly #queue: Queue;
+  readonly #clock: Clock;
+  readonly #limits: SharedDeadline<CallOptions>;
+  readonly #arrival: number;
+  #startedMs = 0;
+  #wake: (() => void) | null = null;
+
+  constructor(queue: Queue, clock: Clock, limits: SharedDeadline<CallOptions>) {
+    this.#queue = queue;
+    this.#clock = clock;
+    this.#limits = limits;
+    queue.arrivals++;
+    this.#arrival = queue.arrivals;
+    if (queue.running === null) this.#start();
+    else queue.waiting.add(this);
+  }
+
+  get isWaiting(): boolean {
+    return this.#queue.waiting.has(this);
+  }
+
+  /** A state that the key has had since this call began, which is as good as a linearizable read; or null. */
+  get knownState(): ReadResult | null {
+    const { known, running } = this.#queue;
+    if (known === null || running !== this) return null;
+    return known.arrivals >= this.#arrival ? known.state : null;
+  }
+
+  /** Waits until the turn starts, the call times out, or its signal is aborted. */
+  async wait(): Promise<void> {
+    const { signal } = this.#limits;
+    if (!this.isWaiting || signal?.aborted) return;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const wake = (): void => resolve();
+    this.#wake = wake;
+    const timer = this.#remainingMs < Infinity ? this.#clock.after(this.#remainingMs + 1, wake) : null;
+    signal?.addEventListener("abort", wake);
+    await promise;
+    signal?.removeEventListener("abort", wake);
     timer?.cancel();
-    return turn.resolve;
+  }
+
+  /** Call this before sending a request. The returned function passes on the state in which it has left the key. */
+  beginRequest(): (state: ReadResult) => void {
+    const { arrivals } = this.#queue;
+    this.#queue.known = null;
+    return (state) => {
+      this.#queue.known = { state, arrivals };
+    };
+  }
+
+  /** Records how long the update has taken. */
+  recordSuccess(): void {
+    this.#queue.updateMs = this.#clock.monotonicMs() - this.#startedMs;
+  }
+
+  /** Leaves the queue. It is idempotent. With `yields`, the next call continues in a later task of the event loop. */
+  end({ yields = false } = {}): void {
+    const { waiting, running, onEmpty } = this.#queue;
+    waiting.delete(this);
+    if (running !== this) return;
+    this.#queue.running = null;
+    const [oldest] = waiting;
+    const next = waiting.values().find((turn) => !turn.#isLate) ?? oldest;
+    if (next === undefined) return onEmpty();
+    next.#start();
+    if (yields) this.#clock.after(0, () => next.#wake?.());
+    else next.#wake?.();
+  }
+
+  #start(): void {
+    this.#queue.waiting.delete(this);
+    this.#queue.running = this;
+    this.#startedMs = this.#clock.monotonicMs();
+  }
+
+  get #remainingMs(): number {
+    return Math.max(0, this.#limits.sinceMs + this.#limits.timeoutMs - this.#clock.monotonicMs());
+  }
+
+  get #isLate(): boolean {
+    return this.#remainingMs < Math.min(this.#limits.timeoutMs / 2, marginUpdates * this.#queue.updateMs);
   }
 }

@@ -15,7 +15,7 @@ import { hasKey } from "./idempotency.ts";
 import type { CallOptions, GetOptions, Transaction, TransactionStep, TtlOptions, WriteOptions } from "./options.ts";
 import { poll, sharedDeadline } from "./shared_time.ts";
 import { keepsTtl } from "./ttl.ts";
-import type { Turns } from "./turns.ts";
+import type { Turn, Turns } from "./turns.ts";
 import type { TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { Value } from "../values.ts";
@@ -49,48 +49,120 @@ export async function update(
   options: TtlOptions,
 ): Promise<Value | null> {
   const limits = sharedDeadline(options, clerk.clock);
-  const endTurn = await turns.take(key, clerk.clock, limits);
-  const timedChange: Change = (current) => {
-    const timer = clerk.clock.after(maxChangeMs, endTurn);
-    return change(current).finally(() => timer.cancel());
-  };
-  return await retryUntilWritten(clerk, key, timedChange, limits).finally(endTurn);
+  const turn = turns.join(key, clerk.clock, limits);
+  try {
+    return valueOrNull(await new Update(clerk, turn, key, change, limits).run());
+  } finally {
+    turn.end();
+  }
 }
 
-async function retryUntilWritten(
-  clerk: UpdateClerk,
-  key: string,
-  change: Change,
-  { ttlMs, keepTtl, idempotencyKey, onReplay, ...options }: TtlOptions,
-): Promise<Value | null> {
-  const isKeyed = hasKey({ idempotencyKey });
-  // Only the removal of a TTL is marked, so that other updates keep the fingerprints of release 0.3.
-  const removesTtl = ttlMs === undefined && keepTtl === false;
-  const keyed = { idempotencyKey, onReplay, attemptOf: JSON.stringify(["update", key, removesTtl ? false : ttlMs]) };
-  const get = { kind: "get", key } as const;
+/** One call of {@link update}. */
+class Update {
+  readonly #clerk: UpdateClerk;
+  readonly #turn: Turn;
+  readonly #key: string;
+  readonly #change: Change;
+  readonly #limits: CallOptions;
+  readonly #ttl: Pick<TtlOptions, "ttlMs" | "keepTtl">;
+  /** The options of a request with the idempotency key; null if the call has none. */
+  readonly #keyed: WriteOptions | null;
+  #isReplayed = false;
 
-  /** Runs the steps if the key has this version. With an idempotency key, both branches end by reading the key. */
-  const attempt = (version: number, steps: TransactionStep[], limits: CallOptions): Promise<TransactionResult> => {
-    const compare = [{ key, version }];
-    if (!isKeyed) return clerk.txn({ compare, then: steps }, limits);
-    return clerk.txn({ compare, then: [...steps, get], else: [get] }, { ...limits, ...keyed });
-  };
+  constructor(clerk: UpdateClerk, turn: Turn, key: string, change: Change, options: TtlOptions) {
+    const { ttlMs, keepTtl, idempotencyKey, onReplay, ...limits } = options;
+    this.#clerk = clerk;
+    this.#turn = turn;
+    this.#key = key;
+    this.#change = change;
+    this.#limits = limits;
+    // Only the removal of a TTL is marked, so that other updates keep the fingerprints of release 0.3.
+    const removesTtl = ttlMs === undefined && keepTtl === false;
+    const attemptOf = JSON.stringify(["update", key, removesTtl ? false : ttlMs]);
+    this.#ttl = { ttlMs, keepTtl: ttlMs === undefined ? !removesTtl : keepsTtl({ ttlMs, keepTtl }) };
+    const noteReplay = (): void => {
+      this.#isReplayed = true;
+      onReplay?.();
+    };
+    this.#keyed = hasKey(options) ? { ...limits, idempotencyKey, attemptOf, onReplay: noteReplay } : null;
+  }
 
-  const timeoutReason = "other clients keep changing it; allow more time with timeoutMs";
-  return await poll(clerk, { ...options, attempt: `update ${quote(key)}`, timeoutReason }, async (limits) => {
-    // No key has the version `maxCounter`, so that attempt succeeds only if it is answered with a stored result.
-    const probe = isKeyed ? await attempt(maxCounter, [], limits) : null;
-    if (probe?.succeeded) return valueOrNull(lastRead(probe));
-    const current = probe === null
-      ? await clerk.getValue(key, { ...limits, consistency: "linearizable" })
-      : lastRead(probe);
-    const value = await change(current);
-    const lifetime = { ttlMs, keepTtl: ttlMs === undefined ? !removesTtl : keepsTtl({ ttlMs, keepTtl }) };
-    const write: TransactionStep = value === null ? { kind: "delete", key } : { kind: "put", key, value, ...lifetime };
-    const result = await attempt(current.version, [write], limits);
+  /** Returns the state that the call has written. */
+  async run(): Promise<ReadResult> {
+    // A call that waits may skip its read, so it looks for a stored result meanwhile.
+    const stored = this.#turn.isWaiting ? await this.#storedResult() : null;
+    if (stored !== null) return stored;
+    await this.#turn.wait();
+    const cause = this.#turn.isWaiting
+      ? "earlier updates of it are still in progress"
+      : "other clients keep changing it";
+    const timeoutReason = `${cause}; allow more time with timeoutMs`;
+    const options = { ...this.#limits, attempt: `update ${quote(this.#key)}`, timeoutReason };
+    return await poll(this.#clerk, options, () => this.#attempt());
+  }
+
+  /** Returns the written state, or undefined if the key has changed meanwhile. */
+  async #attempt(): Promise<ReadResult | undefined> {
+    const known = this.#turn.knownState;
+    const current = known ?? await this.#read();
+    if (this.#isReplayed) return current;
+    const timer = this.#clerk.clock.after(maxChangeMs, () => this.#turn.end());
+    let value: Value | null;
+    try {
+      value = await this.#change(current).finally(() => timer.cancel());
+    } catch (error) {
+      // The caller gets the error before the next function runs, and so can still abort that call.
+      this.#turn.end({ yields: true });
+      // A state that was passed on may already include the write of a concurrent copy of this call.
+      const stored = known === null ? null : await this.#storedResult();
+      if (stored === null) throw error;
+      return stored;
+    }
+    return await this.#write(current.version, value);
+  }
+
+  /** Returns the key's state, or the stored result if the call is a repeat. */
+  async #read(): Promise<ReadResult> {
+    const key = this.#key;
+    const passOn = this.#turn.beginRequest();
+    const state = this.#keyed === null
+      ? await this.#clerk.getValue(key, { ...this.#limits, consistency: "linearizable" })
+      : lastRead(await this.#clerk.txn({ ...probeOf(key), else: [{ kind: "get", key }] }, this.#keyed));
+    if (!this.#isReplayed) passOn(state);
+    return state;
+  }
+
+  /** Returns what an earlier call with the same idempotency key has written, or null. */
+  async #storedResult(): Promise<ReadResult | null> {
+    if (this.#keyed === null) return null;
+    const result = await this.#clerk.txn(probeOf(this.#key), this.#keyed);
+    return result.succeeded ? lastRead(result) : null;
+  }
+
+  async #write(version: number, value: Value | null): Promise<ReadResult | undefined> {
+    const key = this.#key;
+    const then: TransactionStep[] = [
+      value === null ? { kind: "delete", key } : { kind: "put", key, value, ...this.#ttl },
+    ];
+    if (this.#keyed !== null) then.push({ kind: "get", key });
+    // Leaving a missing key missing invalidates no read, so the next call need not wait.
+    const changesKey = version !== 0 || value !== null;
+    const passOn = changesKey ? this.#turn.beginRequest() : null;
+    if (!changesKey) this.#turn.end();
+    const result = await this.#clerk.txn({ compare: [{ key, version }], then }, this.#keyed ?? this.#limits);
     if (!result.succeeded) return undefined;
-    return isKeyed ? valueOrNull(lastRead(result)) : value;
-  });
+    if (this.#isReplayed) return lastRead(result);
+    const [step] = result.results;
+    const state = { value: value ?? "", version: step?.kind === "put" ? step.version : 0 };
+    passOn?.(state);
+    this.#turn.recordSuccess();
+    return state;
+  }
+}
+
+/** No key has the version `maxCounter`, so this transaction succeeds only if it is answered with a stored result. */
+function probeOf(key: string): Transaction<TransactionStep> {
+  return { compare: [{ key, version: maxCounter }], then: [{ kind: "get", key }] };
 }
 
 function lastRead({ results }: TransactionResult): ReadResult {

@@ -49,6 +49,59 @@ test("updates of one key take turns, in order, and one that fails does not distu
   assertEquals(attempts, 4);
 });
 
+for (const isKeyed of [false, true]) {
+  test(`the excess of ${isKeyed ? "keyed " : ""}updates times out unexecuted, and the rest succeeds`, async (clerk) => {
+    const { clock } = clerk;
+    await clerk.put("k", "0");
+    const startMs = clock.monotonicMs();
+    for (let n = 0; n < 20; n++) await clerk.put("k", "0");
+    const putMs = (clock.monotonicMs() - startMs) / 20;
+    const calls: Promise<string>[] = [];
+    for (let n = 0; n < 200; n++) {
+      const options = { timeoutMs: Math.ceil(20 * putMs), idempotencyKey: isKeyed ? `${n}` : null };
+      calls.push(clerk.update("k", (old) => `${Number(old) + 1}`, options).then(() => "ok", ({ code }) => code));
+      await sleep(clock, putMs / 2);
+    }
+    const { ok = [], unknown = [] } = Object.groupBy(await Promise.all(calls), (outcome) => outcome);
+    // Only the last few calls may send a write too late, because no other call is left to prefer.
+    assert(ok.length >= 85 && unknown.length <= 8, `${ok.length} succeeded, ${unknown.length} unknown`);
+    assertAlmostEquals(Number(await clerk.get("k")), ok.length, unknown.length);
+  });
+}
+
+test("an update never gets a value that was replaced before it was called", async (clerk) => {
+  await clerk.put("k", "old");
+  const seen = Promise.withResolvers<string | null>();
+  let second: Promise<unknown> | undefined;
+  await assertRejects(() =>
+    clerk.update("k", async () => {
+      await clerk.put("k", "new");
+      second = clerk.update("k", (value) => {
+        seen.resolve(value);
+        return value;
+      });
+      throw new Error("no write");
+    })
+  );
+  await second;
+  assertEquals(await seen.promise, "new");
+});
+
+test("a repeated update that waits for its turn gets the stored result", async (clerk) => {
+  let runs = 0;
+  const sell = () =>
+    clerk.update("k", (old) => {
+      runs++;
+      if (old !== null) throw new Error("sold out");
+      return "sold";
+    }, { idempotencyKey: "order" });
+  assertEquals(await Promise.all([sell(), sell()]), ["sold", "sold"]);
+  runs = 0;
+  const mark = () => clerk.update("k", (old) => `${old}!`);
+  assertEquals(await Promise.all([mark(), sell(), mark()]), ["sold!", "sold", "sold!!"]);
+  assertEquals(runs, 0);
+});
+
 test("an update's function may wait for another update of the key", async (clerk) => {
   const result = await clerk.update("k", async (old) => `${old ?? await clerk.update("k", () => "inner")} outer`);
   assertEquals(result, "inner outer");
