@@ -32,6 +32,14 @@ export function withoutKey<Options extends WriteOptions>(options: Options): Opti
   return hasKey(options) ? { ...options, idempotencyKey: undefined } : options;
 }
 
+/** Returns a call's result, or "reused" if another operation has taken its part of the idempotency key. */
+export function unlessKeyReused<Result>(call: Promise<Result>): Promise<Result | "reused"> {
+  return call.catch((error) => {
+    if (error instanceof ClerkError && error.code === "idempotencyKeyReused") return "reused";
+    throw error;
+  });
+}
+
 /** Attaches idempotency keys to the operations of one Clerk. */
 export class IdempotencyKeys {
   readonly #owner: string;

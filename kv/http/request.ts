@@ -143,14 +143,19 @@ export function readQuery(search: string, allowed: readonly string[]): Query {
   return query;
 }
 
+/** A character of a quoted string, and a parameter after that string, in a structured field (RFC 8941). */
+const quotedCharacter = /[ !#-[\]-~]|\\["\\]/.source;
+const fieldParameter = `; *[a-z*][a-z0-9_.*-]*(?:=(?:"(?:${quotedCharacter})*"|[^\\s",;]+))?`;
+const keyPattern = new RegExp(`^(?:"((?:${quotedCharacter})+)"(?:${fieldParameter})*|([!#-~]+))$`);
+
 /**
- * Returns a request's `Idempotency-Key`, or null. The header is a quoted string
+ * Returns a request's `Idempotency-Key`, or null. The header is a quoted string, whose parameters are ignored
  * (draft-ietf-httpapi-idempotency-key-header). Most clients omit the quotes, so a word without them is the same key.
  */
 export function idempotencyKeyOf(request: Incoming): string | null {
   const header = request.header("idempotency-key");
   if (header === null) return null;
-  const [, quoted, bare] = /^(?:"((?:[ !#-[\]-~]|\\["\\])+)"|([!#-~]+))$/.exec(header) ?? [];
+  const [, quoted, bare] = keyPattern.exec(header) ?? [];
   const key = quoted?.replace(/\\(.)/g, "$1") ?? bare;
   if (key !== undefined) return key;
   throw invalid(`Idempotency-Key is ${quote(header)}; give one unique string in ASCII, such as a UUID`);
