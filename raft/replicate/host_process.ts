@@ -27,10 +27,13 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
   };
 }
 
+/** The nodes to close on SIGTERM. They share one listener, so that none takes another's for the program's. */
+const servedNodes: AsyncDisposable[] = [];
+
 /** Grace period after SIGTERM, in milliseconds. During this time, the server's last requests may still use the node. */
 const gracePeriodMs = 500;
 
-/** How long after SIGTERM a process may go on if it is not known to be `deno serve`, in milliseconds. */
+/** How long after SIGTERM a process may go on if nothing else handles the signal, in milliseconds. */
 const exitTimeoutMs = 5000;
 
 /** How often to check whether the main module has been evaluated, in milliseconds. */
@@ -43,30 +46,46 @@ const pollMs = 100;
  */
 export function closeWithServer(node: AsyncDisposable): void {
   if (typeof Deno === "undefined") return;
-  const close = (): void => {
-    Deno.removeSignalListener("SIGTERM", close);
-    setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
-    // Under `deno run`, this listener has kept the signal from ending the process. So send it again.
-    if (!isKnownToServe()) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
-  };
-  isServed().then((isServed) => isServed && Deno.addSignalListener("SIGTERM", close), () => {});
+  isServed().then((isServed) => {
+    if (!isServed) return;
+    if (servedNodes.length === 0) listenForSigterm();
+    servedNodes.push(node);
+  }, () => {});
 }
 
-/** Whether this is `deno serve`. Deno has no API for that, so it is known only on Linux and with all permissions. */
-function isKnownToServe(): boolean {
-  // Reading without the permission would prompt for it.
-  if (Deno.permissions.querySync({ name: "read" }).state !== "granted") return false;
-  try {
-    // The last words are the program's own arguments, and an empty one.
-    return Deno.readTextFileSync("/proc/self/cmdline").split("\0").slice(0, -Deno.args.length - 1).includes("serve");
-  } catch {
-    return false;
+/**
+ * A listener keeps SIGTERM from ending the process. So if this is the only one, it sends the signal again. If the program
+ * or `deno serve` listens too, they decide when the process ends.
+ */
+function listenForSigterm(): void {
+  // Both checks are needed, because an earlier listener may remove itself before this one runs.
+  const isFirst = changesCaughtSignals(() => Deno.addSignalListener("SIGTERM", close));
+  function close(): void {
+    const isLast = changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", close));
+    for (const node of servedNodes.splice(0)) setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
+    if (isFirst && isLast) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
   }
+}
+
+/**
+ * Whether `action` adds a signal's first listener, or removes its last. Deno has no API for that, but its internal table
+ * of resources has one for each caught signal. Without that table the result is false, so no drain is ever cut short.
+ */
+function changesCaughtSignals(action: () => void): boolean {
+  const internals: { core?: { resources?: () => object } } | undefined = Reflect.get(
+    Deno,
+    Reflect.get(Deno, "internal"),
+  );
+  const count = (): number =>
+    Object.values(internals?.core?.resources?.() ?? {}).filter((kind) => kind === "signal").length;
+  const before = count();
+  action();
+  return count() !== before;
 }
 
 /** Whether the main module exports a `fetch` handler. */
 async function isServed(): Promise<boolean> {
-  const main = await import(Deno.mainModule);
+  const main = await import(/* webpackIgnore: true */ /* @vite-ignore */ Deno.mainModule);
   for (;;) {
     try {
       return typeof main.default?.fetch === "function";

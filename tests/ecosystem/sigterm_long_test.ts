@@ -47,3 +47,45 @@ for (
     });
   }
 }
+
+/** Its request ends 6 s after it began, which is later than Balsa would repeat a signal. */
+const draining = `
+  import process from "node:process";
+  import { replicate } from "${import.meta.resolve("../../mod.ts")}";
+  const { addSignalListener } = Deno;
+  const listening = Promise.withResolvers();
+  Deno.addSignalListener = (...values) => {
+    addSignalListener(...values);
+    if (new Error().stack.includes("host_process")) listening.resolve();
+  };
+  const app = {
+    async fetch() {
+      await listening.promise;
+      if (Deno.args[0] === "late") drainOnSigterm();
+      Deno.kill(Deno.pid, "SIGTERM");
+      await new Promise((resolve) => setTimeout(resolve, 6000));
+      return new Response("drained");
+    },
+  };
+  const port = Number(Deno.env.get("PORT"));
+  const web = Deno.args[0] === "none" ? null : Deno.serve({ hostname: "127.0.0.1", port }, app.fetch);
+  const drainOnSigterm = () => process.once("SIGTERM", () => web.shutdown());
+  if (Deno.args[0] === "early") drainOnSigterm();
+  const listen = "127.0.0.1:0";
+  await replicate({ id: "n1", listen, peers: { n1: listen }, dataDir: "data", state: () => ({}), commands: {} });
+  export default app;`;
+
+for (const [subcommand, listener] of [["run", "early"], ["run", "late"], ["serve", "none"]] as const) {
+  Deno.test(`a long drain is not cut short under deno ${subcommand}; its own listener: ${listener}`, async () => {
+    using stack = new DisposableStack();
+    const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+    await Deno.writeTextFile(`${cwd}/main.js`, draining);
+    const PORT = String(freePorts(1)[0]);
+    const flags = subcommand === "serve" ? ["--host=127.0.0.1", `--port=${PORT}`] : [];
+    const command = [Deno.execPath(), subcommand, "-RWNES", "--allow-run", ...flags, "main.js", listener];
+    await using app = new Program(command, cwd, { PORT });
+    await app.listens();
+    assertEquals((await app.fetch("/")).text, "drained");
+    await app.succeeds();
+  });
+}
