@@ -3,15 +3,15 @@
  * of the current state. So a bad migration halts a rolling deploy at its first node, while the others still serve.
  *
  * A trial cannot undo what the batch does to the program's variables, such as a cursor. So one node's success counts for
- * all, and that node leaves the real migration to another (`scheduler.ts`). A migration needs a majority with the new
- * version, so there normally is one.
+ * all, and that node never begins the real migration (`scheduler.ts`). A trial needs a leader with an older program, so
+ * the last node of a deploy makes none, and can begin it.
  *
  * @module
  */
 import { sleep } from "../ports/clock.ts";
 import { hasOlderLeader, peersWith } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
-import { requiredVersion } from "./program/program.ts";
+import { requiredVersion, versionCounter } from "./program/program.ts";
 import type { ObjectService } from "./scheduler.ts";
 
 /** Two pauses, in milliseconds: until a trial is possible, and after a failure, whose cause a call may remove. */
@@ -53,6 +53,8 @@ export async function tryMigration<State extends object>(
     if (isDue) {
       // Report it first, in case it crashes or hangs this node.
       program.emit("migrationTrial", `Tries the migration to version ${program.version} on a copy of the state`);
+      const { code } = program.stepAfter(machine.system.number(versionCounter));
+      if (code !== undefined) machine.triedFromVersion = requiredVersion(machine.system);
       machine.trialProblem = machine.running(false).tryMigration(clock.wallMs());
       machine.trial = machine.trialProblem === null ? "passed" : "failed";
       if (machine.trialProblem === null) return;

@@ -231,9 +231,10 @@ export class Scheduler<State extends object> implements Disposable {
       if (signal.aborted) return retryMs;
       const mayMigrate = hasBegun || hasMajority(cluster, program.version);
       if (mayMigrate && machine.hasTriedMigration && this.#handOverMigration(cluster)) return retryMs;
-      program.majority = mayMigrate ? "present" : "absent";
+      if (!mayMigrate) program.majority = "absent";
+      else program.majority = machine.isTrialAhead ? "tried" : "present";
       // A deploy that has only begun is no problem, as long as an older node can take over.
-      if (program.majority === "absent" && this.#yield(cluster, signal)) return retryMs;
+      if (program.majority !== "present" && this.#yield(cluster, signal)) return retryMs;
     }
     const result = await service.executeOwn({ kind: "prepare" });
     const problem = machine.unavailableReason(service.node.clusterVersion);
@@ -243,7 +244,7 @@ export class Scheduler<State extends object> implements Disposable {
     return retryMs;
   }
 
-  /** Transfers leadership to a node that has made no trial (`migration_trial.ts`), or else warns and returns false. */
+  /** Transfers leadership to a node that has made no trial (`migration_trial.ts`), and returns whether it does. */
   #handOverMigration(cluster: ClusterStatus): boolean {
     const [{ program }, { node, clock }] = [this.#machine, this.#service];
     const successor = untriedPeerIn(cluster, program.version);
@@ -252,6 +253,7 @@ export class Scheduler<State extends object> implements Disposable {
       node.transferLeadership(successor);
       return true;
     }
+    if (this.#machine.isTrialAhead) return false;
     program.emit(
       "migrationRepeated",
       `This node runs the migration to version ${program.version} after trying it on a copy, because no other node ` +
@@ -266,7 +268,11 @@ export class Scheduler<State extends object> implements Disposable {
    */
   #yield(cluster: ClusterStatus, signal: AbortSignal): boolean {
     const { node } = this.#service;
-    const successor = successorIn(cluster, requiredVersion(this.#machine.system), node.clusterVersion >= this.#since);
+    const { program, system } = this.#machine;
+    // Two nodes that have both made a trial would pass leadership back and forth.
+    const successor = program.majority === "tried"
+      ? successorIn(cluster, requiredVersion(system), false) ?? untriedPeerIn(cluster, program.version)
+      : successorIn(cluster, requiredVersion(system), node.clusterVersion >= this.#since);
     if (successor !== undefined && !signal.aborted) node.transferLeadership(successor);
     return successor !== undefined;
   }

@@ -186,8 +186,11 @@ export class Program<State extends object> {
   readonly warn: (alteration: Alteration) => void = warnOnce((event, message) => this.emit(event, message));
   /** Why this node's last attempt to initialize, fill in or migrate the state failed; null if it did not fail. */
   failure: string | null = null;
-  /** Whether a majority of the voters run this version. Only a leader finds that out; see `replicate/scheduler.ts`. */
-  majority: "present" | "absent" | "unknown" = "present";
+  /**
+   * Whether a majority of the voters run this version. Only a leader finds that out; see `replicate/scheduler.ts`.
+   * "tried" means that they do, but that this node must not begin the migration, because it has made a trial.
+   */
+  majority: "present" | "tried" | "absent" | "unknown" = "present";
   /** Stands in for `resumingCounter` before cluster version 9, on the leader that has begun the migration. */
   isResumeDue = false;
   readonly #migrate: ProgramOptions<State>["migrate"];
@@ -270,6 +273,10 @@ export class Program<State extends object> {
     if (this.version > 0 && clusterVersion < since) {
       const option = since === jobHistorySince ? "`migrations`" : "a `version`";
       return `a program with ${option} requires cluster version ${since}; start all members with this release`;
+    }
+    if (stored < this.version && this.majority === "tried") {
+      return `it has tried the migration to version ${this.version} on a copy, so a cursor in a variable would skip a ` +
+        "batch; deploy that version to another node, or restart this one";
     }
     return stored < this.version && this.majority === "absent" ? this.lacksMajority : null;
   }

@@ -74,3 +74,33 @@ test("a failed trial makes no other node ready, and does not hold up a correctio
   }
   await deploy(cluster, "n2", withCursor());
 });
+
+/** Deploys to n1 and n2 while they cannot ask each other, so that both make a trial. */
+async function tryOnBoth(cluster: Diaries): Promise<void> {
+  const { network } = cluster.simulation;
+  await beginDeploy(cluster, withCursor());
+  network.block("n1", "n2");
+  await deploy(cluster, "n2", withCursor());
+  network.heal();
+  assertEquals(count(cluster, "migrationTrial"), 2);
+}
+
+test("if all newer nodes have made a trial, an older one serves until the deploy reaches it", {}, async (cluster) => {
+  await tryOnBoth(cluster);
+  await cluster.stop("n3");
+  await cluster.until("the refusal", () => cluster.events.some((event) => /would skip a batch/.test(event)));
+  await cluster.start("n3");
+  assertEquals(await cluster.server("n3").call.note("d").then(() => cluster.notes()), ["a", "b", "c", "d"]);
+  await deploy(cluster, "n3", withCursor());
+  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+  assertEquals(await cluster.notes(), ["A", "B", "C", "D"]);
+});
+
+test("if only nodes that have made a trial are left, the migration waits for a restart", {}, async (cluster) => {
+  await tryOnBoth(cluster);
+  cluster.kill("n3");
+  await cluster.until("the refusal", () => cluster.events.some((event) => /would skip a batch/.test(event)));
+  await deploy(cluster, cluster.leader()!, withCursor());
+  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+  assertEquals(await cluster.notes(), ["A", "B", "C"]);
+});
