@@ -74,11 +74,20 @@ export class Turn {
     return this.#queue.waiting.has(this);
   }
 
-  /** A state that the key has had since this call began, which is as good as a linearizable read; or null. */
-  get knownState(): ReadResult | null {
+  get isNext(): boolean {
+    const [oldest] = this.#queue.waiting;
+    return oldest === this;
+  }
+
+  /**
+   * Returns the key's last known state if the key has had it since this call began, which makes it as good as a
+   * linearizable read; otherwise null. `early` is what the call has read while it waited.
+   */
+  knownState(early: ReadResult | null): ReadResult | null {
     const { known, running } = this.#queue;
     if (known === null || running !== this) return null;
-    return known.arrivals >= this.#arrival ? known.state : null;
+    if (known.arrivals >= this.#arrival) return known.state;
+    return early?.version === known.state.version ? early : null;
   }
 
   /** Waits until the turn starts, the call times out, or its signal is aborted. */

@@ -89,23 +89,32 @@ class Update {
 
   /** Returns the state that the call has written. */
   async run(): Promise<ReadResult> {
-    // A call that waits may skip its read, so it looks for a stored result meanwhile.
-    const stored = this.#turn.isWaiting ? await this.#storedResult() : null;
-    if (stored !== null) return stored;
+    const early = this.#turn.isWaiting ? await this.#readEarly() : null;
+    if (early !== null && this.#isReplayed) return early;
     await this.#turn.wait();
     const cause = this.#turn.isWaiting
       ? "earlier updates of it are still in progress"
       : "other clients keep changing it";
     const timeoutReason = `${cause}; allow more time with timeoutMs`;
     const options = { ...this.#limits, attempt: `update ${quote(this.#key)}`, timeoutReason };
-    return await poll(this.#clerk, options, () => this.#attempt());
+    return await poll(this.#clerk, options, () => this.#attempt(early));
+  }
+
+  /**
+   * The next call in line reads while it waits, because the write before it may have been sent too early to replace its
+   * read. The others only look for a stored result.
+   */
+  #readEarly(): Promise<ReadResult | null> {
+    return this.#turn.isNext ? this.#read() : this.#storedResult();
   }
 
   /** Returns the written state, or undefined if the key has changed meanwhile. */
-  async #attempt(): Promise<ReadResult | undefined> {
-    const known = this.#turn.knownState;
+  async #attempt(early: ReadResult | null): Promise<ReadResult | undefined> {
+    const known = this.#turn.knownState(early);
+    const passOn = known === null ? this.#turn.beginRequest() : null;
     const current = known ?? await this.#read();
     if (this.#isReplayed) return current;
+    passOn?.(current);
     const timer = this.#clerk.clock.after(maxChangeMs, () => this.#turn.end());
     let value: Value | null;
     try {
@@ -124,12 +133,9 @@ class Update {
   /** Returns the key's state, or the stored result if the call is a repeat. */
   async #read(): Promise<ReadResult> {
     const key = this.#key;
-    const passOn = this.#turn.beginRequest();
-    const state = this.#keyed === null
+    return this.#keyed === null
       ? await this.#clerk.getValue(key, { ...this.#limits, consistency: "linearizable" })
       : lastRead(await this.#clerk.txn({ ...probeOf(key), else: [{ kind: "get", key }] }, this.#keyed));
-    if (!this.#isReplayed) passOn(state);
-    return state;
   }
 
   /** Returns what an earlier call with the same idempotency key has written, or null. */
