@@ -125,4 +125,12 @@ export const exceptions: readonly Exception[] = [
     factor: 2.2,
     reason: "A call that meets the transfer waits up to two more round trips. The releases make no transfer.",
   },
+  {
+    cells: /^large-values\/rolling-restart\//,
+    checks: /^release bytes$/,
+    factor: 1.35,
+    reason:
+      "A leader that stops first asks who can serve, so its transfer meets the only upload, which is sent again. " +
+      "0.4.0 does the same if it is stopped 2 ms later.",
+  },
 ];

@@ -99,6 +99,17 @@ test("a field that was deleted before cluster version 7 stays deleted", async (s
   assertEquals([Object.keys(await shops.state()), shops.hasEvent("fieldMissing")], [["price"], true]);
 });
 
+test("a leader that stops passes over a node whose program is too old for the state", async (shops) => {
+  await shops.deploy(second);
+  await shops.server("n1").call.sell();
+  await shops.deploy(first, ["n1"]);
+  await shops.until("n1 to catch up", () => shops.server("n1").status().notReady?.includes("version 2") === true);
+  const able = shops.leader() === "n2" ? "n3" : "n2";
+  const { term } = shops;
+  await shops.stop(shops.leader()!);
+  assertEquals([shops.leader(), shops.term], [able, term + 1]);
+});
+
 test("a program switches to the highest cluster version that all members support", async (shops) => {
   const reach = (version: number): Promise<void> =>
     shops.until(`version ${version}`, async () => {
