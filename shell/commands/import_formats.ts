@@ -589,6 +589,9 @@ class CsvReader implements ImportReader {
     const [delimiter, other] = delimiters.filter((delimiter) => cellsOf(row, delimiter)?.length === 2);
     const shown = JSON.stringify(row.length > 60 ? `${truncate(row, 60)}…` : row);
     const maxColumns = Math.max(...delimiters.map((delimiter) => cellsOf(row, delimiter)?.length ?? 0));
+    if (delimiter === undefined && row.startsWith("#")) {
+      throw lineError(this.#firstLine, `it is ${shown}; CSV and JSON have no comments, so remove the line`);
+    }
     if (delimiter === undefined && maxColumns > 2) {
       throw lineError(this.#firstLine, `it has ${maxColumns} columns: ${shown}; keep two, the key and the value`);
     }

@@ -138,6 +138,7 @@ const refused: readonly (readonly [text: string | Uint8Array, problem: string])[
   ['{"key":"a","flags":"-O2"}', 'the field "flags" is unknown'],
   ['{"header":{},"kvs":[{"key":"YQ==","mod_revision":2}]}', "export without --keys-only"],
   [new Uint8Array([...new Uint8Array(16), 0xed, 0xda, 0x0c, 0xed, 2]), "it is an etcd snapshot"],
+  ["# colors\nkey,value\na,b", 'line 1: it is "# colors"; CSV and JSON have no comments, so remove the line'],
   ["color blue", 'line 1: it is "color blue"; it must be'],
   ["key\tvalue\na\tb", "line 1: its columns are separated by tabs; save it as CSV"],
   ["key,value,notes\na,b,c", 'line 1: it has 3 columns: "key,value,notes"; keep two'],
