@@ -21,8 +21,8 @@ export function nameOf({ workload, condition, client, timeout }: Cell): string {
 }
 
 /**
- * Every workload meets every condition. To save time, only its first client (a Clerk, except for jobs) does so with both
- * timeouts. A ShardClerk alternates between the timeouts. HTTP and `connect()` also take turns with each other.
+ * Every workload meets each of its conditions. To save time, only its first client (a Clerk, except for jobs) does so
+ * with both timeouts. A ShardClerk alternates between them. HTTP and `connect()` also take turns with each other.
  */
 function cellsOf(workload: string, condition: string, turn: number): Cell[] {
   const { isBulk, clients: names = Object.keys(clients) as ClientName[] } = workloads[workload]!;
@@ -37,7 +37,7 @@ function cellsOf(workload: string, condition: string, turn: number): Cell[] {
 
 export const cells: readonly Cell[] = Object.keys(workloads).flatMap((workload, row) =>
   Object.keys(conditions).flatMap((condition, column) => cellsOf(workload, condition, row + column))
-);
+).filter(({ workload, condition }) => workloads[workload]!.conditions?.includes(condition) ?? true);
 
 /**
  * Less is better for all metrics.

@@ -10,6 +10,8 @@ export interface Client {
   put(key: string, value: string, options?: { ttlMs?: number; idempotencyKey?: string }): Promise<unknown>;
   get(key: string, consistency?: "stale"): Promise<string>;
   increment(key: string): Promise<number>;
+  /** Increments a counter by reading and then writing it. */
+  update(key: string): Promise<unknown>;
   /** A write that returns the key's value. */
   take(key: string): Promise<unknown>;
   /** Yields the new values of a key. */
@@ -39,6 +41,7 @@ function clerkClient(clerk: Clerk | ShardClerk): Client {
     put: (key, value, options) => clerk.put(key, value, options),
     get: (key, consistency) => clerk.get(key, consistency && { consistency }),
     increment: (key) => clerk.increment(key),
+    update: (key) => clerk.update(key, (value) => `${Number(value) + 1}`),
     take: (key) => clerk.txn(takeOf(key)),
     async *watch(key) {
       for await (const event of clerk.watch({ key })) if (event.kind === "put") yield String(event.value);
@@ -77,6 +80,7 @@ function httpClient({ library }: Cluster, options: Options): Client {
       return response.ok ? await response.text() : "";
     },
     increment: async (key) => (await (await send("POST", `increment/${key}`)).json()).value,
+    update: unsupported,
     take: (key) => send("POST", "txn", JSON.stringify(takeOf(key))),
     async *watch(key) {
       for await (const events of (await send("GET", `watch?key=${key}`)).body!) {
@@ -98,6 +102,7 @@ function programClient({ library }: Cluster, options: Options): Client {
     put: (key, value, options = {}) => call.put([key, value], options),
     get: (key, consistency) => read(({ values }) => values.get(key) ?? "", consistency && { consistency }),
     increment: (key) => call.increment(key),
+    update: unsupported,
     take: (key) => call.take(key),
     watch: (key) => follow(({ values }) => values.get(key) ?? ""),
     lock: unsupported,

@@ -5,7 +5,7 @@
  */
 import { type Cell, cells, nameOf } from "./cells.ts";
 
-/** Each of these cells shows a fault of 0.3.0. */
+/** Each of these cells shows a fault of a release. */
 export const knownFaults: Record<string, string> = {
   "steady/slow-disks/Clerk/1s": "a slow disk is taken for overload",
   "mixed/distant/Clerk/1s": "a stale read makes other reads fail",
@@ -15,6 +15,7 @@ export const knownFaults: Record<string, string> = {
   "large-results/reset/Clerk/default": "a busy session is evicted",
   "sequential/silent-leader/ShardClerk/default": "a ShardClerk fails over slowly",
   "large-values/narrow-client/ShardClerk/default": "a ShardClerk drops a reply that is still arriving",
+  "busy-key/distant/Clerk/1s": "each update gets its turn just before its deadline",
 };
 
 function pairsOf({ workload, condition, client, timeout }: Cell): string[] {

@@ -10,8 +10,10 @@ import type { Load } from "./load.ts";
 export interface Workload {
   /** The clients that have the calls; all by default. */
   readonly clients?: readonly ClientName[];
-  /** The clients that lacked the calls in a release. */
+  /** The clients that cannot run it in a release, usually because they lacked the calls. */
   readonly absentFrom?: Record<string, readonly ClientName[]>;
+  /** The conditions under which it is within capacity; all by default. */
+  readonly conditions?: readonly string[];
   /** The number of clients; 1 by default. */
   readonly count?: number;
   /** The width of a narrow link, in bytes per second: enough for the workload. 50,000 by default. */
@@ -27,6 +29,7 @@ export interface Workload {
 export const keys = ["a", "b", "c", "d"];
 
 const storeClients = ["Clerk", "ShardClerk", "HTTP"] as const;
+const clerks = ["Clerk", "ShardClerk"] as const;
 const keyOf = (n: number) => keys[n % keys.length]!;
 /** Values differ in every byte, because `replicate()` sends only changes. */
 const valueOf = (n: number, bytes: number) => String.fromCharCode(97 + n % 23).repeat(bytes);
@@ -150,7 +153,7 @@ export const workloads: Record<string, Workload> = {
       }))],
   },
   leases: {
-    clients: ["Clerk", "ShardClerk"],
+    clients: clerks,
     run: (load) =>
       keys.map(async (key) => {
         const lease = await load.measure("grant", load.client.lease(key));
@@ -184,4 +187,19 @@ export const workloads: Record<string, Workload> = {
     ],
   },
   jobs: { clients: ["connect"], run: (load) => [jobs(load)] },
+  // A key sustains one update for each commit. This is about four fifths of that if a commit takes 150 ms.
+  "busy-key": {
+    clients: clerks,
+    absentFrom: { "0.2.0": clerks },
+    conditions: ["lan", "slow-disks", "distant", "narrow-client", "reset", "dead-follower"],
+    run: (load) => [load.every(190, () => load.measure("update", load.client.update("a")))],
+  },
+  "update-burst": {
+    clients: clerks,
+    // In 0.3.0, these calls compete with each other, and their retries take too long to simulate.
+    absentFrom: { "0.2.0": clerks, "0.3.0": clerks },
+    conditions: ["lan"],
+    isBulk: true,
+    run: (load) => [load.once(() => times(1_000, () => load.measure("update", load.client.update("a"))))],
+  },
 };
