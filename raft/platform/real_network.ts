@@ -11,7 +11,7 @@
  *
  * @module
  */
-import { clearTimeout, setImmediate, setTimeout } from "node:timers";
+import { clearTimeout, setTimeout } from "node:timers";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
 import { isOutOfDescriptors } from "./descriptors.ts";
@@ -33,6 +33,7 @@ import {
   type SocketHandler,
   WriteQueue,
 } from "../ports/network.ts";
+import { afterEvents } from "../ports/host_time.ts";
 import { Resolver } from "./resolver.ts";
 
 /** Whether the runtime is a Deno release older than `version`. */
@@ -484,9 +485,6 @@ function openNodeSocket(host: string, port: number, signal?: AbortSignal): Promi
   });
 }
 
-/** Saved, because a test runner's fake timers may patch the module later. */
-const afterSocketEvents = setImmediate;
-
 class NodeSocket extends RuntimeSocket {
   /**
    * The sockets with unread bytes. Node and Bun run microtasks after each socket's event, so every client's request
@@ -541,7 +539,7 @@ class NodeSocket extends RuntimeSocket {
   }
 
   #readSoon(): void {
-    if (NodeSocket.#readable.push(this) === 1) afterSocketEvents(NodeSocket.#readAll);
+    if (NodeSocket.#readable.push(this) === 1) afterEvents(NodeSocket.#readAll);
   }
 
   static #readAll(): void {

@@ -103,6 +103,11 @@ export class SimulatedClock implements Clock {
     const fromNowMs = this.#incarnation.aheadMs * this.#time.rate + Math.max(0, delayMs);
     return new ClockTimer(this.#scheduler, this.#time, this.#incarnation, fromNowMs, callback);
   }
+
+  /** @internal */
+  afterEvents(callback: () => void): void {
+    this.after(0, callback);
+  }
 }
 
 /** A timer on local time. */

@@ -35,6 +35,12 @@ export class BatchQueue {
     return this.#toRetry[lane].oldest !== null || this.#unsent[lane].oldest !== null;
   }
 
+  /** Whether a batch that is not urgent could take further calls. */
+  get hasOpenBatch(): boolean {
+    const { commands, linearizable, lease, stale } = this.#collecting;
+    return (commands ?? linearizable ?? lease ?? stale) !== undefined;
+  }
+
   /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
   batchFor(kind: BatchKind, isAlone: boolean, isUrgent: boolean): Batch {
     const { callsPerBatch, bytesPerBatch } = clientLimits;
