@@ -17,9 +17,9 @@ const root = new URL("../..", import.meta.url);
 Deno.test("bench: a tiny run prints tables, and writes JSON and a self-contained page", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bench-" });
   try {
-    // Run one part of the benchmark that has a chart and one that does not. Running all parts would take a minute, and
+    // Run one part of the benchmark that has a chart and two that do not. Running all parts would take a minute, and
     // each part reports its own failures.
-    const tiny = ["--only=log-length,start", "--puts=500", "--entries=500"];
+    const tiny = ["--only=embedded,log-length,start", "--seconds=0.1", "--puts=500", "--entries=500"];
     const files = [`--json=${directory}/bench.json`, `--html=${directory}/bench.html`];
     const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
       args: ["task", "bench", ...tiny, ...files],
@@ -28,7 +28,7 @@ Deno.test("bench: a tiny run prints tables, and writes JSON and a self-contained
     const text = new TextDecoder();
     assertEquals(code, 0, text.decode(stderr));
     const { sections } = JSON.parse(await Deno.readTextFile(`${directory}/bench.json`));
-    assertEquals(sections.map(({ name }: { name: string }) => name), ["log-length", "start"]);
+    assertEquals(sections.map(({ name }: { name: string }) => name), ["embedded", "log-length", "start"]);
     const page = await Deno.readTextFile(`${directory}/bench.html`);
     for (const { tables } of sections) {
       for (const { title, columns, rows } of tables) {

@@ -9,6 +9,7 @@ import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
 import { concurrency } from "./sections/concurrency.ts";
+import { embedded } from "./sections/embedded.ts";
 import { expiry, steadyExpiry } from "./sections/expiry.ts";
 import { failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
@@ -26,6 +27,7 @@ import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
 import { tls } from "./sections/tls.ts";
 import { idleWatches, watches } from "./sections/watches.ts";
+import { web } from "./sections/web.ts";
 import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.ts";
 
 const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = {
@@ -36,6 +38,8 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "idle-watches": idleWatches,
   "locks": locks,
   "http": http,
+  "web": web,
+  "embedded": embedded,
   "expiry": expiry,
   "steady-expiry": steadyExpiry,
   "log-length": logLength,

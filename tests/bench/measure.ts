@@ -61,3 +61,20 @@ function runFor(concurrency: number, seconds: number, operation: Operation): Pro
   for (let call = 0; call < concurrency; call++) next();
   return promise;
 }
+
+/**
+ * Runs `trial` for each subject: once to warm up, and then `trials` times in alternating order, so that a change in the
+ * machine's speed affects all alike. Returns the results of each subject.
+ */
+export async function inTurns<Subject, Result>(
+  subjects: readonly Subject[],
+  trials: number,
+  trial: (subject: Subject) => Promise<Result>,
+): Promise<Result[][]> {
+  for (const subject of subjects) await trial(subject);
+  const all = subjects.map((subject) => ({ subject, results: [] as Result[] }));
+  for (let round = 0; round < trials; round++) {
+    for (const { subject, results } of round % 2 === 0 ? all : all.toReversed()) results.push(await trial(subject));
+  }
+  return all.map(({ results }) => results);
+}

@@ -7,7 +7,8 @@
 import { startApiCluster } from "../../support/api_cluster.ts";
 import { value } from "../load.ts";
 import { EtcdCluster, etcdServer } from "../peers/etcd.ts";
-import { missingPackages, outputOf } from "../peers/processes.ts";
+import { missingPackages } from "../peers/processes.ts";
+import { wrk } from "../peers/wrk.ts";
 import type { Findings } from "../report.ts";
 import { median } from "../measure.ts";
 import type { Sizes } from "../sizes.ts";
@@ -50,10 +51,7 @@ async function measure(target: Target, { call, connections }: Case, seconds: num
   await using cleanup = new AsyncDisposableStack();
   const script = cleanup.adopt(await Deno.makeTempFile({ suffix: ".lua" }), (path) => Deno.remove(path));
   await Deno.writeTextFile(script, lines.join("\n"));
-  const load = ["-t1", `-c${connections}`, `-d${Math.ceil(seconds)}s`, "--timeout=10s", `-s${script}`, target.url];
-  const report = await outputOf("wrk", load);
-  if (/Non-2xx|Socket errors/.test(report)) throw new Error(`Requests to ${target.url} have failed:\n${report}`);
-  return Number(/Requests\/sec: +(\S+)/.exec(report)?.[1]);
+  return (await wrk(target.url, { connections, seconds, script })).perSecond;
 }
 
 /** Writes the keys, and lets the JIT compiler warm up. */
