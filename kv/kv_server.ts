@@ -166,12 +166,13 @@ export class KvServer implements AsyncDisposable {
 
   /**
    * Returns a Clerk for this server's cluster. The Clerk knows the addresses of all members and uses the server's
-   * platform.
+   * platform. It reaches this server in memory, and the others over the network.
    */
   clerk(options: ClerkOptions = {}): Clerk {
     checks.clerk.assert("clerk()", options);
     const { id, peers, join = [], clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
-    const { network, clock, random } = platform;
+    const { clock, random } = platform;
+    const network = this.service.clientNetwork;
     const addresses = [...Object.values({ ...peers, [id]: this.service.ownAddresses }).flat(), ...join];
     return new Clerk(addresses, { clusterName, network, tls, token, clock, random, ...options });
   }

@@ -107,6 +107,7 @@ export async function startWithApi(
   const isLocal = isLoopback(parseAddress(settings.listen).hostname);
   const api = new HttpApi(controllers ?? [...own, ...others, ...join], {
     ...(controllers === undefined && { clusterName }),
+    ...(node instanceof KvServer && { network: node.service.clientNetwork }),
     sharded: controllers !== undefined || clusterName === controllerClusterName,
     tls,
     origins,

@@ -23,6 +23,7 @@ import { defaultTiming, electionTimeoutMs } from "../node/timing.ts";
 import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts";
 import type { Platform } from "./platform.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
+import { type LocalNetworks, withLocalConnections } from "../platform/local_connections.ts";
 import { isDenoBefore, realNetwork } from "../platform/real_network.ts";
 import type { Network } from "../ports/network.ts";
 import { freeDescriptors } from "../platform/descriptors.ts";
@@ -89,6 +90,8 @@ export interface OpenedRaft extends NodePorts, AsyncDisposable {
   readonly whyNotReady: () => string | null;
   /** The network used to dial other nodes, with TLS if the node has certificates. */
   readonly network: Network;
+  /** The network for clients in this process, which add their own TLS. */
+  readonly clientNetwork: Network;
 }
 
 /** Handles client requests. */
@@ -151,7 +154,8 @@ async function openMonitored<Request>(
   const { id: name, dataDir, listen, peers = null, clusterName = "balsa" } = options;
   const { clock, random, walLimits = {}, version = currentVersion } = platform;
   const { tell, metrics } = monitor;
-  const network = networkWith(options.tls, platform.network);
+  const networks = networksOf(platform, () => members.address);
+  const network = networkWith(options.tls, networks.node);
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
   const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
@@ -159,7 +163,7 @@ async function openMonitored<Request>(
   const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;
-  const members = new Members({
+  const members: Members = new Members({
     ...shared,
     meta: storage.meta,
     version,
@@ -208,6 +212,7 @@ async function openMonitored<Request>(
       concerns: () => monitor.concerns,
       whyNotReady: () => monitor.whyNotReady(),
       network,
+      clientNetwork: networks.clients,
       async [Symbol.asyncDispose]() {
         members.stop();
         listener.close();
@@ -221,6 +226,11 @@ async function openMonitored<Request>(
     await storage[Symbol.asyncDispose]();
     throw error;
   }
+}
+
+/** Only the real network is bypassed. A custom one may want to see or disturb every connection. */
+function networksOf({ network }: Platform, advertised: () => string): LocalNetworks {
+  return network === realNetwork ? withLocalConnections(network, advertised) : { node: network, clients: network };
 }
 
 /** Returns the options that say which directory is opened, and for whom. */

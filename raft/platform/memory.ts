@@ -4,7 +4,7 @@
  * @module
  */
 import process from "node:process";
-import { setImmediate } from "node:timers";
+import { afterEvents } from "../ports/host_time.ts";
 import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../ports/file_system.ts";
 import {
   ConnectionRefusedError,
@@ -198,7 +198,8 @@ type Arrival =
   | { readonly kind: "data"; readonly bytes: Uint8Array }
   | { readonly kind: "closed"; readonly reason: string; readonly isFinished: boolean };
 
-class MemorySocket implements Socket {
+/** One end of a connection within this process. */
+export class MemorySocket implements Socket {
   readonly remoteAddress: string;
   /** The other end. */
   #peer: MemorySocket | null = null;
@@ -210,15 +211,17 @@ class MemorySocket implements Socket {
   #isDelivering = false;
   /** Number of bytes that this end has sent and the other end has not received yet. */
   #queuedBytes = 0;
+  readonly #later: typeof afterEvents;
 
-  constructor(remoteAddress: string) {
+  constructor(remoteAddress: string, later: typeof afterEvents) {
+    this.#later = later;
     this.remoteAddress = remoteAddress;
   }
 
-  /** Returns both ends of a connection to `address`. */
-  static pair(address: string): [near: MemorySocket, far: MemorySocket] {
-    const near = new MemorySocket(address);
-    const far = new MemorySocket(formatAddress({ hostname: "127.0.0.1", port: 0 }));
+  /** Returns both ends of a connection to `address`. `later` runs a delivery in a later turn. */
+  static pair(address: string, later: typeof afterEvents = afterEvents): [near: MemorySocket, far: MemorySocket] {
+    const near = new MemorySocket(address, later);
+    const far = new MemorySocket(formatAddress({ hostname: "127.0.0.1", port: 0 }), later);
     near.#peer = far;
     far.#peer = near;
     return [near, far];
@@ -250,7 +253,8 @@ class MemorySocket implements Socket {
     this.#state = options.flush ? "ending" : "closed";
     // Discard the data that the other end has sent, because this end no longer needs it.
     this.#arrivals = [];
-    if (!options.flush) this.#other.#drop();
+    // TCP would already have sent the bytes, unless the other end has stopped reading.
+    if (!options.flush && this.#other.#isPaused) this.#other.#drop();
     if (!isFirst) return;
     this.#other.#arrive({ kind: "closed", reason: "closed by the other side", isFinished: true });
     this.#arrive({ kind: "closed", reason, isFinished: false });
@@ -281,7 +285,7 @@ class MemorySocket implements Socket {
   #schedule(): void {
     if (this.#isDelivering) return;
     this.#isDelivering = true;
-    setImmediate(() => {
+    this.#later(() => {
       this.#isDelivering = false;
       this.#deliver();
     });
@@ -335,7 +339,7 @@ export class MemoryNetwork implements Network {
   /** See {@link Network.connect}. */
   async connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {
     const { signal } = options;
-    await new Promise<void>((resolve) => setImmediate(resolve));
+    await new Promise<void>((resolve) => afterEvents(resolve));
     if (signal?.aborted) throw signal.reason;
     const accept = this.#listeners.get(address);
     if (accept === undefined) {

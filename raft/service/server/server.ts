@@ -387,14 +387,23 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
     return isEnough ? [this.address] : [...new Set([this.#node.opened.members.address, this.address])];
   }
 
+  /**
+   * The network for clients in this process; see `platform/local_connections.ts`.
+   *
+   * @internal
+   */
+  get clientNetwork(): ServiceClientOptions["network"] {
+    return this.#node.opened.clientNetwork;
+  }
+
   /** Returns a client of this cluster that connects to this node first. */
   client(options: Partial<ServiceClientOptions> = {}): ServiceClient<Command, Result, Query, Answer> {
     const { clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
-    const { network, clock, random } = platform;
+    const { clock, random } = platform;
     const { protocol } = this.#sessions.inner;
     return new ServiceClient(this.ownAddresses, protocol, {
       clusterName,
-      network,
+      network: this.clientNetwork,
       tls,
       token,
       clock,

@@ -1,0 +1,46 @@
+/**
+ * Runs the deliveries of local connections in later turns of the event loop, without starving real sockets.
+ *
+ * While `setImmediate` callbacks follow each other, Deno 2.9 polls its sockets only about every sixty turns. A loop of
+ * in-memory calls is such a series. If its turns are slow, heartbeats would wait for longer than an election timeout, so
+ * the series then pauses for a timer. All sockets share this queue, because they must pause together.
+ *
+ * @module
+ */
+import { afterEvents, realTime } from "../ports/host_time.ts";
+
+/** The runtime polls its sockets at least once in this many turns. */
+const turnsPerPoll = typeof Deno === "undefined" ? 1 : 64;
+/** The series pauses if it has run for this many milliseconds without a certain poll. */
+const sliceMs = 10;
+
+let deliveries: (() => void)[] = [];
+/** The turns since sockets were last polled for certain; null while no turn is scheduled. */
+let slice: { readonly startedMs: number; turns: number } | null = null;
+
+/** Calls `deliver` in a later turn of the event loop. */
+export function deliverLater(deliver: () => void): void {
+  deliveries.push(deliver);
+  if (slice === null) resume();
+}
+
+function resume(): void {
+  slice = { startedMs: realTime.nowMs(), turns: 0 };
+  afterEvents(turn);
+}
+
+function turn(): void {
+  if (slice === null || deliveries.length === 0) {
+    slice = null;
+    return;
+  }
+  const nowMs = realTime.nowMs();
+  if (slice.turns >= turnsPerPoll) slice = { startedMs: nowMs, turns: 0 };
+  // Every slice has at least one turn, however slow other callbacks are.
+  if (slice.turns > 0 && nowMs - slice.startedMs > sliceMs) return void realTime.after(1, resume);
+  slice.turns++;
+  afterEvents(turn);
+  // As microtasks, so that a handler that throws does not keep the others from running.
+  for (const deliver of deliveries) queueMicrotask(deliver);
+  deliveries = [];
+}

@@ -1,0 +1,57 @@
+/**
+ * Connects the clients in a node's process to that node in memory, which saves four system calls for each request.
+ *
+ * Only the socket is replaced. TLS, the handshake, access tokens and the limits on clients all work above it, so they
+ * behave as over TCP. Once the node has closed its port, its clients dial the address like any other.
+ *
+ * @module
+ */
+import type { Network, Socket } from "../ports/network.ts";
+import { deliverLater } from "./delivery_queue.ts";
+import { MemorySocket } from "./memory.ts";
+
+/** Two views of one network. */
+export interface LocalNetworks {
+  /** For the node. Its own dials are real, because they may have to find out who listens at an address. */
+  readonly node: Network;
+  /** For the clients in its process. */
+  readonly clients: Network;
+}
+
+/** `advertised` returns the node's address in its cluster, to which other members redirect clients. */
+export function withLocalConnections(network: Network, advertised: () => string): LocalNetworks {
+  let port: { readonly address: string; readonly accept: (socket: Socket) => void } | null = null;
+  const isLocal = (address: string): boolean => port !== null && [port.address, advertised()].includes(address);
+  const unresolved = { ips: [], problem: "" };
+
+  const node: Required<Network> = {
+    async listen(address, accept, refuse, limits) {
+      const listener = await network.listen(address, accept, refuse, limits);
+      port = { address: listener.address, accept };
+      return {
+        address: listener.address,
+        close(): void {
+          port = null;
+          listener.close();
+        },
+      };
+    },
+    connect: (address, options) => network.connect(address, options),
+    resolve: async (address, options) => await network.resolve?.(address, options) ?? unresolved,
+  };
+
+  const clients: Network = {
+    listen: node.listen,
+    async connect(address, options) {
+      // The caller may still abort the attempt in this turn.
+      await Promise.resolve();
+      if (port === null || !isLocal(address)) return await node.connect(address, options);
+      options?.signal?.throwIfAborted();
+      const [near, far] = MemorySocket.pair(address, deliverLater);
+      port.accept(far);
+      return near;
+    },
+    resolve: (address, options) => isLocal(address) ? Promise.resolve(unresolved) : node.resolve(address, options),
+  };
+  return { node, clients };
+}
