@@ -216,16 +216,17 @@ async function openMonitored<Request>(
       async [Symbol.asyncDispose]() {
         members.stop();
         listener.close();
-        await monitor[Symbol.asyncDispose]();
-        await transport[Symbol.asyncDispose]();
-        await storage[Symbol.asyncDispose]();
+        await closeInOrder(monitor, transport, storage);
       },
     };
   } catch (error) {
-    await transport[Symbol.asyncDispose]();
-    await storage[Symbol.asyncDispose]();
+    await closeInOrder(transport, storage);
     throw error;
   }
+}
+
+async function closeInOrder(...resources: readonly AsyncDisposable[]): Promise<void> {
+  for (const resource of resources) await resource[Symbol.asyncDispose]();
 }
 
 /** Only the real network is bypassed. A custom one may want to see or disturb every connection. */
