@@ -70,6 +70,14 @@ export const faultNames = [
   "backup restored beside the former cluster",
   "disk lost after all others have moved",
   "two clusters that cannot reach each other",
+  "outdated copy recovered",
+  "outdated copy adopted",
+  "quota filled",
+  "idempotency records filled",
+  "snapshot loaded slowly",
+  "node cut off from the controller",
+  "node returned while the controller was down",
+  "handle closed or aborted",
 ] as const;
 
 /** Rare events, as named in reports. */

@@ -72,6 +72,7 @@ export const scenarioNames = [
   "rebuilds",
   "replicate",
   "deploys",
+  "crossings",
   "steady",
 ] as const;
 

@@ -11,6 +11,7 @@ import { loadPadding } from "./padding.ts";
 import { ClumsyOperator } from "./clumsy_operator.ts";
 import { SwarmCluster } from "./cluster.ts";
 import { Counters } from "./counters.ts";
+import { runCrossings } from "./crossings/crossings.ts";
 import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
 import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
@@ -148,6 +149,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   replicate: runReplicate,
   deploys: runDeploys,
   steady: runSteady,
+  crossings: runCrossings,
 };
 
 function isScenario(focus: FocusName): focus is ScenarioName {
@@ -158,8 +160,9 @@ function isScenario(focus: FocusName): focus is ScenarioName {
 export async function runSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const { focus, ...others } = options;
   if (focus !== undefined) {
+    if (isScenario(focus)) return await scenarios[focus](seed, others);
     if (isShardFocus(focus)) throw new RangeError(`Only the sharded swarm has the focus ${focus}`);
-    return await (isScenario(focus) ? scenarios[focus](seed, others) : runUnderFaults(seed, { ...others, focus }));
+    return await runUnderFaults(seed, { ...others, focus });
   }
   let report = await runUnderFaults(seed, others);
   for (const name of options.skipScenarios ? [] : scenarioNames) {

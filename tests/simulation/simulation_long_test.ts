@@ -91,6 +91,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     deploys: "state migrated",
     replicate: "state loaded in several chunks",
     steady: "backlogs drained under load",
+    crossings: "handle closed or aborted",
   };
   for (const focus of focusNames) {
     const counters = new Counters();

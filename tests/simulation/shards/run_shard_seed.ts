@@ -2,12 +2,12 @@
  * One seeded run of the sharded swarm. Groups join and leave under faults. Then the faults are healed, and the run
  * checks that calls were linearizable, no write was lost or applied twice, every shard is served by one group, no
  * former owner still keeps a copy of a shard, and replicas are equal. No server may stop except by an injected fault.
- * Finally, unless the run has a focus, separate small stores are restored and rebuilt, and the scenario of
- * `steady_moves.ts` runs.
+ * Finally, unless the run has a focus, separate small stores are restored and rebuilt, and the scenarios run.
  *
  * @module
  */
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
+import { runCrossings } from "../crossings/crossings.ts";
 import { combined, runScenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
@@ -18,7 +18,13 @@ import { checkOwnProtocol } from "./own_protocol.ts";
 import { replaceStores } from "./replaced_stores.ts";
 import { restoreUnseen } from "./restored_controller.ts";
 import { ShardClients } from "./shard_clients.ts";
-import { drawFocusedShardPlan, isShardFocus } from "./shard_focuses.ts";
+import {
+  drawFocusedShardPlan,
+  isShardFocus,
+  isShardScenario,
+  type ShardScenario,
+  shardScenarioNames,
+} from "./shard_focuses.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, outliveDeadGroup } from "./shard_healing.ts";
 import { ShardNemesis } from "./shard_nemesis.ts";
 import { longestChangeMs, ShardOperators } from "./shard_operators.ts";
@@ -46,7 +52,7 @@ class ShardRun {
   constructor(seed: number, options: RunOptions) {
     this.simulation = new Simulation({ seed: `shards ${seed}`, record: options.record === true });
     const { chaosMs = defaultShardChaosMs, focus } = options;
-    if (focus !== undefined && (!isShardFocus(focus) || focus === "transfers")) {
+    if (focus !== undefined && (!isShardFocus(focus) || isShardScenario(focus))) {
       throw new RangeError(`The sharded swarm has no focus ${focus}`);
     }
     const random = this.simulation.random.stream("plan");
@@ -157,13 +163,20 @@ class ShardRun {
   }
 }
 
+const scenarios: Readonly<Record<ShardScenario, (seed: number, options: RunOptions) => Promise<SeedReport>>> = {
+  transfers: (seed, options) => runScenario(seed, options, new SteadyMoves(seed, options)),
+  crossings: (seed, options) => runCrossings(seed, options, true),
+};
+
 /** Runs a seed. Failures of the system under test are reported, not thrown. */
 export async function runShardSeed(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const runTransfers = (): Promise<SeedReport> => runScenario(seed, options, new SteadyMoves(seed, options));
-  if (options.focus === "transfers") return await runTransfers();
-  const report = await runUnderFaults(seed, options);
-  const isOver = report.violation !== null || options.focus !== undefined || options.skipScenarios;
-  return isOver ? report : combined(report, await runTransfers());
+  if (isShardScenario(options.focus)) return await scenarios[options.focus](seed, options);
+  let report = await runUnderFaults(seed, options);
+  if (options.focus !== undefined || options.skipScenarios) return report;
+  for (const name of shardScenarioNames) {
+    if (report.violation === null) report = combined(report, await scenarios[name](seed, options));
+  }
+  return report;
 }
 
 async function runUnderFaults(seed: number, options: RunOptions): Promise<SeedReport> {

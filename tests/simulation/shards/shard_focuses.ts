@@ -7,13 +7,24 @@
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 import { drawShardPlan, type ShardPlan } from "./shard_plan.ts";
 
-/** The values of `--focus` for the sharded swarm. "transfers" is a scenario of its own; see `steady_moves.ts`. */
-export const shardFocusNames = ["moves", "losses", "restores", "transfers"] as const;
+/** The scenarios that each seed runs after its main run; see `steady_moves.ts` and `crossings/crossings.ts`. */
+export const shardScenarioNames = ["transfers", "crossings"] as const;
+
+/** A scenario of the sharded swarm. */
+export type ShardScenario = typeof shardScenarioNames[number];
+
+/** The values of `--focus` for the sharded swarm. */
+export const shardFocusNames = ["moves", "losses", "restores", ...shardScenarioNames] as const;
 
 /** A focus of the sharded swarm. */
 export type ShardFocus = typeof shardFocusNames[number];
 
-type PlannedFocus = Exclude<ShardFocus, "transfers">;
+type PlannedFocus = Exclude<ShardFocus, ShardScenario>;
+
+/** Whether `name` is a scenario of the sharded swarm. */
+export function isShardScenario(name: string | undefined): name is ShardScenario {
+  return shardScenarioNames.some((one) => one === name);
+}
 
 /** Whether `name` is a focus of the sharded swarm. */
 export function isShardFocus(name: string): name is ShardFocus {

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 import { runShardSeed } from "./run_shard_seed.ts";
-import { type ShardFocus, shardFocusNames } from "./shard_focuses.ts";
+import { isShardScenario, type ShardFocus, shardFocusNames, type ShardScenario } from "./shard_focuses.ts";
 import { comeToRest, maxStepMs } from "./shard_healing.ts";
 import { shardCounted } from "./shard_nemesis.ts";
 import { drawShardPlan } from "./shard_plan.ts";
@@ -26,7 +26,7 @@ Deno.test("a small swarm of sharded stores finds no violation, while shards move
 });
 
 Deno.test("a focused run of a sharded store injects the faults of its focus, and passes", async () => {
-  const expected: Readonly<Record<Exclude<ShardFocus, "transfers">, string>> = {
+  const expected: Readonly<Record<Exclude<ShardFocus, ShardScenario>, string>> = {
     moves: "changes of the configuration",
     losses: "lost groups",
     restores: "restored controllers",
@@ -34,7 +34,7 @@ Deno.test("a focused run of a sharded store injects the faults of its focus, and
   for (const focus of shardFocusNames) {
     const { violation, counts } = await runShardSeed(1, { focus });
     assertEquals(violation, null, `replay: deno task sim --shards --seed 1 --trace --focus ${focus}`);
-    if (focus !== "transfers") assert((counts[expected[focus]] ?? 0) > 0, `never happened: ${expected[focus]}`);
+    if (!isShardScenario(focus)) assert((counts[expected[focus]] ?? 0) > 0, `never happened: ${expected[focus]}`);
   }
 });
 
