@@ -5,6 +5,7 @@
  * @module
  */
 import type { Command } from "../common/command.ts";
+import { printPages } from "../commands/local_nodes.ts";
 import { runBatch } from "../repl/line_runner.ts";
 import { LocalCluster } from "../process/local_cluster.ts";
 import type { Output } from "../common/output.ts";
@@ -90,13 +91,11 @@ function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
   const nodes = cluster.children.map((child) => `${child.settings.id} ${child.settings.listen}`).join(", ");
   // With the default ports, each line fits in 80 columns, so that no address is broken.
   output.note(`${colors.strong("Balsa")} is running: ${nodes}`);
-  output.note(`Status page: http://${cluster.children[0]?.settings.http}`);
-  const api = cluster.children[0]?.settings.api?.listen;
-  if (api !== undefined) {
-    output.note(`Key browser: http://${api}`);
-    output.note(`HTTP API: curl -X PUT -d blue http://${api}/v1/kv/color`);
-  }
+  printPages(output, cluster);
   output.note(colors.faint(`Data and logs: ${dataDir}`));
-  output.note(colors.faint(`Other shells: balsa shell --servers ${cluster.servers.join(",")}`));
-  output.note(colors.faint("To see a failover, stop the leader: status, stop n1, status, restart n1"));
+  // `deno task` sets INIT_CWD. Its user has a clone, and may not have installed `balsa`.
+  const isTask = Deno.env.has("INIT_CWD") && /^file:.*\/shell\/main\.ts$/.test(Deno.mainModule);
+  output.note(colors.faint(`Connect: ${isTask ? "deno task" : "balsa"} shell --servers ${cluster.servers.join(",")}`));
+  // Not n1, which serves the pages above.
+  output.note(colors.faint("To see a failover: leader transfer n3, stop n3, status, restart n3"));
 }

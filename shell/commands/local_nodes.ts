@@ -5,6 +5,7 @@
  * @module
  */
 import { UsageError } from "../common/failure.ts";
+import type { Output } from "../common/output.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
 import type { LocalNodes } from "../common/target.ts";
 
@@ -24,7 +25,9 @@ export const localNodeCommands: readonly ShellCommand[] = [
     options: [["--kill", "Send SIGKILL, which is like a crash"]],
     async run(context, flags, [id = ""]) {
       const nodes = nodesWith(context, "stop", id);
+      const servedPages = nodes.pages?.id === id;
       await nodes.stopNode(id, { kill: flags.isSet("kill") });
+      if (servedPages && context.output.isTerminal) printPages(context.output, nodes);
       report(context, nodes, `${id} is stopped`);
     },
   },
@@ -39,6 +42,15 @@ export const localNodeCommands: readonly ShellCommand[] = [
     },
   },
 ];
+
+/** Prints the addresses of a running node's web pages. */
+export function printPages(output: Output, { pages }: LocalNodes): void {
+  if (pages === null) return;
+  output.note(`Status page: http://${pages.status}`);
+  if (pages.api === undefined) return;
+  output.note(`Key browser: http://${pages.api}`);
+  output.note(`HTTP API: curl -X PUT -d blue http://${pages.api}/v1/kv/color`);
+}
 
 /** Returns the nodes that this shell has started. Throws unless `id` is one of them. */
 function nodesWith({ localNodes }: ShellContext, verb: string, id: string): LocalNodes {

@@ -37,6 +37,8 @@ export interface LocalNodes {
   readonly ids: readonly string[];
   /** Names of the nodes that are not running. */
   readonly stoppedIds: readonly string[];
+  /** The first running node, whose web pages the shell suggests; null if all are stopped. */
+  readonly pages: { readonly id: string; readonly status: string; readonly api: string | undefined } | null;
   /** Stops a node, gracefully unless `kill` is set. Does nothing if the node is not running. */
   stopNode(id: string, options: { readonly kill: boolean }): Promise<void>;
   /** Stops a node if it is running, starts it, and waits until it is listening. */

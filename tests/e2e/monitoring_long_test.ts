@@ -112,6 +112,8 @@ Deno.test({
     await machines.kill("n2", "n3");
     await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
     assertEquals(page.errors, []);
+    await machines.kill("n1");
+    await page.untilText("#title", /^n1 does not answer$/);
   },
 });
 

@@ -104,10 +104,13 @@ function linkToKeys(apiUrl = ""): void {
   setAttributes(byId("browser", HTMLElement), { href: url?.href ?? null, hidden: url === null });
 }
 
+function showHeadline(text: string, clusterName = shown?.clusterName): void {
+  document.title = clusterName === undefined ? text : `${text}: ${clusterName}`;
+  setText(byId("title", HTMLHeadingElement), text);
+}
+
 function show(cluster: ClusterStatus): void {
-  const summary = summaryOf(cluster);
-  document.title = `${summary}: ${cluster.clusterName}`;
-  setText(byId("title", HTMLHeadingElement), summary);
+  showHeadline(summaryOf(cluster), cluster.clusterName);
   setText(byId("seen", HTMLElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
   setText(byId("leader", HTMLElement), leaderOf(cluster)?.id ?? "No");
   main.hidden = false;
@@ -120,7 +123,7 @@ function show(cluster: ClusterStatus): void {
 }
 
 /**
- * Polls the node and returns the headline. If the node returns no status, the last status stays on the page, dimmed.
+ * Polls the node and returns the verdict. If the node returns no status, the last status stays on the page, dimmed.
  */
 async function poll(): Promise<Verdict> {
   const name = shown?.self ?? `The node at ${location.host}`;
@@ -128,13 +131,17 @@ async function poll(): Promise<Verdict> {
     const response = await fetch("status.json", { signal: AbortSignal.timeout(timeoutMs) });
     main.classList.toggle("old", !response.ok);
     lastResponse = new Date();
-    if (!response.ok) return { text: `${name} has no status yet: ${await response.text()}`, kind: "bad" };
+    if (!response.ok) {
+      showHeadline(`${name} has no status yet`);
+      return { text: `${name} has no status yet: ${await response.text()}`, kind: "bad" };
+    }
     const cluster: ClusterStatus & { readonly apiUrl?: string } = await response.json();
     linkToKeys(cluster.apiUrl);
     show(cluster);
     return verdictOf(cluster);
   } catch {
     main.classList.add("old");
+    showHeadline(`${name} does not answer`);
     const since = `${name} has not answered since ${lastResponse.toLocaleTimeString()}.`;
     const next = "The others may be healthy: open the page of another node.";
     return {
