@@ -41,7 +41,7 @@ export const demoCommand: Command<Output> = {
 export async function runDemo(output: Output, signal: AbortSignal = new AbortController().signal): Promise<number> {
   const start = performance.now();
   const narrator = new Narrator(output);
-  output.result(
+  narrator.remark(
     narrator.colors.strong("A tour of Balsa: real nodes, real files and real sockets, in this one process."),
   );
   {
@@ -51,7 +51,7 @@ export async function runDemo(output: Output, signal: AbortSignal = new AbortCon
   }
   const tookMs = renderDuration(performance.now() - start);
   if (narrator.failed > 0) {
-    output.result(
+    narrator.remark(
       narrator.colors.bad(`\n${narrator.failed} of ${narrator.claims} claims failed (${tookMs}).`),
     );
     return exitFailed;

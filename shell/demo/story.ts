@@ -7,7 +7,7 @@
 import { type Clerk, ClerkError, type KvStatus } from "../../mod.ts";
 import { type DemoCluster, timeUntil } from "./demo_cluster.ts";
 import type { Output } from "../common/output.ts";
-import { type Palette, palette, renderBytes, renderDuration, renderTable } from "../common/render.ts";
+import { type Palette, palette, renderBytes, renderDuration, renderTable, wrap } from "../common/render.ts";
 
 /** Prints chapters, sentences and checked claims, and counts the claims. */
 export class Narrator {
@@ -42,7 +42,22 @@ export class Narrator {
 
   /** Prints a sentence. */
   say(sentence: string): void {
-    this.#output.result(`   ${sentence}`);
+    this.#print("   ", sentence);
+  }
+
+  /** Prints a table, whose rows are not wrapped. */
+  table(table: string): void {
+    for (const row of table.split("\n")) this.#output.result(`   ${row}`);
+  }
+
+  /** Prints a sentence outside the chapters. */
+  remark(sentence: string): void {
+    this.#print("", sentence);
+  }
+
+  #print(indent: string, text: string): void {
+    const columns = this.#output.isTerminal ? this.#output.columns - indent.length : Infinity;
+    for (const line of wrap(text, columns)) this.#output.result(indent + line);
   }
 
   /** Prints a command and its result. */
@@ -55,9 +70,7 @@ export class Narrator {
   claim(isTrue: boolean, claim: string): void {
     this.#claims += 1;
     if (!isTrue) this.#failed += 1;
-    this.#output.result(
-      isTrue ? `   ${this.colors.good("✓")} ${claim}` : `   ${this.colors.bad(`✗ FALSE: ${claim}`)}`,
-    );
+    this.say(isTrue ? `${this.colors.good("✓")} ${claim}` : this.colors.bad(`✗ FALSE: ${claim}`));
   }
 }
 
@@ -169,8 +182,10 @@ export async function concurrentClients({ narrator, cluster }: Stage): Promise<v
   const clientCount = 8;
   const appendCount = 50;
   narrator.chapter(`${clientCount} concurrent clients`);
-  narrator.say(`Each appends ${appendCount} marks to the same key. Half-way, the leader's links are cut: clients that`);
-  narrator.say("get no answer cannot know whether their append was applied, and retry it on the next leader.");
+  narrator.say(
+    `Each appends ${appendCount} marks to the same key. Half-way, the leader's links are cut: clients that ` +
+      "get no answer cannot know whether their append was applied, and retry it on the next leader.",
+  );
   const clerks = Array.from({ length: clientCount }, () => cluster.clerk());
   try {
     let done = 0;
@@ -273,7 +288,7 @@ export async function compareReplicas({ narrator, cluster, clerk }: Stage): Prom
   await timeUntil(() => haveCaughtUp(cluster), timeoutMs);
   const statuses = cluster.statuses();
   const table = renderTable(
-    ["node", "role", ">term", ">lastApplied", ">keys", ">log", "hash of all keys and values"],
+    ["node", "role", ">term", ">lastApplied", ">keys", ">log", "hash of the data"],
     statuses.map((status) => [
       status.id,
       status.role,
@@ -285,7 +300,7 @@ export async function compareReplicas({ narrator, cluster, clerk }: Stage): Prom
     ]),
     narrator.colors,
   );
-  for (const line of table.split("\n")) narrator.say(line);
+  narrator.table(table);
   narrator.claim(
     statuses.length === cluster.ids.length && new Set(statuses.map((status) => status.hash)).size === 1,
     "every node has the same hash, despite all of the above",

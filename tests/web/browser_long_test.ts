@@ -227,7 +227,8 @@ async function sendCommands(page: BrowserPage, site: string): Promise<void> {
     ["delete color", "no such key", "del"],
   ] as const;
   for (const [command, outcome, cell] of steps) {
-    await page.evaluate(sending(command));
+    // The shell's spellings work too.
+    await page.evaluate(sending(outcome === "done" ? command : command.replace("delete", "del").replace("get", "Get")));
     await page.untilText("#notes li", new RegExp(RegExp.escape(`${command}: ${outcome}`)));
     await page.untilText("#logs td .cell", new RegExp(`^${RegExp.escape(cell)}$`));
   }

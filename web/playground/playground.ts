@@ -160,7 +160,8 @@ function act(change: (world: World) => unknown): void {
 
 /** Runs a command of the client. */
 function command(text: string): void {
-  const [, verb, key = "", value = ""] = /^\s*(\S+)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
+  const [, name = "", key = "", value = ""] = /^\s*(\S+)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
+  const verb = name.toLowerCase().replace(/^del$/, "delete");
   if ((verb === "put" || verb === "append") && value !== "") return act((world) => world[verb](key, value));
   if ((verb === "get" || verb === "delete") && value === "") return act((world) => world[verb](key));
   setText(byId("hint", HTMLParagraphElement), "Enter put KEY VALUE, append KEY VALUE, get KEY or delete KEY");

@@ -27,3 +27,9 @@ Deno.test("a false claim is counted and highlighted", () => {
   assertEquals([narrator.claims, narrator.failed], [2, 1]);
   assertEquals(output.results, ["   ✓ water is wet", "   ✗ FALSE: the moon is made of cheese"]);
 });
+
+Deno.test("on a terminal, sentences wrap between words", () => {
+  const output = new RecordedOutput(true);
+  new Narrator(output).say(`${"word ".repeat(15)}last`);
+  assertEquals(output.results, [`  ${" word".repeat(15)}`, "   last"]);
+});
