@@ -18,6 +18,9 @@ import {
   type ShellContext,
 } from "../common/session.ts";
 
+/** How much of a binary value `get` shows on a terminal. */
+const maxShownBytes = 256;
+
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
 
@@ -170,13 +173,16 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
     const bytes = typeof found.value === "string" ? {} : { bytes: found.value.toHex() };
     return output.result(JSON.stringify({ key, value, ...bytes, version }));
   }
-  if (!output.isTerminal && typeof found.value !== "string") {
-    output.note("The value is binary, so it is printed in hexadecimal; for its bytes, use get --raw");
-  }
   // Pipes and files get text unchanged. A terminal would interpret control characters, so they are escaped.
   if (!output.isTerminal) output.result(value);
   else if (version === 0) output.note(`There is no key ${JSON.stringify(key)}`);
-  else output.result(renderForTerminal(value));
+  else if (typeof found.value !== "string" && found.value.length > maxShownBytes) {
+    output.result(`${renderValue(found.value.subarray(0, maxShownBytes))}…`);
+    output.note(`Shown: ${maxShownBytes} of ${found.value.length} bytes; for all, use balsa get --raw KEY > FILE`);
+  } else output.result(renderForTerminal(value));
+  if (!output.isTerminal && typeof found.value !== "string") {
+    output.note("The value is binary, so it is printed in hexadecimal; for its bytes, use get --raw");
+  }
   printTime(context);
 }
 

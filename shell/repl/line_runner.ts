@@ -13,7 +13,7 @@ import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggest
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
 import { LineJoiner } from "./line_joiner.ts";
-import { tokenize } from "./tokenize.ts";
+import { quoted, tokenize } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
 
@@ -40,6 +40,11 @@ export class LineRunner {
    * character rather than the start of a JSON value.
    */
   async run(line: string, place = "", isComplete = false): Promise<number> {
+    const meant = commandForCall(line);
+    if (meant !== null) {
+      this.#reportError(`${place}Cannot read the line: commands take no parentheses or commas; type: ${meant}`);
+      return exitUsage;
+    }
     const tokens = tokenize(line, isComplete);
     if (tokens.kind !== "words") {
       this.#reportError(place + (tokens.kind === "unreadable" ? tokens.message : unfinishedMessage));
@@ -89,6 +94,18 @@ export class LineRunner {
   }
 }
 
+/** Returns `put a b` for `Put("a", "b")`, and null for a line that is not written as a function call. */
+function commandForCall(line: string): string | null {
+  const [, name = "", list = ""] = /^\s*(\w+)\((.*)\);?\s*$/.exec(line) ?? [];
+  if (!known.has(name.toLowerCase())) return null;
+  const written = list.match(/"(?:[^"\\]|\\.)*"|'[^']*'|[[{].*[\]}]|[^\s,]+/g) ?? [];
+  return [name.toLowerCase(), ...written.map((word) => word.replace(/^["']([\w/.:-]+)["']$/, "$1"))].join(" ");
+}
+
+function quotedIfNeeded(word: string): string {
+  return /^[^\s"'\\]+$/.test(word) ? word : quoted(word);
+}
+
 /** Returns a usage hint for a rejected command. */
 function usageHint(words: readonly string[]): string {
   const line = `${words.join(" ")} `;
@@ -96,12 +113,14 @@ function usageHint(words: readonly string[]): string {
   if (command === undefined) return suggestionFor(words[0] ?? "") === "" ? "type help for the list of commands" : "";
   if (command.run === undefined) return `type help ${command.name} for its subcommands`;
   if (command.name === "get" && words.includes("--prefix")) return "to read by prefix: scan --prefix";
+  if (command.readsInput && words.at(-2) === "<") {
+    const redirected = words.map(quotedIfNeeded).join(" ");
+    return `the prompt cannot read files, so use your system's shell: balsa ${redirected}`;
+  }
   const usage = usageOf(command);
   const value = words.slice(2).join(" ");
   const quoting = usage.includes("<value>") && words.length > 3 && !words.some((word) => word.startsWith("--"))
-    ? `; quote a value that contains spaces: ${command.name} ${words[1]} ${
-      value.includes('"') ? `'${value}'` : `"${value}"`
-    }`
+    ? `; quote a value that contains spaces: ${command.name} ${quotedIfNeeded(words[1] ?? "")} ${quoted(value)}`
     : "";
   return `usage: ${command.name} ${usage}`.trimEnd() + quoting;
 }
@@ -153,13 +172,14 @@ async function* commandsOf(
     // Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. If the next line
     // starts with a command name, it cannot be the continuation of a JSON value. In that case, run the line with the
     // bracket as a complete command.
-    if (joiner.unfinished !== "" && !joiner.unfinished.trimEnd().includes("\n") && startsWithCommand(line)) {
+    const isInBrackets = joiner.unfinished !== "" && !joiner.isInQuote;
+    if (isInBrackets && startsWithCommand(line) && !joiner.unfinished.trimEnd().includes("\n")) {
       yield { text: joiner.take().trimEnd(), lineNumber, hasOpenBracket: true };
       lineNumber = linesRead;
     }
     const text = joiner.add(line);
     if (joiner.unfinished.length > maxLineBytes) {
-      throw new TextError(`the JSON value that starts in line ${lineNumber} has more than ${maxLineBytes} bytes`);
+      throw new TextError(`the value that starts in line ${lineNumber} has more than ${maxLineBytes} bytes`);
     }
     if (text === null) continue;
     yield { text, lineNumber };

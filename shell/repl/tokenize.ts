@@ -7,7 +7,8 @@
  *   backslash, a line feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
- * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word. It may also span lines; see `line_joiner.ts`.
+ * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
+ * - JSON and quoted strings may span lines; see `line_joiner.ts`.
  *
  * An ambiguous word is rejected, with advice on how to quote it.
  *
@@ -33,6 +34,8 @@ export type Tokens =
     readonly kind: "unreadable";
     /** What is wrong, and what to write instead. */
     readonly message: string;
+    /** The quote character, if the line ends within a quoted string. The next line then belongs to that string. */
+    readonly openQuote?: string | undefined;
   };
 
 /** A word and the offset just past its end. */
@@ -42,7 +45,9 @@ interface Word {
 }
 
 /** A line that cannot be read. */
-class Unreadable extends Error {}
+class Unreadable extends Error {
+  openQuote: string | undefined;
+}
 
 /**
  * Splits `line` into words. By default, an unclosed bracket can start a JSON value that continues on the next line.
@@ -55,15 +60,38 @@ export function tokenize(line: string, isComplete = false): Tokens {
     for (let at = skipBlanks(line, 0); at < line.length;) {
       const depth = isComplete ? 0 : openDepth(line, at);
       if (depth > 0) return { kind: "unfinished", depth };
-      const word = readJson(line, at) ?? readOption(line, at) ?? readWord(line, at);
+      const word = readWord(line, at);
       words.push(word.text);
       at = skipBlanks(line, word.end);
     }
     return { kind: "words", words };
   } catch (error) {
     if (!(error instanceof Unreadable)) throw error;
-    return { kind: "unreadable", message: `Cannot read the line: ${error.message}` };
+    return { kind: "unreadable", message: `Cannot read the line: ${error.message}`, openQuote: error.openQuote };
   }
+}
+
+/** Quotes `text` on one line, so that {@link tokenize} reads it back unchanged. */
+export function quoted(text: string): string {
+  if (/["\\]/.test(text) && !/['\n\r\t]/.test(text)) return `'${text}'`;
+  const escaped = text.replace(/["\\\n\r\t]/g, (character) => JSON.stringify(character).slice(1, -1));
+  // "c:\n" would be rejected as a Windows path, so it is written in two parts.
+  return `"${escaped.replace(/^[a-z]:(?=\\[^\\])/i, '$&""')}"`;
+}
+
+/** Rewrites a command as one line. Quoted strings keep their value; JSON loses its line breaks and indentation. */
+export function onOneLine(command: string): string {
+  if (!command.includes("\n")) return command;
+  if (tokenize(command).kind !== "words") return command.replaceAll("\n", " ");
+  const words: string[] = [];
+  for (let at = skipBlanks(command, 0); at < command.length;) {
+    const { text, end } = readWord(command, at);
+    const written = command.slice(at, end);
+    const hasQuotedBreak = written !== text && written.includes("\n");
+    words.push(hasQuotedBreak ? quoted(text) : written.replace(/\n\s*/g, " "));
+    at = skipBlanks(command, end);
+  }
+  return words.join(" ");
 }
 
 function skipBlanks(line: string, from: number): number {
@@ -150,13 +178,42 @@ function readOption(line: string, start: number): Word | null {
 }
 
 function readWord(line: string, start: number): Word {
-  return /["']/.test(line.charAt(start)) ? readQuoted(line, start) : readPlain(line, start);
+  if (/["']/.test(line.charAt(start))) return readQuoted(line, start);
+  return readJson(line, start) ?? readOption(line, start) ?? readPlain(line, start);
 }
 
 const escapes: Readonly<Record<string, string>> = { '"': '"', "\\": "\\", n: "\n", r: "\r", t: "\t" };
 
 /** Reads adjacent quoted parts up to the next blank. */
 function readQuoted(line: string, start: number): Word {
+  try {
+    return joinQuotedParts(line, start);
+  } catch (error) {
+    // A malformed string also lasts until its quotes are paired. Otherwise its remaining lines would run as commands.
+    if (error instanceof Unreadable) error.openQuote = unpairedQuote(line, start);
+    throw error;
+  }
+}
+
+/** Returns the quote that a Unix shell would find open at the end of `line`, if any. */
+function unpairedQuote(line: string, start: number): string | undefined {
+  let open: string | undefined;
+  for (let at = start; at < line.length; at++) {
+    const character = line.charAt(at);
+    if (character === "\\" && open !== "'") at++;
+    else if (character === open) open = undefined;
+    else if (character === '"' || character === "'") open ??= character;
+  }
+  return open;
+}
+
+function describePosition(command: string, offset: number): string {
+  const lines = command.slice(0, offset + 1).split("\n");
+  const column = `column ${lines.at(-1)?.length}`;
+  return lines.length === 1 ? column : `${column} of the command's line ${lines.length}`;
+}
+
+function joinQuotedParts(line: string, start: number): Word {
   let text = "";
   let at = start;
   while (at < line.length && !isBlank(line.charAt(at))) {
@@ -170,16 +227,14 @@ function readQuoted(line: string, start: number): Word {
       const rest = line.slice(at).split(/[ \t]/, 1)[0] ?? "";
       const word = line.slice(start, at) + rest;
       throw new Unreadable(
-        `${rest} directly follows a closing quote; put a space between them, or quote the whole word: ${
-          word.includes("'") ? `"${word.replaceAll('"', '\\"')}"` : `'${word}'`
-        }`,
+        `${rest} directly follows a closing quote; put a space between them, or quote the whole word: ${quoted(word)}`,
       );
     }
-    const [all, content = ""] = (quote === '"' ? /"([^"\\]*(?:\\.[^"\\]*)*)"/y : /'([^']*)'/y).exec(line.slice(at)) ??
+    const [all, content = ""] = (quote === '"' ? /"([^"\\]*(?:\\.[^"\\]*)*)"/sy : /'([^']*)'/y).exec(line.slice(at)) ??
       [];
     if (all === undefined) {
       throw new Unreadable(
-        `the quote opened at column ${at + 1} is never closed; close it, or escape it as \\${quote}`,
+        `the quote opened at ${describePosition(line, at)} is never closed; close it, or escape it as \\${quote}`,
       );
     }
     text += quote === '"' ? unescaped(content) : content;

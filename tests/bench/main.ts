@@ -20,6 +20,7 @@ import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { overload } from "./sections/overload.ts";
+import { paste } from "./sections/paste.ts";
 import { reconnects } from "./sections/reconnects.ts";
 import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
@@ -59,6 +60,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "distance": distance,
   "shard-join": shardJoin,
   "mapreduce": mapReduce,
+  "paste": paste,
   "releases": releases,
 };
 

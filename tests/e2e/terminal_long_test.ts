@@ -5,66 +5,17 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
-import { stripVTControlCharacters } from "node:util";
 import { freePorts } from "../support/free_ports.ts";
 import { balsa } from "../support/machines.ts";
-import { until } from "../support/until.ts";
+import { shellCommand, Terminal } from "../support/terminal.ts";
 
-/** A shell on a pseudo-terminal. */
-class Terminal implements AsyncDisposable {
-  /** The output so far, without control sequences. */
-  shown = "";
-  readonly #process: Deno.ChildProcess;
-  readonly #input: WritableStreamDefaultWriter<Uint8Array>;
-  readonly #read: Promise<void>;
-  #hasExited = false;
-
-  constructor(directory: string) {
-    // The command below removes all permissions from the terminal device. Root would ignore that, unless it drops these
-    // capabilities.
-    const drop = Deno.uid() === 0 ? ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] : [];
-    const flags = ["--data", `${directory}/Ada, Inc`, "--port", `${freePorts(1)[0]}`];
-    const words = [...drop, Deno.execPath(), ...balsa, "start", ...flags]
-      .map((word) => `'${word.replaceAll("'", "'\\''")}'`);
-    this.#process = new Deno.Command("script", {
-      args: ["-qfec", `stty cols 0 rows 0 && chmod 0 "$(tty)" && exec ${words.join(" ")}`, "/dev/null"],
-      env: { SHELL: "/bin/sh", TERM: "xterm", XDG_STATE_HOME: directory },
-      stdin: "piped",
-      stdout: "piped",
-    }).spawn();
-    this.#input = this.#process.stdin.getWriter();
-    this.#read = this.#collect();
-  }
-
-  async #collect(): Promise<void> {
-    let raw = "";
-    for await (const text of this.#process.stdout.pipeThrough(new TextDecoderStream())) {
-      this.shown = stripVTControlCharacters(raw += text).replaceAll("\r", "");
-    }
-    await this.#process.status;
-    this.#hasExited = true;
-  }
-
-  /** Types `keys`, and waits until the new output matches `expected`. */
-  async type(keys: string, expected: RegExp): Promise<RegExpExecArray | null> {
-    const start = keys === "" ? 0 : this.shown.length;
-    await this.#input.write(new TextEncoder().encode(keys));
-    await until(`${expected}`, () => expected.test(this.shown.slice(start)), { details: () => this.shown });
-    return expected.exec(this.shown.slice(start));
-  }
-
-  /** Presses Ctrl-D, and returns the exit code. */
-  async exit(): Promise<number> {
-    await this.type("\x04", /\n/);
-    await until("the shell to exit", () => this.#hasExited, { details: () => this.shown });
-    return (await this.#process.status).code;
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    if (!this.#hasExited) this.#process.kill("SIGKILL");
-    await this.#input.close().catch(() => {});
-    await this.#read;
-  }
+function openTerminal(directory: string): Terminal {
+  // The command below removes all permissions from the terminal device. Root would ignore that, unless it drops these
+  // capabilities.
+  const drop = Deno.uid() === 0 ? ["setpriv", "--bounding-set=-dac_override,-dac_read_search"] : [];
+  const flags = ["--data", `${directory}/Ada, Inc`, "--port", `${freePorts(1)[0]}`];
+  const command = shellCommand([...drop, Deno.execPath(), ...balsa, "start", ...flags]);
+  return new Terminal(`stty cols 0 rows 0 && chmod 0 "$(tty)" && exec ${command}`, directory);
 }
 
 Deno.test({
@@ -74,7 +25,7 @@ Deno.test({
     const directory = await Deno.makeTempDir();
     await using cleanup = new AsyncDisposableStack();
     cleanup.defer(() => Deno.remove(directory, { recursive: true }));
-    await using terminal = new Terminal(directory);
+    await using terminal = openTerminal(directory);
     await terminal.type("", /balsa> $/);
     assertEquals(terminal.shown.match(/.*(?:warn|error).*/i), null);
 

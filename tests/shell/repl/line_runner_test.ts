@@ -154,6 +154,9 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["put a", "value", "usage: put <key> <value>"],
   ["put a b c", "Too many arguments: c", 'put a "b c"'],
   ['put "a', "column 5"],
+  ['Put("a", "b c")', 'type: put a "b c"'],
+  ['Get("a")', "type: get a"],
+  ["put f < file", "balsa put f < file"],
   ["time maybe", 'Cannot set time to "maybe"', "time on"],
   ["help frobnicate", 'no command "frobnicate"'],
   ["status --jsno", "--jsno"],
@@ -254,6 +257,8 @@ Deno.test("help lists every command, or describes a single command", async () =>
 Deno.test("completion offers commands, recently used keys and settings", () => {
   assertEquals(complete("pu", []), [["put "], "pu"]);
   assertArrayIncludes(complete("", [])[0], ["get ", "member ", "exit "]);
+  assertEquals(complete("Ge", []), [["Get "], "Ge"]);
+  assertEquals(complete("Get w", ["word", "Wide"]), [["word "], "w"]);
   assertEquals(complete("m", []), [["member ", "mget "], "m"]);
   assertEquals(complete("member ", []), [["add ", "list ", "move ", "remove "], ""]);
   assertEquals(complete("leader t", []), [["transfer "], "t"]);
@@ -375,4 +380,19 @@ Deno.test("the position of a flag does not change the value", async () => {
     await runner.run("get a");
     assertEquals(output.results.at(-1), value, line);
   }
+});
+
+Deno.test("on a terminal, get cuts a long binary value, and the note of scan follows its table", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  for (const key of ["a", "b"]) await clerk.put(key, "1");
+  const { context, output, store } = fakeContext({ clerk, isTerminal: true });
+  store.get = () => Promise.resolve({ value: new Uint8Array(1000), version: 1 });
+  output.note = (text) => output.result(text);
+  const runner = new LineRunner(context);
+  await runner.run("get logo");
+  assertEquals(output.results[0], `0x${"00".repeat(256)}…`);
+  assertStringIncludes(output.results[1] ?? "", "--raw");
+  await runner.run("scan --limit 1");
+  assertStringIncludes(output.results.at(-1) ?? "", "There are more keys");
 });

@@ -1,0 +1,50 @@
+/** Tests that quoted text is data, however many lines it has. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { runBatch } from "../../../shell/repl/line_runner.ts";
+import { onOneLine, quoted } from "../../../shell/repl/tokenize.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
+import { fakeContext } from "../fakes.ts";
+
+async function run(script: string): Promise<{ exitCode: number; values: unknown[]; notes: readonly string[] }> {
+  const { context, output, store } = fakeContext();
+  const exitCode = await runBatch(context, new Blob([script]).stream());
+  return { exitCode, values: [...store.values], notes: output.notes };
+}
+
+const fragments = [..."\"'\\\n\n\r\t #{}[]-n\x1b\u2028é👍", "c:", "--json", "\nput intruder x\n", "\nexit\n"];
+
+/** Ways to quote a value. A CR is always escaped, because CRLF is a line ending. */
+const styles: readonly ((value: string) => string)[] = [
+  quoted,
+  (value) => quoted(value).replace(/\\./g, (escape) => escape === "\\n" ? "\n" : escape),
+  (value) => `'${value.replaceAll("'", "'\\''").replaceAll("\r", `'"\\r"'`)}'`,
+];
+
+Deno.test("any quoted string is stored unchanged and runs no other command, also from the history", async () => {
+  for (let seed = 1; seed <= 150; seed++) {
+    const random = seededRandom(seed);
+    const pick = (): string => fragments[Math.floor(random() * fragments.length)] ?? "";
+    const value = Array.from({ length: seed % 15 }, pick).join("");
+    const typed = styles.map((style, at) => `put typed${at} ${style(value)}`);
+    const recalled = styles.map((style, at) => onOneLine(`put recalled${at} ${style(value)}`));
+    const commands = [...typed, ...recalled];
+    const values = commands.map((command) => [command.split(" ")[1], value]);
+    assertEquals(await run(commands.join("\n")), { exitCode: 0, values, notes: [] }, `seed ${seed}`);
+    assertEquals(recalled.filter((line) => line.includes("\n")), [], `seed ${seed}`);
+  }
+});
+
+for (
+  const [lines, problem] of [
+    ['"one\nput intruder x\n', "the quote opened at column 7 is never closed"],
+    ['"one\\\nput intruder x\n', "the quote opened at column 7 is never closed"],
+    [`"one\ntwo" 'three\nput intruder x\n`, "the quote opened at column 6 of the command's line 2"],
+    ['"say\n"hi" and\nput intruder x\n"\n', 'hi" directly follows a closing quote'],
+  ]
+) {
+  Deno.test(`nothing runs within ${JSON.stringify(lines)}`, async () => {
+    const { exitCode, values, notes } = await run(`put a 1\nput b ${lines}`);
+    assertEquals([exitCode, values, notes.length], [1, [["a", "1"]], 1]);
+    assertStringIncludes(notes.join(), `line 2: Cannot read the line: ${problem}`);
+  });
+}
