@@ -271,7 +271,8 @@ export {
   saveBackup,
   type SaveBackupOptions,
 } from "./admin/backup.ts";
-export type { Draft, Meta, Round } from "./storage/meta.ts";
+export type { Draft, Round } from "./encoding/draft_codec.ts";
+export type { Meta } from "./storage/meta.ts";
 export type { ClusterOrigin } from "./encoding/origin_codec.ts";
 export type { TornTail } from "./storage/wal_recovery.ts";
 export type { BackupSchedule } from "./admin/scheduled_backups.ts";

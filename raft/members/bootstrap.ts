@@ -38,7 +38,8 @@ import { type ConfigurationEntry, idMark, nameOf, type NodeId } from "../core/ty
 import type { KnownCluster } from "./known_cluster.ts";
 import type { MemberReply, MemberRequest, NodeClient, Refused } from "./protocol.ts";
 import type { Random } from "../ports/clock.ts";
-import type { Draft, Meta, MetaFile, Round } from "../storage/meta.ts";
+import type { Draft, Round } from "../encoding/draft_codec.ts";
+import type { Meta, MetaFile } from "../storage/meta.ts";
 
 /** One node's part in bootstrapping its cluster. */
 export class Bootstrap {

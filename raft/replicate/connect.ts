@@ -32,7 +32,8 @@ import { callsOf, readCheck } from "./program/calls.ts";
 import type { Replicated } from "./replicate.ts";
 import { StateCopy } from "./feed/state_copy.ts";
 import { Viewers } from "./feed/viewers.ts";
-import { realPlatform } from "../embed/open.ts";
+import { realNetwork } from "../platform/real_network.ts";
+import { realClock, realRandom } from "../ports/clock.ts";
 import { ServiceClient } from "../service/client/client.ts";
 import { serviceClientKinds, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
 import { OptionsCheck, platformNames } from "../arguments.ts";
@@ -66,7 +67,7 @@ export function connect<App extends { readonly call: unknown }>(
   options: ConnectOptions = {},
 ): Connected<App> {
   connectCheck.assert("connect()", options);
-  const { network = realPlatform.network, clock = realPlatform.clock, random = realPlatform.random } = options;
+  const { network = realNetwork, clock = realClock, random = realRandom } = options;
   const settings = settingsOf({ ...options, network, clock, random });
   const client = new ServiceClient(addresses, objectProtocol, settings);
   const copy = new StateCopy(client, settings);

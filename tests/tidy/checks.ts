@@ -1,5 +1,5 @@
 /** The checks that `tidy_test.ts` runs. Each takes source files and returns one message per violation. */
-import { codeOf, commentsOf, functionsOf, importsOf, resolveImport, type Source } from "./source.ts";
+import { codeOf, commentsOf, eagerImportsOf, functionsOf, importsOf, resolveImport, type Source } from "./source.ts";
 
 /** Maps a file or folder to the files and folders that it may import. A leading `!` excludes an entry. */
 export type ImportRules = Record<string, string[]>;
@@ -15,6 +15,12 @@ function covers(entry: string, path: string): boolean {
   return entry === path || (entry.endsWith("/") && path.startsWith(entry)) || entry === "anything";
 }
 
+/** Returns whether an entry covers `path`, and no entry with a leading `!` excludes it. */
+function isListed(entries: string[], path: string): boolean {
+  const isExcluded = entries.some((entry) => entry.startsWith("!") && covers(entry.slice(1), path));
+  return !isExcluded && entries.some((entry) => covers(entry, path));
+}
+
 /** Reports file imports that the rules do not allow. */
 export function forbiddenImports(sources: Source[], rules: ImportRules): string[] {
   return sources.flatMap(({ path, text }) => {
@@ -26,9 +32,7 @@ export function forbiddenImports(sources: Source[], rules: ImportRules): string[
     return importsOf(text).imported.flatMap((specifier) => {
       const target = resolveImport(path, specifier);
       if (target === undefined) return [];
-      const isAllowed = allowed.some((entry) => covers(entry, target));
-      const isExcepted = allowed.some((entry) => entry.startsWith("!") && covers(entry.slice(1), target));
-      if (isAllowed && !isExcepted) return [];
+      if (isListed(allowed, target)) return [];
       return [`${path}: Cannot import ${target}: ${rule.key} may import only ${allowed.join(", ") || "nothing"}.`];
     });
   });
@@ -133,6 +137,26 @@ export function unreachable(sources: Source[], folders: string[], entries: strin
   return [...graph.keys()]
     .filter((path) => folders.some((folder) => path.startsWith(folder)) && !reached.has(path))
     .map((path) => `${path}: No entry point in deno.json and no test reaches this file: use it or delete it.`);
+}
+
+/** Reports the files among `forbidden` that the files among `roots` load at run time, directly or through others. */
+export function forbiddenLoads(sources: Source[], roots: string[], forbidden: string[]): string[] {
+  const texts = new Map(sources.map(({ path, text }) => [path, text]));
+  // The shortest chain of imports to each file. The loop also visits the entries that it adds.
+  const chains = new Map([...texts.keys()].filter((path) => isListed(roots, path)).map((path) => [path, [path]]));
+  const violations: string[] = [];
+  for (const [path, chain] of chains) {
+    for (const specifier of eagerImportsOf(texts.get(path) ?? "")) {
+      const target = resolveImport(path, specifier);
+      if (target === undefined || chains.has(target)) continue;
+      if (isListed(forbidden, target)) {
+        violations.push(`${chain.join(" -> ")}: Cannot load ${target}: import only its types, or use import().`);
+      } else {
+        chains.set(target, [...chain, target]);
+      }
+    }
+  }
+  return violations;
 }
 
 /** Returns a `path:line: message: text` line for each match of the pattern. */

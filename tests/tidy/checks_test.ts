@@ -7,6 +7,7 @@ import {
   computedImports,
   folderCycles,
   forbiddenImports,
+  forbiddenLoads,
   forbiddenPackages,
   importCycles,
   longFunctions,
@@ -39,6 +40,27 @@ Deno.test("tidy: imports are found in every form, but not in comments or strings
   ].join("\n");
   assertEquals(importsOf(text).imported.sort(), [1, 2, 3, 4, 5, 6].map((n) => `./${n}.ts`));
   assertEquals(importsOf(text).named, ["./7.ts"]);
+});
+
+Deno.test("tidy: a load is followed through other files, but not through types or import()", () => {
+  const cases: [line: string, isLoaded: boolean][] = [
+    ['import { a, type B } from "./disk/log.ts";', true],
+    ['export * from "./disk/log.ts";', true],
+    ['import "./disk/log.ts";', true],
+    ['import type { B } from "./disk/log.ts";', false],
+    ['export type { B } from "./disk/log.ts";', false],
+    ['await import("./disk/log.ts");', false],
+    ['import "./disk/names.ts";', false],
+  ];
+  const violation = "client.ts -> helper.ts: Cannot load disk/log.ts: import only its types, or use import().";
+  for (const [line, isLoaded] of cases) {
+    const sources = [fixture("client.ts", 'import "./helper.ts";'), fixture("helper.ts", line)];
+    assertEquals(
+      forbiddenLoads(sources, ["client.ts"], ["disk/", "!disk/names.ts"]),
+      isLoaded ? [violation] : [],
+      line,
+    );
+  }
 });
 
 Deno.test("tidy: the most specific rule decides what a file may import", () => {

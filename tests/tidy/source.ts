@@ -111,6 +111,12 @@ export function importsOf(text: string): { imported: string[]; named: string[] }
   };
 }
 
+/** Returns the specifiers that are loaded together with a file: all but those of `import type` and `import()`. */
+export function eagerImportsOf(text: string): string[] {
+  const typesAndCalls = /\b(?:import|export) type\b|\bimport(?=\s*\()/g;
+  return importsOf(text.replace(typesAndCalls, "ignored")).imported;
+}
+
 /** Resolves `specifier`, imported by `from`, to a path relative to the root. Returns `undefined` for a package. */
 export function resolveImport(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith(".")) return undefined;

@@ -11,7 +11,7 @@ import type { Connections } from "../connections.ts";
 import { type GroupReport, reportOf, silenceOf } from "../machine/status.ts";
 import { isDone } from "../protocol.ts";
 import { arrayFrom } from "../../../raft/encoding/fields.ts";
-import { MembersClient, type MembersClientOptions } from "../../../raft/mod.ts";
+import { MembersClient, type MembersClientOptions } from "../../../raft/members/client.ts";
 import { statusFromCbor, statusRequest } from "../../../raft/embed/status.ts";
 
 /** The highest cluster version that a group may need to read a shard; see `HostedShard.restoredSince`. */

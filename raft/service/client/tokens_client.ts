@@ -18,7 +18,7 @@ import {
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
 import { OptionsCheck } from "../../arguments.ts";
-import { realPlatform } from "../../embed/open.ts";
+import { realNetwork } from "../../platform/real_network.ts";
 import { quote } from "../../encoding/truncate.ts";
 
 const nothing: Shape<never> = {
@@ -82,7 +82,7 @@ export class TokensClient implements AsyncDisposable {
     this.#tls = options.tls;
     this.#client = new ServiceClient(addresses, tokensProtocol, {
       ...options,
-      network: options.network ?? realPlatform.network,
+      network: options.network ?? realNetwork,
       sessions: false,
       sendsTokenCommands: true,
     });

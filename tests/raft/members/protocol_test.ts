@@ -13,7 +13,7 @@ import {
   type MemberReply,
   type MemberRequest,
 } from "../../../raft/members/protocol.ts";
-import type { Draft } from "../../../raft/storage/meta.ts";
+import type { Draft } from "../../../raft/encoding/draft_codec.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { mutate, randomBytes } from "../encoding/random_values.ts";
 import { itemOf, uncheckedItemOf, withChecksum } from "../wire/checked_item.ts";
