@@ -8,10 +8,6 @@
  *
  * @module
  */
-import { runTaskThread } from "../mapreduce/mod.ts";
-import { runCoordinatorProcess } from "./mapreduce/coordinator_process.ts";
-import { runWorkerProcess } from "./mapreduce/worker_process.ts";
-import { runNodeProcess } from "./node_process.ts";
 import { standardOutput } from "./common/output.ts";
 import { exitOnSignalAsInit } from "./process/signals.ts";
 import { runProgram } from "./program.ts";
@@ -22,11 +18,12 @@ import type { ScriptName } from "./scripts.ts";
  * thread runs that file. The URL fragment then selects the entry point, as in `balsa.js#node_process`. See
  * `scripts.ts`.
  */
-const parts: Readonly<Record<ScriptName, () => Promise<never> | void>> = {
-  node_process: runNodeProcess,
-  coordinator_process: runCoordinatorProcess,
-  worker_process: runWorkerProcess,
-  task_thread: runTaskThread,
+const parts: Readonly<Record<ScriptName, () => Promise<void>>> = {
+  node_process: async () => (await import("./node_process.ts")).runNodeProcess(),
+  coordinator_process: async () => (await import("./mapreduce/coordinator_process.ts")).runCoordinatorProcess(),
+  worker_process: async () => (await import("./mapreduce/worker_process.ts")).runWorkerProcess(),
+  // Within one file, `import()` does not yield to the event loop, so the thread cannot miss its first message.
+  task_thread: async () => (await import("../mapreduce/mod.ts")).runTaskThread(),
 };
 
 if (import.meta.main) {

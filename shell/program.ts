@@ -1,5 +1,5 @@
 /**
- * The command line of `balsa`. It builds the tree of commands from a single table.
+ * The command line of `balsa`. It builds the tree of commands from the table in `cli/table.ts`.
  *
  * @module
  */
@@ -9,60 +9,14 @@ import { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
 import { CompletionsCommand } from "jsr:@cliffy/command@^1.2.0/completions";
 import { HelpCommand } from "jsr:@cliffy/command@^1.2.0/help";
 import type { Command } from "./common/command.ts";
-import { clusterCommands } from "./commands/table.ts";
+import { clientCommands } from "./cli/client.ts";
 import { addCommands, asksForHelp, type CommandLine, explain, findCommand, markValues } from "./repl/parser.ts";
-import { connectCommand } from "./cli/connect.ts";
-import { demoCommand } from "./cli/demo.ts";
-import { diskCommands } from "./cli/disk.ts";
-import { mapReduceCommands } from "./cli/mapreduce.ts";
 import { requireFlags } from "./cli/missing_flags.ts";
-import { nodeCommand } from "./cli/node.ts";
-import { replicateCommands } from "./cli/replicate.ts";
-import { shardCommands } from "./cli/shards.ts";
-import { snapshotCommands } from "./cli/snapshot.ts";
-import { shellCommand, startCommand } from "./cli/start.ts";
-import { tlsCommands } from "./cli/tls.ts";
 import { exitOk, exitUsage } from "./common/failure.ts";
 import { unknownCommand } from "./common/suggestions.ts";
 import type { Output } from "./common/output.ts";
-import { type ShellCommand, withShell } from "./common/session.ts";
 import { configOption, machineSettings, type SettingsSources, withPlaces, withSettings } from "./cli/settings.ts";
-import { identityOptions, readTarget, targetOptions } from "./common/target.ts";
-
-/** All commands, in the order in which help shows them. */
-export const commands: readonly Command<Output>[] = [
-  startCommand,
-  demoCommand,
-  nodeCommand,
-  shellCommand,
-  ...clusterCommands.map(onCluster),
-  ...replicateCommands,
-  ...mapReduceCommands,
-  ...shardCommands,
-  connectCommand,
-  ...snapshotCommands,
-  ...diskCommands,
-  ...tlsCommands,
-];
-
-/**
- * Turns a command of the interactive prompt into a subcommand of `balsa`. The subcommand gets additional options, such
- * as `--servers`, that select the cluster.
- */
-function onCluster({ run, ...command }: ShellCommand): Command<Output> {
-  return {
-    ...command,
-    // A subcommand such as "member list" inherits these options from "member".
-    ...(command.name.includes(" ") ? {} : { sharedOptions: targetOptions }),
-    ...(run && {
-      run: async (output, flags, words) =>
-        await withShell(
-          { ...await readTarget(flags, output), stdinIsFree: true },
-          async (context) => await run(context, flags, words),
-        ),
-    }),
-  };
-}
+import { identityOptions } from "./common/target.ts";
 
 /** Runs a command line and returns the exit code of the process; never rejects. */
 export async function runProgram(
@@ -75,6 +29,7 @@ export async function runProgram(
     return exitOk;
   }
   let exitCode = exitOk;
+  const commands = await loadCommands(words[0]);
   const root = newRoot(output);
   addCommands(root, commands, async (command, flags, args) => {
     for (const warning of missingUnits(flags)) output.note(warning);
@@ -98,7 +53,7 @@ export async function runProgram(
       await root.parse(help);
       return exitCode;
     }
-    const complete = withSettings(root, words, sources, (text) => output.note(text), places);
+    const complete = await withSettings(root, words, sources, (text) => output.note(text), places);
     const marked = markValues(complete);
     requireFlags(complete, commands);
     await root.parse(marked);
@@ -111,6 +66,12 @@ export async function runProgram(
     output.note(`balsa: ${message}${hint}`);
     return failure.exitCode;
   }
+}
+
+/** Returns the commands that a line can reach. Scripts run client commands in loops, so these load no server. */
+async function loadCommands(firstWord: string | undefined): Promise<readonly Command<Output>[]> {
+  if (clientCommands.some(({ name }) => name === firstWord)) return clientCommands;
+  return (await import("./cli/table.ts")).commands;
 }
 
 /**

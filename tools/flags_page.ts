@@ -7,7 +7,7 @@ import { configOption, isSetting } from "../shell/cli/settings.ts";
 import type { Command, Option } from "../shell/common/command.ts";
 import type { Output } from "../shell/common/output.ts";
 import { identityOptions, targetOptions } from "../shell/common/target.ts";
-import { commands } from "../shell/program.ts";
+import { commands } from "../shell/cli/table.ts";
 
 /** The location of the page. */
 export const flagsPageUrl: URL = new URL("../docs/flags.md", import.meta.url);

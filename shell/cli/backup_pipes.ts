@@ -8,7 +8,8 @@
  * @module
  */
 import { open } from "node:fs/promises";
-import { type Backup, BackupError, backupIn, messageOf, openBackup } from "../../raft/internal.ts";
+import { messageOf } from "../../raft/internal.ts";
+import { type Backup, BackupError, backupIn, openBackup } from "../../raft/internal_node.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 
 /** Returns what messages call the backup that is read from `file`. */

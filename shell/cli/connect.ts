@@ -9,8 +9,8 @@
  *
  * @module
  */
+import { ConnectDoor } from "../../kv/internal_node.ts";
 import { readServers, splitAddress } from "../../raft/internal.ts";
-import { ConnectDoor } from "../../kv/internal.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { nameOf } from "../../raft/internal.ts";
 import {
   adoptDataDirectory,
   chooseDirectory,
@@ -12,9 +13,8 @@ import {
   type DirectoryReport,
   findForeignCommands,
   inspectDataDirectory,
-  nameOf,
   recoverWithout,
-} from "../../raft/internal.ts";
+} from "../../raft/internal_node.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { pastKeysIn } from "../../kv/internal.ts";
-import { type LogPoint, type ReplayLimit, StorageError } from "../../raft/internal.ts";
+import { pastKeysIn } from "../../kv/internal_node.ts";
+import { StorageError } from "../../raft/internal.ts";
+import type { LogPoint, ReplayLimit } from "../../raft/internal_node.ts";
 import type { Command, Flags } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

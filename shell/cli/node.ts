@@ -4,8 +4,8 @@
  * @module
  */
 import { KvServer, type KvServerOptions } from "../../mod.ts";
-import { describeQuota } from "../../kv/internal.ts";
-import { checkNode, type NodeFindings } from "../../raft/internal.ts";
+import { describeQuota } from "../../kv/internal_node.ts";
+import { checkNode, type NodeFindings } from "../../raft/internal_node.ts";
 import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
 import {

@@ -15,7 +15,7 @@ import {
   type Replicated,
   type ReplicatedCommand,
 } from "../../mod.ts";
-import { clusterIdOfBackup } from "../../raft/internal.ts";
+import { clusterIdOfBackup } from "../../raft/internal_node.ts";
 import { openInput } from "./backup_pipes.ts";
 import { programIn } from "../../raft/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";

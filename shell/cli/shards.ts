@@ -7,9 +7,9 @@
  *
  * @module
  */
+import { checkShardServer } from "../../kv/internal_node.ts";
 import { readServers } from "../../raft/internal.ts";
 import { ShardClerk, ShardController, ShardServer } from "../../mod.ts";
-import { checkShardServer } from "../../kv/internal.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";

@@ -7,6 +7,7 @@ import { statSync } from "node:fs";
 import process from "node:process";
 import { setTimeout as delay } from "node:timers/promises";
 import type { RangeEntry } from "../../mod.ts";
+import type { OpenKvEntry, SnapshotOptions } from "../../kv/internal.ts";
 import {
   type BackupContents,
   contentsOf,
@@ -14,26 +15,14 @@ import {
   entriesOf,
   entriesOfShards,
   isOfShards,
-  type OpenKvEntry,
   openShardsBackup,
   restoreShardsBackup,
   saveShardsBackup,
   type ShardsBackup,
   shardsBackupOf,
-  type SnapshotOptions,
-} from "../../kv/internal.ts";
-import {
-  type Backup,
-  type BackupInfo,
-  FetchError,
-  isLoopback,
-  parseAddress,
-  readAddress,
-  readPeers,
-  readServers,
-  restoreBackup,
-  saveBackup,
-} from "../../raft/internal.ts";
+} from "../../kv/internal_node.ts";
+import { FetchError, isLoopback, parseAddress, readAddress, readPeers, readServers } from "../../raft/internal.ts";
+import { type Backup, type BackupInfo, restoreBackup, saveBackup } from "../../raft/internal_node.ts";
 import { programIn, type StoredProgram } from "../../raft/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";

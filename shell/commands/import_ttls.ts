@@ -5,8 +5,8 @@
  *
  * @module
  */
-import { Clerk, ClerkError, type ShardClerk } from "../../mod.ts";
-import { maxTtlMs, minTtlMs } from "../../kv/internal.ts";
+import type { ShardClerk } from "../../mod.ts";
+import { Clerk, ClerkError, maxTtlMs, minTtlMs } from "../../kv/internal.ts";
 import type { CallOptions } from "../common/session.ts";
 import type { ImportedKey } from "./import_formats.ts";
 

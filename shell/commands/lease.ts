@@ -3,9 +3,8 @@
  *
  * @module
  */
+import { Clerk, type LeaseState } from "../../kv/internal.ts";
 import { missingUnit } from "../../raft/internal.ts";
-import { Clerk } from "../../mod.ts";
-import type { LeaseState } from "../../kv/internal.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption, milliseconds, readAmount } from "../common/command.ts";
 import { counted, palette, renderDuration, renderTable } from "../common/render.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Lock } from "../../mod.ts";
+import { Lock } from "../../kv/internal.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, milliseconds } from "../common/command.ts";
 import { runGuarded } from "../process/run_guarded.ts";

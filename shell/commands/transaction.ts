@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { ClerkError, type StepResult, type Transaction, type TransactionStep } from "../../mod.ts";
-import { parseTransaction, transactionResultToJson } from "../../kv/internal.ts";
+import type { StepResult, Transaction, TransactionStep } from "../../mod.ts";
+import { ClerkError, parseTransaction, transactionResultToJson } from "../../kv/internal.ts";
 import { idempotencyOf, idempotencyOption } from "./keys.ts";
 import { jsonOption } from "../common/command.ts";
 import { didYouMean, UsageError } from "../common/failure.ts";

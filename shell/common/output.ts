@@ -78,9 +78,11 @@ export function standardOutput(): Output {
 }
 
 function terminalColumns(): number {
+  // Avoid the exception below where possible: in the bundle, Deno takes tens of milliseconds to build its stack trace.
+  if (![Deno.stdin, Deno.stdout, Deno.stderr].some((stream) => stream.isTerminal())) return 80;
   try {
     return Deno.consoleSize().columns || 80; // The terminal of a container may report 0.
   } catch {
-    return 80; // Not a terminal, or its size is unknown.
+    return 80; // The terminal's size is unknown.
   }
 }

@@ -4,20 +4,16 @@
  *
  * @module
  */
+import type { ClerkOptions, Consistency, ReadResult, Value } from "../../mod.ts";
+import { Clerk, ClerkError, type ClientWaiting, ShardClerk, ShardTokens } from "../../kv/internal.ts";
 import {
-  Clerk,
-  ClerkError,
-  type ClerkOptions,
-  type Consistency,
   MembersClient,
-  type ReadResult,
-  realPlatform,
-  ShardClerk,
+  type MembersClientOptions,
+  realNetwork,
+  RpcConnectError,
+  slowLookupMs,
   TokensClient,
-  type Value,
-} from "../../mod.ts";
-import { type ClientWaiting, ShardTokens } from "../../kv/internal.ts";
-import { type MembersClientOptions, RpcConnectError, slowLookupMs } from "../../raft/internal.ts";
+} from "../../raft/internal.ts";
 import type { Command, Flags } from "./command.ts";
 import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
 import type { Output } from "./output.ts";
@@ -148,7 +144,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     isSharded: target.isSharded === true,
     localNodes: target.localNodes,
     stdinIsFree: target.stdinIsFree ?? false,
-    members: (calls) => new MembersClient(target.servers, { ...realPlatform, tls, token, clusterName, ...calls }),
+    members: (calls) => new MembersClient(target.servers, { tls, token, clusterName, ...calls }),
     tokens: () =>
       target.isSharded === true
         ? new ShardTokens(target.servers, { tls, token })
@@ -187,7 +183,7 @@ export async function askServer(
   let signal = AbortSignal.any([cancel, AbortSignal.timeout(slowLookupMs)]);
   let silence = "no answer from DNS";
   try {
-    await realPlatform.network.resolve?.(address, { signal });
+    await realNetwork.resolve?.(address, { signal });
     signal = timeoutMs === undefined ? cancel : AbortSignal.any([cancel, AbortSignal.timeout(timeoutMs)]);
     silence = "no answer";
     return { kind: "up", address, ...await clerk.status(address, { signal }) };

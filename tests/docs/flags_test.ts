@@ -5,7 +5,7 @@
  */
 import { assert, assertMatch } from "@std/assert";
 import { targetOptions } from "../../shell/common/target.ts";
-import { commands } from "../../shell/program.ts";
+import { commands } from "../../shell/cli/table.ts";
 import { flagsPage, flagsPageUrl } from "../../tools/flags_page.ts";
 
 const page = flagsPage();

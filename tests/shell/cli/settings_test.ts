@@ -134,6 +134,15 @@ Deno.test("settings: a misspelt variable is reported, and unrelated ones are ign
   ]);
 });
 
+Deno.test("settings: a client command tells a node's variable from a misspelling of it", async () => {
+  const output = new RecordedOutput();
+  const sources = { variable: () => undefined, variables: () => ["BALSA_LISTEN", "BALSA_LISTN"], readFile: () => "" };
+  await runProgram(["get", "k", "--servers", "nowhere"], output, sources);
+  assertEquals(output.notes.slice(0, -1), [
+    'balsa: The variable BALSA_LISTN is not a setting and has no effect; did you mean "BALSA_LISTEN"?',
+  ]);
+});
+
 Deno.test("settings: a directory path with an unexpanded tilde or variable is rejected", async () => {
   for (const path of ["~/data", "$HOME/data", "${HOME}/data"]) {
     const words = `node --id n1 --listen 127.0.0.1:1 --peers n1=a:1 --data=${path}`;

@@ -11,7 +11,7 @@ import {
   ShardServer,
   TokensClient,
 } from "../../../../mod.ts";
-import { pastKeysIn } from "../../../../kv/internal.ts";
+import { pastKeysIn } from "../../../../kv/internal_node.ts";
 import { fetchView } from "../../../../raft/service/client/view_fetch.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
