@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { coordinatorProtocol } from "./coordinator.ts";
+import { coordinatorProtocol } from "../protocol/codec.ts";
 import { CoordinatorUnreachableError, invalidArgument, JobError } from "../errors.ts";
 import { writeInputs } from "../input/inputs.ts";
 import { hashModule } from "../job.ts";
@@ -11,7 +11,7 @@ import { maxMessageCharacters } from "../limits.ts";
 import type { Command, CommandResult, JobSettings } from "../protocol/protocol.ts";
 import type { CoordinatorQuery, MapReduceStatus } from "../protocol/status.ts";
 import { truncate } from "../../raft/encoding/truncate.ts";
-import { realPlatform } from "../../raft/embed/open.ts";
+import { realNetwork } from "../../raft/platform/real_network.ts";
 import { CallError } from "../../raft/service/client/call_error.ts";
 import { ServiceClient } from "../../raft/service/client/client.ts";
 import {
@@ -51,7 +51,7 @@ export class CoordinatorClient implements AsyncDisposable {
   constructor(addresses: readonly string[], options: CoordinatorClientOptions = {}) {
     clientCheck.assert("new CoordinatorClient()", options, { addresses: [addresses, "strings"] });
     if (addresses.length === 0) throw new JobError("Cannot find the coordinators: give at least one HOST:PORT");
-    const { timeoutMs = 30_000, network = realPlatform.network, signal, onWaiting } = options;
+    const { timeoutMs = 30_000, network = realNetwork, signal, onWaiting } = options;
     this.#addresses = addresses.join(", ");
     this.#signal = signal;
     this.#client = new ServiceClient(addresses, coordinatorProtocol, {
