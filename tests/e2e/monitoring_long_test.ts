@@ -113,7 +113,8 @@ Deno.test({
     await page.untilText("#state", /^No majority: n2 and n3 do not answer n1\./);
     assertEquals(page.errors, []);
     await machines.kill("n1");
-    await page.untilText("#title", /^n1 does not answer$/);
+    // `untilText` would fail on the refused requests, which the console shows as errors.
+    await until("the headline to change", async () => (await page.texts("#title")).includes("n1 does not answer"));
   },
 });
 
