@@ -13,6 +13,7 @@ import {
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
+import { MembersClient } from "../../../raft/members/client.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { currentVersion, jobHistorySince } from "../../../raft/core/version.ts";
@@ -120,6 +121,7 @@ test("a program switches to the highest cluster version that all members support
   await shops.deploy(first, shops.ids, currentVersion - 1);
   await shops.deploy(first, ["n1", "n2"], currentVersion + 1);
   await shops.deploy(first, ["n3"], currentVersion);
+  await new MembersClient(shops.addresses, shops.platform()).lead("n1");
   await reach(currentVersion);
   await shops.deploy(first, ["n3"], currentVersion + 1);
   await reach(currentVersion + 1);
