@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type AdapterOptions, checkedPrefix, read, write } from "./common.ts";
+import { read } from "./common.ts";
+import { checkedOptions, type ExpiringAdapterOptions, writerOf } from "./expiring.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import type { Value } from "../values.ts";
 
@@ -14,13 +15,13 @@ export interface KeyvStore {
 }
 
 /** Returns the `store` for `new Keyv({ store })`. The default prefix is "keyv/". */
-export function keyvStore(clerk: KeyCalls, options: AdapterOptions = {}): KeyvStore {
-  const root = checkedPrefix("keyvStore()", clerk, options, "keyv/");
+export function keyvStore(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): KeyvStore {
+  const { prefix: root, ttlMs } = checkedOptions("keyvStore()", clerk, options, "keyv/");
+  const write = writerOf(clerk, ttlMs);
   const keyOf = (key: string): string => `${root}${encodeURIComponent(store.namespace ?? "")}/${key}`;
   const get = async (key: string) => await read(clerk, keyOf(key)) ?? undefined;
   const has = async (key: string) => await get(key) !== undefined;
-  const set = (key: string, value: Value, ttl?: number) =>
-    write(clerk, keyOf(key), value, ttl || undefined).then(() => true);
+  const set = (key: string, value: Value, ttl?: number) => write(keyOf(key), value, ttl || undefined).then(() => true);
   const remove = (key: string) => clerk.delete(keyOf(key));
   const store = {
     namespace: undefined as string | undefined,

@@ -4,7 +4,10 @@
  * @module
  */
 import { type AdapterOptions, checkedPrefix, read, validTtl } from "./common.ts";
+import { hidingKey } from "./secret_keys.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
+import { maxKeyBytes } from "../limits.ts";
+import { utf8Bytes } from "../../raft/encoding/fields.ts";
 
 /** The methods that express-rate-limit requires of a store. */
 export interface RateLimitStore {
@@ -16,31 +19,44 @@ export interface RateLimitStore {
   resetKey(key: string): Promise<void>;
 }
 
+/** Returns the key of a client's counter. A name that does not fit, such as a large bearer token, is hashed. */
+async function keyOf(prefix: string, client: string): Promise<string> {
+  if (utf8Bytes(prefix + client) <= maxKeyBytes) return prefix + client;
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(client));
+  return `${prefix}sha256:${btoa(String.fromCharCode(...new Uint8Array(digest)))}`;
+}
+
 /** Returns the `store` for `rateLimit({ store })`. Each limiter needs its own prefix; the default is "limits/". */
 export function rateLimitStore(clerk: KeyCalls, options: AdapterOptions = {}): RateLimitStore {
   const prefix = checkedPrefix("rateLimitStore()", clerk, options, "limits/");
   let ttlMs = 60_000;
   const usage = async (key: string, totalHits: number) => {
-    const remainingMs = await clerk.ttl(prefix + key) ?? 0;
+    const remainingMs = await clerk.ttl(key) ?? 0;
     return { totalHits, resetTime: new Date(Date.now() + remainingMs) };
   };
+  const method = <Result>(attempt: string, call: (key: string) => Promise<Result>) => (client: string) =>
+    hidingKey(attempt, prefix, keyOf(prefix, client).then(call));
   const store = {
     prefix,
     init: ({ windowMs }: { windowMs: number }) => void (ttlMs = validTtl(windowMs)),
-    async get(key: string) {
-      const hits = await read(clerk, prefix + key);
-      return hits === null ? undefined : await usage(key, Number(hits));
-    },
-    increment: async (key: string) => await usage(key, await clerk.increment(prefix + key, 1, { ttlMs })),
-    async decrement(key: string) {
-      // A request may outlast its window, and a negative count would raise the limit of the next one.
-      if (await read(clerk, prefix + key) === null) return;
-      await clerk.transaction({
-        compare: [{ key: prefix + key, value: "0" }],
-        else: [{ kind: "increment", key: prefix + key, by: -1, ttlMs }],
-      });
-    },
-    resetKey: async (key: string) => void await clerk.delete(prefix + key),
+    get: method("get a request count", async (key) => {
+      const hits = await read(clerk, key);
+      return hits === null ? undefined : await usage(key, Math.max(0, Number(hits)));
+    }),
+    increment: method("count a request", async (key) => {
+      while (true) {
+        const hits = await clerk.increment(key, 1, { ttlMs });
+        // A window that ends during a decrement leaves a negative count, which must not raise the next window's limit.
+        if (hits > 0) return await usage(key, hits);
+      }
+    }),
+    // Not update(), which the increments of a busy client would make retry until it times out.
+    decrement: method("take back a request", async (key) => {
+      // A request may outlast its window.
+      if (Number(await read(clerk, key) ?? 0) <= 0) return;
+      await clerk.transaction({ compare: [{ key, value: "0" }], else: [{ kind: "increment", key, by: -1, ttlMs }] });
+    }),
+    resetKey: method("reset a request count", async (key) => void await clerk.delete(key)),
   };
   return store;
 }

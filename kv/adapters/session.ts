@@ -1,29 +1,37 @@
 /**
- * The adapter for express-session.
+ * The adapter for express-session and `@fastify/session`.
  *
  * @module
  */
-import { type AdapterOptions, checkedPrefix, validTtl, write } from "./common.ts";
+import { validTtl, write } from "./common.ts";
+import { checkedOptions, type ExpiringAdapterOptions } from "./expiring.ts";
+import { hidingKey } from "./secret_keys.ts";
 import { invalidArgument } from "../client/errors.ts";
+import { fromJson } from "../client/json.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 
 interface Session {
   readonly cookie?: { readonly expires?: Date | string | null };
+  /** When Fastify regenerates a session, it keeps the key and changes the generation, which starts as the id. */
+  readonly __fastifySessionMetadata?: { readonly generation?: string };
 }
 
 type Callback = (error: unknown, result?: unknown) => void;
 
-/** How long an unused session lasts if its cookie has no expiry time: one day. */
-const defaultTtlMs = 86_400_000;
+const dayMs = 86_400_000;
 
-function ttlOf({ cookie }: Session): number {
-  return cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : defaultTtlMs;
+function hasGeneration(id: string, stored: string | null, generation: string): boolean {
+  if (stored === null) return false;
+  const session = fromJson<Session>(id, { value: stored, version: 1 });
+  return (session?.__fastifySessionMetadata?.generation ?? id) === generation;
 }
 
-function answer(call: Promise<unknown>, done?: Callback): void {
-  call.then((result) => done?.(null, result), done ?? console.error);
-}
-
+/** Returns the `store` for Fastify. `session` is the default export of `@fastify/session`. */
+export function sessionStore<Store extends { readonly compareAndSet: unknown }>(
+  clerk: KeyCalls,
+  session: { readonly Store: Store },
+  options?: ExpiringAdapterOptions,
+): Store;
 /**
  * Returns the `store` for `session({ store })`. `session` is the default export of express-session, whose class a store
  * must extend. The default prefix is "sessions/".
@@ -31,14 +39,21 @@ function answer(call: Promise<unknown>, done?: Callback): void {
 export function sessionStore<Store extends object>(
   clerk: KeyCalls,
   session: { readonly Store: abstract new () => Store },
-  options: AdapterOptions = {},
-): Store {
-  const prefix = checkedPrefix("sessionStore()", clerk, options, "sessions/");
+  options?: ExpiringAdapterOptions,
+): Store;
+export function sessionStore(
+  clerk: KeyCalls,
+  session: { readonly Store: object },
+  options: ExpiringAdapterOptions = {},
+): object {
+  const { prefix, ttlMs: defaultTtlMs = dayMs } = checkedOptions("sessionStore()", clerk, options, "sessions/");
   if (typeof session?.Store !== "function") {
     throw invalidArgument(
-      "Cannot call sessionStore(): the second argument has no Store; give the express-session module",
+      "Cannot call sessionStore(): the second argument has no Store; give the express-session module or @fastify/session",
     );
   }
+  const ttlOf = ({ cookie }: Session): number =>
+    cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : defaultTtlMs;
   // Not putJson(), which rejects NaN and functions; other session stores accept them.
   const set = async (id: string, data: Session) => await write(clerk, prefix + id, JSON.stringify(data), ttlOf(data));
   const touch = (id: string, ttlMs: number) =>
@@ -46,15 +61,35 @@ export function sessionStore<Store extends object>(
   const all = () =>
     Array.fromAsync(
       clerk.scan({ prefix }),
-      ({ key, value }) => ({ ...JSON.parse(String(value)), id: key.slice(prefix.length) }),
+      (entry) => ({ ...fromJson<Session>(entry.key, entry), id: entry.key.slice(prefix.length) }),
     );
+
+  /** Keeps a slow request from restoring a session that another one has destroyed or regenerated. */
+  async function compareAndSet(id: string, generation: string, data: Session): Promise<void> {
+    const ttlMs = ttlOf(data);
+    const next = ttlMs <= 0 ? null : JSON.stringify(data);
+    await clerk.update(prefix + id, (stored) => {
+      if (hasGeneration(id, stored, generation)) return next;
+      throw Object.assign(new Error("Cannot save a session: it has ended or was regenerated"), { code: "ENOENT" });
+    }, next === null ? {} : { ttlMs: validTtl(ttlMs) });
+  }
+
+  /** Without a callback, returns a promise. Its failure is also logged, because the caller need not await it. */
+  function answer(attempt: string, call: Promise<unknown>, done?: Callback): Promise<unknown> | undefined {
+    const outcome = hidingKey(attempt, prefix, call);
+    outcome.then((result) => done?.(null, result), done ?? console.error);
+    return done ? undefined : outcome;
+  }
+
   return Object.assign(Reflect.construct(session.Store, []), {
-    get: (id: string, done: Callback) => answer(clerk.getJson(prefix + id), done),
-    set: (id: string, data: Session, done?: Callback) => answer(set(id, data), done),
-    touch: (id: string, data: Session, done?: Callback) => answer(touch(id, ttlOf(data)), done),
-    destroy: (id: string, done?: Callback) => answer(clerk.delete(prefix + id), done),
-    length: (done: Callback) => answer(clerk.count({ prefix }), done),
-    clear: (done?: Callback) => answer(clerk.deletePrefix(prefix), done),
-    all: (done: Callback) => answer(all(), done),
+    get: (id: string, done?: Callback) => answer("get a session", clerk.getJson(prefix + id), done),
+    set: (id: string, data: Session, done?: Callback) => answer("save a session", set(id, data), done),
+    compareAndSet: (id: string, generation: string, data: Session, done?: Callback) =>
+      answer("save a session", compareAndSet(id, generation, data), done),
+    touch: (id: string, data: Session, done?: Callback) => answer("renew a session", touch(id, ttlOf(data)), done),
+    destroy: (id: string, done?: Callback) => answer("destroy a session", clerk.delete(prefix + id), done),
+    length: (done?: Callback) => answer("count the sessions", clerk.count({ prefix }), done),
+    clear: (done?: Callback) => answer("clear the sessions", clerk.deletePrefix(prefix), done),
+    all: (done?: Callback) => answer("list the sessions", all(), done),
   });
 }

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type AdapterOptions, checkedPrefix, read, write } from "./common.ts";
+import { read } from "./common.ts";
+import { checkedOptions, type ExpiringAdapterOptions, writerOf } from "./expiring.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import type { KeyAndVersion, Page } from "../client/options.ts";
 import type { Value } from "../values.ts";
@@ -19,12 +20,13 @@ export interface UnstorageDriver {
 }
 
 /** Returns the `driver` for `createStorage({ driver })`. The default prefix is "unstorage/". */
-export function unstorageDriver(clerk: KeyCalls, options: AdapterOptions = {}): UnstorageDriver {
-  const prefix = checkedPrefix("unstorageDriver()", clerk, options, "unstorage/");
+export function unstorageDriver(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): UnstorageDriver {
+  const { prefix, ttlMs } = checkedOptions("unstorageDriver()", clerk, options, "unstorage/");
+  const write = writerOf(clerk, ttlMs);
   const watches = new Set<AsyncDisposable>();
   const getItemRaw = (key: string) => read(clerk, prefix + key);
   const setItem = (key: string, value: Value, { ttl: seconds = 0 } = {}) =>
-    write(clerk, prefix + key, value, seconds > 0 ? seconds * 1000 : undefined);
+    write(prefix + key, value, seconds > 0 ? seconds * 1000 : undefined);
   const unwatch = async (watch: AsyncDisposable): Promise<void> => {
     if (watches.delete(watch)) await watch[Symbol.asyncDispose]();
   };
@@ -51,12 +53,15 @@ export function unstorageDriver(clerk: KeyCalls, options: AdapterOptions = {}): 
       }
     },
     async watch(notify: (event: "update" | "remove", key: string) => void) {
-      const watch = clerk.watch({ prefix });
+      const watch = clerk.watch({ prefix }, { snapshot: "ifCompacted" });
       await watch.started;
       watches.add(watch);
       const forward = async (): Promise<void> => {
         for await (const event of watch) {
-          if (event.kind !== "snapshot") {
+          if (event.kind === "snapshot") {
+            // The watch fell behind, so any key may have changed. Removals in the gap are missed.
+            for (const { key } of event.entries) notify("update", key.slice(prefix.length));
+          } else {
             notify(event.kind === "put" ? "update" : "remove", event.key.slice(prefix.length));
           }
         }
