@@ -104,6 +104,9 @@ async function buildModules(target: string): Promise<void> {
   }
   await build({ ...forNode, entryPoints, outdir: target, splitting: true });
   await buildCommonJs(entryPoints, `${target}/cjs`);
+  // TypeScript takes a declaration's format from the nearest manifest, and with "node16", CommonJS cannot import ESM.
+  fs.cpSync(`${target}/types`, `${target}/cjs/types`, { recursive: true });
+  await Deno.writeTextFile(`${target}/cjs/package.json`, '{ "type": "commonjs" }\n');
   await build({ ...forLauncher, entryPoints: ["tools/launcher.ts"], outfile: `${target}/bin/launcher.js` });
   await stop();
   await buildCommand(`${target}/bin/command.js`);
