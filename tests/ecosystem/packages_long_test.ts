@@ -6,24 +6,30 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
+import { dirname } from "node:path";
+import manifest from "../../package.json" with { type: "json" };
 import { buildPackage } from "../../tools/npm.ts";
-import { Clerk } from "../../mod.ts";
+import { Clerk, KvServer } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 import { Program } from "./program.ts";
 
 const dependencies = {
   "@balsa/balsa": "file:balsa.tgz",
+  "@fastify/cookie": "11.1.6",
+  "@fastify/session": "11.2.2",
   "@keyv/test-suite": "2.1.2",
   "@opentelemetry/api": "1.9.1",
   "@types/express-session": "1.19.0",
   "express": "5.3.0",
   "express-rate-limit": "8.7.6",
   "express-session": "1.19.0",
+  "fastify": "5.12.10",
   "hono": "4.13.28",
   "jest": "30.5.2",
   "keyv": "5.6.0",
   "keyv6": "npm:keyv@6.2.0",
+  "nitropack": "2.14.0",
   "node-cron": "4.6.0",
   "pino": "10.4.0",
   "typescript": "5.9.3",
@@ -37,6 +43,8 @@ const typedProgram = `
   import { trace } from "@opentelemetry/api";
   import { rateLimit } from "express-rate-limit";
   import session from "express-session";
+  import fastifySession from "@fastify/session";
+  import Fastify from "fastify";
   import Keyv from "keyv";
   import Keyv6 from "keyv6";
   import { setRunCoordinator } from "node-cron";
@@ -46,6 +54,7 @@ const typedProgram = `
     new Keyv6({ store: adapters.keyvStore(clerk) });
     createStorage({ driver: adapters.unstorageDriver(clerk) });
     session({ secret: "", store: adapters.sessionStore(clerk, session) });
+    Fastify().register(fastifySession, { secret: "", store: adapters.sessionStore(clerk, fastifySession) });
     rateLimit({ store: adapters.rateLimitStore(clerk) });
     setRunCoordinator(adapters.cronCoordinator(clerk));
   }
@@ -56,7 +65,8 @@ const typedProgram = `
 async function install(cwd: string): Promise<string> {
   cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
   const guide = await Deno.readTextFile(new URL("../../docs/frameworks.md", import.meta.url));
-  for (const [, name, text = ""] of guide.matchAll(/`([\w.]+)`:\n\n```js\n([^]*?)^```/gm)) {
+  for (const [, name, text = ""] of guide.matchAll(/`([\w./]+)`:\n\n```js\n([^]*?)^```/gm)) {
+    await Deno.mkdir(dirname(`${cwd}/${name}`), { recursive: true });
     await Deno.writeTextFile(`${cwd}/${name}`, text);
   }
   await Deno.writeTextFile(`${cwd}/typed.mts`, typedProgram);
@@ -80,7 +90,7 @@ function instances(count: number): Record<string, string>[] {
     BALSA_PEERS: addresses.map((address, at) => `n${at}=${address}`).join(),
     BALSA_DATA: `data/${crypto.randomUUID()}`,
     PORT: String(ports[at]),
-    SESSION_SECRET: "secret",
+    SESSION_SECRET: "a secret of at least 32 characters",
   }));
 }
 
@@ -121,6 +131,36 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   assertEquals(await others[0]!.stop("SIGTERM"), 0);
 }
 
+async function keepFastifySession(node: string, cwd: string): Promise<void> {
+  await using app = new Program([node, "fastify.mjs"], cwd, instances(1)[0]);
+  await app.listens();
+  const cookieOf = ({ headers }: { headers: Headers }) => headers.getSetCookie()[0]!.split(";")[0]!;
+  const visit = async (cookie: string) => JSON.parse((await app.fetch("/", { headers: { cookie } })).text).visits;
+  const cookie = cookieOf(await app.fetch("/"));
+  assertEquals([await visit(cookie), await visit(cookie), await visit(cookie)], [2, 3, 4]);
+  const regenerated = cookieOf(await app.fetch("/logout", { method: "POST", headers: { cookie } }));
+  assertEquals([await visit(regenerated), await visit(cookie), await visit(regenerated)], [1, 1, 2]);
+  assertEquals(await app.stop("SIGTERM"), 0);
+}
+
+async function cacheNitroPage(node: string, cwd: string): Promise<void> {
+  await new Program([node, "node_modules/.bin/nitro", "build"], cwd).succeeds();
+  const [webPort, nodePort] = freePorts(2);
+  const listen = `127.0.0.1:${nodePort}`;
+  await using server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir: `${cwd}/data/nitro` });
+  await using clerk = server.clerk();
+  const env = { HOST: "127.0.0.1", PORT: String(webPort), CACHE_SERVERS: listen };
+  await using app = new Program([node, ".output/server/index.mjs"], cwd, env);
+  await app.listens();
+  const polling = { intervalMs: 100, details: () => app.output };
+  const serves = async (length: number) => (await app.fetch(`/page?length=${length}`)).text.length === length;
+  await until("the cached page", async () => await serves(10) && await clerk.count() === 1, polling);
+  const { entries } = await clerk.keys({ prefix: "cache/" });
+  const ttlMs = await clerk.ttl(entries[0]!.key) ?? 0;
+  assert(ttlMs > 300_000 && ttlMs <= 600_000, `the page's TTL is ${ttlMs} ms`);
+  await until("the large page, uncached", async () => await serves(1_100_000) && await clerk.count() === 0, polling);
+}
+
 Deno.test("the npm package works with test runners, frameworks and the libraries that it adapts", async (test) => {
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
@@ -143,6 +183,16 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
   await test.step("the adapters and the tracer have the types that the libraries expect", async () => {
     await run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "nodenext", "typed.mts");
   });
+  await test.step("CommonJS TypeScript imports every entry point with the module setting node16", async () => {
+    const lines = Object.keys(manifest.exports).map((path, at) =>
+      `export * as entry${at} from "@balsa/balsa${path.slice(1)}";`
+    );
+    await Deno.writeTextFile(`${cwd}/required.cts`, lines.join("\n"));
+    await run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "required.cts");
+  });
+  await test.step("Fastify keeps a session until it is regenerated", () => keepFastifySession(node, cwd));
+  await test.step("Nitro's cached page has a TTL, and is dropped when it grows too large", () =>
+    cacheNitroPage(node, cwd));
   await test.step("three Express processes share logins, a rate limit and ticks while the leader is killed", () =>
     killOneOfThree(node, cwd));
   await test.step("the guide's programs for caches and pino", async () => {
