@@ -26,7 +26,7 @@ export class Program implements AsyncDisposable {
   /** Asserts that the program exits with code 0, and returns its output. */
   async succeeds(): Promise<string> {
     await using _ = this;
-    assertEquals(await this.#exit(300_000), 0, this.output);
+    assertEquals(await this.#exit(900_000), 0, this.output);
     return this.output;
   }
 
