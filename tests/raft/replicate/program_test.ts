@@ -119,6 +119,7 @@ test("a program switches to the highest cluster version that all members support
       return shops.server("n1").status().clusterVersion === version;
     });
   await shops.deploy(first, shops.ids, currentVersion - 1);
+  await reach(currentVersion - 1);
   await shops.deploy(first, ["n1", "n2"], currentVersion + 1);
   await shops.deploy(first, ["n3"], currentVersion);
   await new MembersClient(shops.addresses, shops.platform()).lead("n1");
