@@ -7,6 +7,7 @@
  * @module
  */
 import * as fs from "node:fs";
+import { dirname } from "node:path";
 import { build, stop } from "npm:esbuild@0.25.12";
 import { run } from "./run.ts";
 import { forLauncher, forNode, root, rootPath } from "./targets.ts";
@@ -89,24 +90,35 @@ async function buildCommonJs(entryPoints: Record<string, string>, folder: string
   }
 }
 
+/**
+ * Declares the types once, so that a `Clerk` has one type in all files of a project. The declarations are CommonJS,
+ * because with the module setting "node16", ESM can import CommonJS but not the reverse.
+ */
+async function writeDeclarations(entryPoints: readonly string[], target: string): Promise<void> {
+  await declareTypes(`${target}/cjs/types`);
+  await Deno.writeTextFile(`${target}/cjs/package.json`, '{ "type": "commonjs" }\n');
+  fs.rmSync(`${target}/types`, { recursive: true, force: true });
+  for (const path of entryPoints) {
+    const name = `types/${path.replace(/\.ts$/, "")}`;
+    // The declarations use `ErrorOptions` and `AsyncDisposable`. The user's project may have an older TypeScript target
+    // that lacks these types, so reference the library that defines them.
+    const file = `${target}/cjs/${name}.d.ts`;
+    await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
+    const up = "../".repeat(path.split("/").length);
+    await Deno.mkdir(dirname(`${target}/${name}`), { recursive: true });
+    await Deno.writeTextFile(`${target}/${name}.d.ts`, `export * from "${up}cjs/${name}.js";\n`);
+  }
+}
+
 /** Writes the package's modules, their types and the command into a folder. */
 async function buildModules(target: string): Promise<void> {
   // Delete the chunks of an earlier build. Their names are content hashes, so this build would not overwrite them, and
   // they would end up in the package.
   for (const name of fs.readdirSync(target)) if (/^chunk-\w+\.js$/.test(name)) fs.rmSync(`${target}/${name}`);
   const entryPoints = await readEntryPoints();
-  await declareTypes(`${target}/types`);
-  for (const path of Object.values(entryPoints)) {
-    // The declarations use `ErrorOptions` and `AsyncDisposable`. The user's project may have an older TypeScript target
-    // that lacks these types, so reference the library that defines them.
-    const file = `${target}/types/${path.replace(/ts$/, "d.ts")}`;
-    await Deno.writeTextFile(file, `/// <reference lib="esnext" />\n${await Deno.readTextFile(file)}`);
-  }
   await build({ ...forNode, entryPoints, outdir: target, splitting: true });
   await buildCommonJs(entryPoints, `${target}/cjs`);
-  // TypeScript takes a declaration's format from the nearest manifest, and with "node16", CommonJS cannot import ESM.
-  fs.cpSync(`${target}/types`, `${target}/cjs/types`, { recursive: true });
-  await Deno.writeTextFile(`${target}/cjs/package.json`, '{ "type": "commonjs" }\n');
+  await writeDeclarations(Object.values(entryPoints), target);
   await build({ ...forLauncher, entryPoints: ["tools/launcher.ts"], outfile: `${target}/bin/launcher.js` });
   await stop();
   await buildCommand(`${target}/bin/command.js`);

@@ -188,7 +188,14 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
       `export * as entry${at} from "@balsa/balsa${path.slice(1)}";`
     );
     await Deno.writeTextFile(`${cwd}/required.cts`, lines.join("\n"));
-    await run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "required.cts");
+    // A class must have the same type in both kinds of file.
+    const mixed = `import type { Clerk } from "@balsa/balsa";
+      import { entry0 } from "./required.cjs";
+      export const clerk: Clerk = new entry0.Clerk([]);
+      // @ts-expect-error: the types are not empty
+      clerk.put("a", 5);`;
+    await Deno.writeTextFile(`${cwd}/mixed.mts`, mixed);
+    await run("node_modules/.bin/tsc", "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "mixed.mts");
   });
   await test.step("Fastify keeps a session until it is regenerated", () => keepFastifySession(node, cwd));
   await test.step("Nitro's cached page has a TTL, and is dropped when it grows too large", () =>
