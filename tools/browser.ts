@@ -60,6 +60,7 @@ const page: {
   readonly versions: Readonly<Record<string, string>>;
   cpuUsage(): { readonly user: number; readonly system: number };
   memoryUsage(): { readonly rss: number };
+  getBuiltinModule(): never;
 } = {
   pid: 1,
   platform: "browser",
@@ -67,6 +68,7 @@ const page: {
   // A page cannot measure CPU or memory usage, but every node reads both for its metrics.
   cpuUsage: () => ({ user: 0, system: 0 }),
   memoryUsage: () => ({ rss: 0 }),
+  getBuiltinModule: refuse,
 };
 export default page;
 
@@ -152,7 +154,7 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return ~crc >>> 0;
 }
 
-// node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:http, node:net, node:stream, node:tls
+// node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:net, node:stream, node:tls
 
 function refuse(): never {
   throw new Error("a web page has no files and no sockets: pass a `platform`, for example a MemoryPlatform");

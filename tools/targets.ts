@@ -51,7 +51,6 @@ const nodeModules = [
   "dns/promises",
   "fs",
   "fs/promises",
-  "http",
   "net",
   "perf_hooks",
   "process",
