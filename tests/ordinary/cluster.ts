@@ -1,6 +1,7 @@
 /**
  * Three nodes of any release, in virtual time. The nodes come from the release's published entry points. The simulator
- * is always this checkout's, so all releases meet the same network and disks.
+ * is this checkout's, so all releases meet the same network and disks. But only a release's own simulator can count its
+ * work, so a cluster with a slow processor uses that one.
  *
  * @module
  */
@@ -10,12 +11,15 @@ import type { NodeOptions, Platform, ReplicatedContext } from "../../mod.ts";
 import { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 
 /** The published entry points of a checkout. */
-export type Library = typeof import("../../mod.ts") & typeof import("../../kv/http/mod.ts");
+export type Library = typeof import("../../mod.ts") & typeof import("../../kv/http/mod.ts") & {
+  Simulation: typeof Simulation;
+};
 
 /** Imports the checkout in `directory`. */
 export async function loadLibrary(directory: string): Promise<Library> {
   const load = (path: string) => import(pathToFileURL(join(directory, path)).href);
-  return { ...await load("mod.ts"), ...await load("kv/http/mod.ts") };
+  const { Simulation } = await load("raft/testing/mod.ts");
+  return { ...await load("mod.ts"), ...await load("kv/http/mod.ts"), Simulation };
 }
 
 /** What the nodes serve: a store, the only group of a sharded store, or a `replicate()` program. */
@@ -61,13 +65,16 @@ export class Cluster implements Disposable {
   readonly #clientPlatform: Platform;
   #clients = 0;
 
-  /** `shift` changes all other random numbers, as a change to the source does. */
-  constructor(library: Library, service: Service, seed: number, shift: number) {
+  /** `shift` changes all other random numbers, as a change to the source does. Work is free without `unitMs`. */
+  constructor(library: Library, service: Service, seed: number, shift: number, unitMs?: number) {
     this.library = library;
     this.#service = service;
     this.random = new SeededRandom(seed);
     // Without framing, a large message arrives gradually on a narrow link.
-    this.simulation = new Simulation({ seed: `${seed}/${shift}`, network: { framing: false, fragmentProbability: 0 } });
+    const options = { seed: `${seed}/${shift}`, network: { framing: false, fragmentProbability: 0 } };
+    this.simulation = unitMs === undefined
+      ? new Simulation(options)
+      : new library.Simulation({ ...options, cost: { unitMs, maxTurnUnits: Infinity } });
     this.simulation.trace.mixBytes = () => {}; // Nothing compares traces, and hashing every byte is slow.
     this.#clientPlatform = this.simulation.process("client").start();
   }

@@ -5,7 +5,8 @@
  */
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
-import { type Cell, cells, measure, nameOf } from "./cells.ts";
+import { capacityCells, CapacityMatrix, capacitySample } from "./capacity/cells.ts";
+import { type Cell, cells, measure, type Metrics, nameOf } from "./cells.ts";
 import { loadLibrary } from "./cluster.ts";
 import { existsIn, Matrix } from "./matrix.ts";
 import { readRecorded, writeRecorded } from "./recorded.ts";
@@ -14,6 +15,7 @@ import { sample } from "./sample.ts";
 const usage = `deno task test:ordinary [PATTERN]… [flags]
 
 Runs the cells whose name, WORKLOAD/CONDITION/CLIENT/TIMEOUT, matches one of the regular expressions; by default all.
+The cells near and above capacity are named capacity/LOAD/SCENARIO.
 
   --sample        only the cells that CI runs
   --list          print the names instead
@@ -43,24 +45,25 @@ async function record(matrix: Matrix, chosen: readonly Cell[], release: string):
   for (const cell of chosen) recorded.set(nameOf(cell), await matrix.median(cell));
   const names = new Set(cells.map(nameOf));
   writeRecorded(release, [...recorded].filter(([name]) => names.has(name)));
-  console.log(`Recorded ${chosen.length} cells of ${release}`);
 }
 
-async function check(matrix: Matrix, chosen: readonly Cell[], isVerbose: boolean): Promise<void> {
-  let failed = 0;
-  for (const cell of chosen) {
-    try {
-      const violations = await matrix.violations(cell);
-      if (isVerbose) console.log(nameOf(cell), { median: await matrix.median(cell), best: matrix.best(cell) });
-      if (violations.length === 0) continue;
-      console.log(`FAILED ${nameOf(cell)}: ${violations.join("; ")}`);
-    } catch (error) {
-      console.log(`FAILED ${nameOf(cell)}:`, error);
-    }
-    failed++;
+interface Checker<C> {
+  violations(cell: C): Promise<string[]>;
+  median(cell: C): Promise<Metrics>;
+  best(cell: C): Metrics;
+}
+
+/** Checks a cell, and prints its violations. */
+async function passes<C>(matrix: Checker<C>, cell: C, name: string): Promise<boolean> {
+  try {
+    const violations = await matrix.violations(cell);
+    if (given.verbose) console.log(name, { median: await matrix.median(cell), best: matrix.best(cell) });
+    if (violations.length === 0) return true;
+    console.log(`FAILED ${name}: ${violations.join("; ")}`);
+  } catch (error) {
+    console.log(`FAILED ${name}:`, error);
   }
-  console.log(`${chosen.length - failed} of ${chosen.length} cells passed`);
-  if (failed > 0) Deno.exitCode = 1;
+  return false;
 }
 
 const given = readArguments();
@@ -71,12 +74,25 @@ const { version } = JSON.parse(await Deno.readTextFile(join(checkout, "deno.json
 const chosen = (given.sample ? sample : cells).filter((cell) =>
   given.pattern.test(nameOf(cell)) && existsIn(version, cell)
 );
-if (chosen.length === 0) exitWithUsage(`No cell matches ${given.pattern}`);
+const chosenCapacity = (given.sample ? capacitySample : capacityCells).filter((name) => given.pattern.test(name));
+const names = [...chosen.map(nameOf), ...chosenCapacity];
+if (names.length === 0) exitWithUsage(`No cell matches ${given.pattern}`);
 
 if (given.help) console.log(usage);
-else if (given.list) console.log(chosen.map(nameOf).join("\n"));
+else if (given.list) console.log(names.join("\n"));
 else {
   const library = await loadLibrary(checkout);
   const matrix = new Matrix((cell, seed) => measure(library, cell, seed, given.shift));
-  await (given.record ? record(matrix, chosen, version) : check(matrix, chosen, given.verbose === true));
+  const capacity = new CapacityMatrix(library, given.shift);
+  if (given.record) {
+    await record(matrix, chosen, version);
+    for (const name of chosenCapacity) await capacity.record(name, version);
+    console.log(`Recorded ${names.length} cells of ${version}`);
+  } else {
+    let passed = 0;
+    for (const cell of chosen) if (await passes(matrix, cell, nameOf(cell))) passed++;
+    for (const name of chosenCapacity) if (await passes(capacity, name, name)) passed++;
+    console.log(`${passed} of ${names.length} cells passed`);
+    if (passed < names.length) Deno.exitCode = 1;
+  }
 }

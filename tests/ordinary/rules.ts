@@ -16,9 +16,12 @@ export interface Check {
 const tolerance = 1.25;
 /** Smaller differences in latency are ignored. */
 const negligibleMs = 20;
+/** Under overload, so are smaller differences in percent of the capacity. */
+const negligiblePercent = 2;
 
 function limitOf(metric: string, reference: number): number {
-  if (metric.startsWith("p99")) return Math.max(tolerance * reference, reference + negligibleMs);
+  if (metric === "unused" || metric === "unknown") return reference + negligiblePercent;
+  if (/^p\d\d /.test(metric)) return Math.max(tolerance * reference, reference + negligibleMs);
   return metric === "bytes" ? tolerance * reference : reference;
 }
 
