@@ -10,13 +10,19 @@
 import type { CallOptions } from "./options.ts";
 import type { SharedDeadline } from "./shared_time.ts";
 import type { ReadResult } from "../state/store.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import { type Clock, sleep } from "../../raft/ports/clock.ts";
 
 /**
  * A call is *late* if it has used half of its timeout, and has less time left than this many updates take. Late calls
  * go last. Otherwise, under overload, each call would get its turn just in time to send a write and miss the answer.
  */
 const marginUpdates = 4;
+
+/**
+ * After this many updates in a row, the queue pauses for as long as the fastest of them took. Otherwise one of its
+ * writes would always fall between another client's read and write, and that client could never update the key.
+ */
+const maxStreak = 8;
 
 /** The updates of one key. */
 interface Queue {
@@ -29,6 +35,10 @@ interface Queue {
   known: { readonly state: ReadResult; readonly arrivals: number } | null;
   /** How long the last successful update took from the start of its turn, in milliseconds. */
   updateMs: number;
+  /** The same for each successful update since the last pause. */
+  readonly streakMs: number[];
+  /** How long turns have waited for their early reads since then. That time counts towards the next pause. */
+  gapsMs: number;
   readonly onEmpty: () => void;
 }
 
@@ -44,6 +54,8 @@ export class Turns {
       arrivals: 0,
       known: null,
       updateMs: Infinity,
+      streakMs: [],
+      gapsMs: 0,
       onEmpty: () => this.#queues.delete(key),
     };
     this.#queues.set(key, queue);
@@ -92,6 +104,22 @@ export class Turn {
 
   /** Waits until the turn starts, the call times out, or its signal is aborted. */
   async wait(): Promise<void> {
+    await this.#waitInLine();
+    const { running, streakMs } = this.#queue;
+    if (running !== this) return;
+    this.#queue.gapsMs += this.#clock.monotonicMs() - this.#startedMs;
+    if (streakMs.length < maxStreak) return;
+    const pauseMs = Math.min(...streakMs.splice(0)) - this.#queue.gapsMs;
+    this.#queue.gapsMs = 0;
+    if (pauseMs <= 0) return;
+    // An overloaded key has no time to spare: the pause would only make more calls fail.
+    if (this.#remainingMs - pauseMs < this.#limits.timeoutMs / 2) return;
+    // The caller checks the signal.
+    await sleep(this.#clock, pauseMs, this.#limits.signal).catch(() => {});
+    this.#startedMs = this.#clock.monotonicMs();
+  }
+
+  async #waitInLine(): Promise<void> {
     const { signal } = this.#limits;
     if (!this.isWaiting || signal?.aborted) return;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -116,6 +144,8 @@ export class Turn {
   /** Records how long the update has taken. */
   recordSuccess(): void {
     this.#queue.updateMs = this.#clock.monotonicMs() - this.#startedMs;
+    // A call that has lost its turn to a slow function has left a gap already.
+    if (this.#queue.running === this) this.#queue.streakMs.push(this.#queue.updateMs);
   }
 
   /** Leaves the queue. It is idempotent. With `yields`, the next call continues in a later task of the event loop. */

@@ -69,6 +69,29 @@ for (const isKeyed of [false, true]) {
   });
 }
 
+Deno.test("a Clerk that keeps a key busy lets another Clerk update it", async () => {
+  // Jitter would leave gaps by chance.
+  using simulation = new Simulation({ seed: 1, network: { latency: { minMs: 20, maxMs: 20 } } });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { size: 1 });
+    await cluster.startAll();
+    await using busy = cluster.client();
+    await using other = cluster.client();
+    let isDone = false;
+    const workers = Array.from({ length: 4 }, async () => {
+      while (!isDone) await busy.update("k", (old) => old ?? "busy");
+    });
+    await other.put("k", "started");
+    try {
+      for (const value of "ab") await other.update("k", () => value);
+    } finally {
+      isDone = true;
+      await Promise.all(workers);
+    }
+    assertEquals(await other.get("k"), "b");
+  });
+});
+
 test("an update never gets a value that was replaced before it was called", async (clerk) => {
   await clerk.put("k", "old");
   const seen = Promise.withResolvers<string | null>();
