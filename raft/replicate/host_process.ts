@@ -60,10 +60,19 @@ export function closeWithServer(node: AsyncDisposable): void {
 function listenForSigterm(): void {
   // Both checks are needed, because an earlier listener may remove itself before this one runs.
   const isFirst = changesCaughtSignals(() => Deno.addSignalListener("SIGTERM", close));
+  let signals = 0;
   function close(): void {
-    const isLast = changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", close));
+    signals++;
+    if (signals > 1) return;
     for (const node of servedNodes.splice(0)) setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
-    if (isFirst && isLast) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
+    // An earlier listener may have sent the signal again to end the process, as the npm package signal-exit does.
+    if (isFirst) stopListening();
+    else setTimeout(stopListening, gracePeriodMs);
+  }
+  function stopListening(): void {
+    const isLast = changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", close));
+    const isUnhandled = isFirst || signals > 1;
+    if (isLast && isUnhandled) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
   }
 }
 

@@ -89,3 +89,16 @@ for (const [subcommand, listener] of [["run", "early"], ["run", "late"], ["serve
     await app.succeeds();
   });
 }
+
+Deno.test("SIGTERM ends a web app whose earlier listener cleans up and sends the signal again", async () => {
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  // The npm package signal-exit does this.
+  const cleanup = `
+    import process from "node:process";
+    process.once("SIGTERM", () => process.kill(process.pid, "SIGTERM"));`;
+  await Deno.writeTextFile(`${cwd}/main.js`, cleanup + program);
+  await using app = new Program([Deno.execPath(), "run", "-A", "main.js", "running"], cwd, { PORT: "0" });
+  await until(() => app.output.includes("Balsa listens"));
+  assertEquals(await app.stop("SIGTERM"), 143, app.output);
+});
