@@ -4,7 +4,8 @@
  *
  * A trial cannot undo what the batch does to the program's variables, such as a cursor. So one node's success counts for
  * all, and that node never begins the real migration (`scheduler.ts`). A trial needs a leader with an older program, so
- * the last node of a deploy makes none, and can begin it.
+ * the last node of a deploy makes none, and can begin it. The node of the trial continues the step only if the real
+ * first batch has left the same state as its own, because only then is its cursor known not to be ahead.
  *
  * @module
  */
@@ -53,13 +54,22 @@ export async function tryMigration<State extends object>(
     if (isDue) {
       // Report it first, in case it crashes or hangs this node.
       program.emit("migrationTrial", `Tries the migration to version ${program.version} on a copy of the state`);
-      const { code } = program.stepAfter(machine.system.number(versionCounter));
-      if (code !== undefined) machine.triedFromVersion = requiredVersion(machine.system);
-      machine.trialProblem = machine.running(false).tryMigration(clock.wallMs());
+      machine.trialProblem = tryBatch(machine, clock.wallMs());
       machine.trial = machine.trialProblem === null ? "passed" : "failed";
       if (machine.trialProblem === null) return;
       program.emit("programBlocked", `A trial shows that this node ${machine.trialProblem}. Deploy a correction`);
     }
     await sleep(clock, isDue ? retryMs : pollMs, signal).catch(() => {});
   }
+}
+
+/** Runs the next batch on a copy of the state, and returns its error or null. */
+function tryBatch<State extends object>(machine: ObjectMachine<State>, nowMs: number): string | null {
+  const { program, system } = machine;
+  const { code, version } = program.stepAfter(system.number(versionCounter));
+  const copy = machine.running(false);
+  const problem = copy.tryMigration(nowMs);
+  const hasFailed = problem !== null || machine.trial === "failed";
+  if (code !== undefined) program.trialBatch = { version, digest: hasFailed ? null : copy.state.digest() };
+  return problem;
 }

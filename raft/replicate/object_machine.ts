@@ -69,8 +69,6 @@ export class ObjectMachine<State extends object>
   trialProblem: string | null = null;
   /** The state of this process's own trial; null if it has made none and plans none. */
   trial: "pending" | "failed" | "passed" | null = null;
-  /** The version that the state required when a trial last ran a function of the program; null if none has. */
-  triedFromVersion: number | null = null;
   readonly #clock: Clock;
   readonly #random: Random;
   #system = new SystemArea();
@@ -106,11 +104,6 @@ export class ObjectMachine<State extends object>
   get hasTriedMigration(): boolean {
     const hasRun = this.trial === "passed" || this.trial === "failed";
     return hasRun && this.#system.number(versionCounter) < this.program.version;
-  }
-
-  /** Whether a trial has run a batch that the state still lacks. A cursor in a variable would now skip that batch. */
-  get isTrialAhead(): boolean {
-    return this.triedFromVersion === requiredVersion(this.#system);
   }
 
   /**
@@ -254,7 +247,11 @@ export class ObjectMachine<State extends object>
     if (!hasSystemWrites(changes)) return this.#repeatOnState(changes, id);
     const parts = splitChanges(changes);
     if (parts === null || (parts.ofState.length > 0 && !this.#repeatOnState(parts.ofState, id))) return false;
+    const { trialBatch } = this.program;
+    const awaitsTriedStep = trialBatch !== null && requiredVersion(this.#system) < trialBatch.version;
     for (const [key, value] of parts.writes) this.#system.write(key, value);
+    const beginsTriedStep = awaitsTriedStep && requiredVersion(this.#system) === trialBatch.version;
+    if (beginsTriedStep && this.state.digest() === trialBatch.digest) this.program.trialBatch = null;
     this.onSystemChange();
     return true;
   }

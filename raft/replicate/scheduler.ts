@@ -18,7 +18,7 @@ import type { Service } from "../service/server/server.ts";
 import type { ClusterStatus } from "../embed/status.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import { EffectRunner } from "./jobs/effects.ts";
-import { type Job, jobAt, resumingCounter } from "./program/job_record.ts";
+import { type Job, jobAt, migrationIndex, resumingCounter } from "./program/job_record.ts";
 import type { Jobs } from "./jobs/listing.ts";
 import { TimerRunner } from "./jobs/timers.ts";
 import { hasMajority, successorIn, untriedPeerIn } from "./member_versions.ts";
@@ -123,7 +123,7 @@ export class Scheduler<State extends object> implements Disposable {
       clock,
       emit: this.#machine.program.emit,
       claim: (job) => this.#claim(job),
-      fire: (job) => this.#execute({ kind: "fire", job }),
+      fire: (job) => this.#fire(job),
       canClaim: () => node.clusterVersion >= jobHistorySince,
     });
     for (let sleepMs = 0;; sleepMs = await this.#step(timers, signal)) {
@@ -155,7 +155,7 @@ export class Scheduler<State extends object> implements Disposable {
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm || !service.node.isClockChecked) return catchUpMs;
     if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
-    const isHandoverDue = machine.hasTriedMigration && machine.program.majority !== "present";
+    const isHandoverDue = machine.hasTriedMigration && machine.program.majority === "unknown";
     if (!machine.isPrepared || isHandoverDue) return await this.#prepare(signal);
     const { system } = machine;
     if (system.number(resumingCounter) > 0 || machine.program.isResumeDue) return await this.#resumeWaiting(signal);
@@ -185,6 +185,14 @@ export class Scheduler<State extends object> implements Disposable {
       const isEffect = command.kind === "claim" && command.job.id !== "";
       this.#machine.program.emit(isEffect ? "effectFailed" : "timerFailed", result.message);
     }
+    return result;
+  }
+
+  /** Runs a timer. Whenever this node has had to refuse a batch of the migration, it seeks a successor again. */
+  async #fire(job: Job): Promise<ObjectResult | null> {
+    const { program } = this.#machine;
+    const result = await this.#execute({ kind: "fire", job });
+    if (job.index === migrationIndex && program.majority === "tried") program.majority = "unknown";
     return result;
   }
 
@@ -232,7 +240,7 @@ export class Scheduler<State extends object> implements Disposable {
       const mayMigrate = hasBegun || hasMajority(cluster, program.version);
       if (mayMigrate && machine.hasTriedMigration && this.#handOverMigration(cluster)) return retryMs;
       if (!mayMigrate) program.majority = "absent";
-      else program.majority = machine.isTrialAhead ? "tried" : "present";
+      else program.majority = program.isTrialAhead(machine.system) ? "tried" : "present";
       // A deploy that has only begun is no problem, as long as an older node can take over.
       if (program.majority !== "present" && this.#yield(cluster, signal)) return retryMs;
     }
@@ -253,7 +261,7 @@ export class Scheduler<State extends object> implements Disposable {
       node.transferLeadership(successor);
       return true;
     }
-    if (this.#machine.isTrialAhead) return false;
+    if (program.isTrialAhead(this.#machine.system)) return false;
     program.emit(
       "migrationRepeated",
       `This node runs the migration to version ${program.version} after trying it on a copy, because no other node ` +
@@ -269,9 +277,10 @@ export class Scheduler<State extends object> implements Disposable {
   #yield(cluster: ClusterStatus, signal: AbortSignal): boolean {
     const { node } = this.#service;
     const { program, system } = this.#machine;
+    const older = this.#machine.needsMigration ? successorIn(cluster, requiredVersion(system), false) : undefined;
     // Two nodes that have both made a trial would pass leadership back and forth.
     const successor = program.majority === "tried"
-      ? successorIn(cluster, requiredVersion(system), false) ?? untriedPeerIn(cluster, program.version)
+      ? older ?? untriedPeerIn(cluster, program.version)
       : successorIn(cluster, requiredVersion(system), node.clusterVersion >= this.#since);
     if (successor !== undefined && !signal.aborted) node.transferLeadership(successor);
     return successor !== undefined;

@@ -360,7 +360,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     // Remove it first, so that it can schedule its successor even if the schedule is full.
     schedule.remove(job);
     const result = isMigration
-      ? this.#migrate([], program.stepAfter(this.system.number(versionCounter)), nowMs)
+      ? this.#continueMigration(nowMs)
       : this.#execute(job.name, job.argument, nowMs, copies.dropped);
     if (result.kind === "done") {
       schedule.recur(job, nowMs);
@@ -373,6 +373,12 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       ? `A batch of the migration to version ${program.version}`
       : `The scheduled command ${job.name}`;
     return { ...result, message: `${what} failed and changed nothing: ${message}` };
+  }
+
+  #continueMigration(nowMs: number): ObjectResult {
+    const program = this.#program;
+    if (program.isTrialAhead(this.system)) return { kind: "wrong", message: program.wouldSkipBatch };
+    return this.#migrate([], program.stepAfter(this.system.number(versionCounter)), nowMs);
   }
 
   /** Records the outcome of an effect's attempt. A success counts even if a later attempt has begun. */

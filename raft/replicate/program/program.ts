@@ -188,9 +188,14 @@ export class Program<State extends object> {
   failure: string | null = null;
   /**
    * Whether a majority of the voters run this version. Only a leader finds that out; see `replicate/scheduler.ts`.
-   * "tried" means that they do, but that this node must not begin the migration, because it has made a trial.
+   * "tried" means that they do, but that this node must not run the migration; see {@link trialBatch}.
    */
   majority: "present" | "tried" | "absent" | "unknown" = "present";
+  /**
+   * The batch that a trial has run in this process: its step's version, and the digest of the state that it left. The
+   * digest is null after a failed trial. The whole is null once the real migration has begun with the same result.
+   */
+  trialBatch: { readonly version: number; readonly digest: number | null } | null = null;
   /** Stands in for `resumingCounter` before cluster version 9, on the leader that has begun the migration. */
   isResumeDue = false;
   readonly #migrate: ProgramOptions<State>["migrate"];
@@ -274,11 +279,19 @@ export class Program<State extends object> {
       const option = since === jobHistorySince ? "`migrations`" : "a `version`";
       return `a program with ${option} requires cluster version ${since}; start all members with this release`;
     }
-    if (stored < this.version && this.majority === "tried") {
-      return `it has tried the migration to version ${this.version} on a copy, so a cursor in a variable would skip a ` +
-        "batch; deploy that version to another node, or restart this one";
-    }
+    if (stored < this.version && this.majority === "tried") return this.wouldSkipBatch;
     return stored < this.version && this.majority === "absent" ? this.lacksMajority : null;
+  }
+
+  /** Whether a trial has run a batch that the state may still lack. A cursor in a variable would skip that batch. */
+  isTrialAhead(system: SystemArea): boolean {
+    return this.trialBatch !== null && system.number(versionCounter) < this.trialBatch.version;
+  }
+
+  /** Why this node runs no batch while {@link isTrialAhead}. */
+  get wouldSkipBatch(): string {
+    return `the leader has tried the migration to version ${this.version} on a copy, so a cursor in a variable would ` +
+      "skip a batch; deploy that version to another node, or restart the leader";
   }
 
   /** Why the state is not migrated yet. */

@@ -104,3 +104,47 @@ test("if only nodes that have made a trial are left, the migration waits for a r
   await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
   assertEquals(await cluster.notes(), ["A", "B", "C"]);
 });
+
+test("a begun migration fails on a node whose trial got further, until another leads", {}, async (cluster) => {
+  /** Its cursor is the last note that it has converted. */
+  const byKey = (onBatch = () => {}) => {
+    let cursor = "Z";
+    const step = ({ notes }: Diary): "more" | undefined => {
+      onBatch();
+      const next = notes.toSorted().find((note) => note > cursor);
+      if (next === undefined) return;
+      notes[notes.indexOf(next)] = next.toUpperCase();
+      cursor = next;
+      return "more";
+    };
+    return { program: { version: 1, migrations: { 1: step } } };
+  };
+  await cluster.startAll();
+  await elect(cluster, "n3");
+  await cluster.server("n3").call.note("b");
+  await deploy(cluster, "n1", byKey());
+  await cluster.server("n3").call.note("a");
+  let batches = 0;
+  await deploy(cluster, "n2", byKey(() => void (++batches === 2 && cluster.kill("n2"))));
+  await elect(cluster, "n2");
+  await cluster.event("would skip a batch");
+  // Calls and timers continue.
+  await cluster.run(({ after }) => after(0, "note", "c"));
+  for await (const length of cluster.server("n1").follow(({ notes }) => notes.length)) if (length === 3) break;
+  await cluster.start("n2", byKey());
+  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+  assertEquals(await cluster.notes(), ["B", "A", "C"]);
+});
+
+test("nodes that join to replace the old one migrate its state", { size: 1 }, async (cluster) => {
+  await beginDeploy(cluster);
+  const join = [cluster.address("n1")];
+  const ids = ["n2", "n3", "n4"];
+  const nodes = await Promise.all(ids.map((id) => cluster.start(id, { join, ...withCursor() })));
+  const members = new MembersClient(join, cluster.platform());
+  for (const id of ids) await members.add(id, cluster.address(id));
+  await cluster.until("readiness", () => nodes.every((node) => node.status().notReady === ""));
+  await members.remove("n1");
+  for await (const last of cluster.server("n2").follow(({ notes }) => notes.at(-1))) if (last === "C") break;
+  assertEquals(await cluster.notes("n2"), ["A", "B", "C"]);
+});
