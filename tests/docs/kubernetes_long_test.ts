@@ -81,13 +81,28 @@ testNeeding("sh")(
   },
 );
 
+function rollOut(standIn: string, seconds: string): Promise<Deno.CommandOutput> {
+  return new Deno.Command("sh", { args: ["-c", `${standIn}\n${read("rollout.sh")}`, "sh", "default", seconds] })
+    .output();
+}
+
 testNeeding("sh")("Kubernetes: rollout.sh names the next step after a time without progress", async () => {
-  const run = (standIn: string) =>
-    new Deno.Command("sh", { args: ["-c", `${standIn}\n${read("rollout.sh")}`, "sh", "default", "10"] }).output();
   // The whole rollout takes longer than the limit, but no step does.
-  assertEquals((await run(kubectl)).code, 0);
+  assertEquals((await rollOut(kubectl, "10")).code, 0);
   const refusing = kubectl.replace('case "$step', 'case "0');
-  const { code, stdout, stderr } = await run(refusing);
+  const { code, stdout, stderr } = await rollOut(refusing, "10");
   assertEquals([code, new TextDecoder().decode(stdout)], [1, "Ended at 2\n"]);
   assertMatch(new TextDecoder().decode(stderr), /no progress for 10 s\. Outdated pods: balsa-2\n.*delete pod POD/s);
+});
+
+testNeeding("sh")("Kubernetes: rollout.sh gives up on a pod that never terminates", async () => {
+  // Kubernetes accepts every eviction of a terminating pod, as on a machine that is down.
+  const { code, stderr } = await rollOut(kubectl.replace('case "$step', 'case "1'), "10");
+  assertEquals(code, 1);
+  assertMatch(new TextDecoder().decode(stderr), /no progress for 10 s.*Terminating/s);
+});
+
+testNeeding("sh")("Kubernetes: rollout.sh rejects a limit that is not a number", async () => {
+  const { code, stdout } = await rollOut(kubectl, "10m");
+  assertEquals([code, new TextDecoder().decode(stdout)], [2, "Ended at 0\n"]);
 });
