@@ -48,4 +48,4 @@ export { TokensClient } from "./service/client/tokens_client.ts";
 export { RpcConnectError } from "./wire/rpc_client.ts";
 export { stalledMs } from "./embed/health.ts";
 export { realClock, sleep } from "./ports/clock.ts";
-export { FetchError } from "./service/client/view_fetch.ts";
+export { FetchError, FetchRefusedError } from "./service/client/view_fetch.ts";

@@ -21,7 +21,15 @@ import {
   type ShardsBackup,
   shardsBackupOf,
 } from "../../kv/internal_node.ts";
-import { FetchError, isLoopback, parseAddress, readAddress, readPeers, readServers } from "../../raft/internal.ts";
+import {
+  FetchError,
+  FetchRefusedError,
+  isLoopback,
+  parseAddress,
+  readAddress,
+  readPeers,
+  readServers,
+} from "../../raft/internal.ts";
 import { type Backup, type BackupInfo, restoreBackup, saveBackup } from "../../raft/internal_node.ts";
 import { programIn, type StoredProgram } from "../../raft/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
@@ -204,6 +212,7 @@ async function whenAvailable<Result>(save: () => Promise<Result>, onWaiting: () 
 }
 
 function isUnavailable(error: unknown): boolean {
+  if (error instanceof FetchRefusedError) return false;
   if (error instanceof FetchError) return !error.isForbidden;
   return error instanceof Error && isUnavailable(error.cause);
 }

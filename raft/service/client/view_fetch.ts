@@ -11,7 +11,7 @@ import { messageOf } from "../../ports/file_system.ts";
 import type { Network } from "../../ports/network.ts";
 import { slowLookupMs } from "../../platform/resolver.ts";
 import type { BodyWriter } from "../../wire/rpc.ts";
-import { RpcClient } from "../../wire/rpc_client.ts";
+import { RpcClient, RpcConnectError } from "../../wire/rpc_client.ts";
 import { viewRequest } from "../protocol.ts";
 import { askStatus, type ServiceStatus } from "../../embed/status.ts";
 import { holdMs, readChunk, type ViewChunk } from "../views.ts";
@@ -53,6 +53,9 @@ export class FetchError extends Error {
   }
 }
 
+/** Thrown if every address rejects the client, as for a wrong cluster name. */
+export class FetchRefusedError extends FetchError {}
+
 /** A view that is being fetched. */
 interface FetchedView {
   /** The node that holds the view. */
@@ -73,7 +76,7 @@ const statusTiming = { timeoutMs: 2_000, lookupTimeoutMs: slowLookupMs };
  * call. `addresses` are nodes of the cluster. Rejects with a {@link FetchError} that lists each node's answer.
  */
 export async function fetchView(addresses: readonly string[], options: FetchOptions): Promise<FetchedView> {
-  const failures: string[] = [];
+  const failures: Failure[] = [];
   const { excerpt, request: whole = viewRequest } = options;
   const supportsExcerpts = ({ version }: ServiceStatus): number =>
     excerpt !== undefined && version >= excerptsSince ? 1 : 0;
@@ -91,10 +94,23 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
       options.signal?.throwIfAborted();
       // Every other node would refuse the token, too.
       if (error instanceof FetchError && error.isForbidden) throw error;
-      failures.push(`${address}: ${messageOf(error)}`);
+      failures.push({ address, reason: error });
     }
   }
-  throw new FetchError(`no node provides a copy of the state (${failures.join("; ")})`);
+  const reasons = failures.map(({ address, reason }) => `${address}: ${messageOf(reason)}`);
+  const message = `no node provides a copy of the state (${reasons.join("; ")})`;
+  throw failures.every(isRefusal) ? new FetchRefusedError(message) : new FetchError(message);
+}
+
+/** Why a node provides no view. */
+interface Failure {
+  readonly address: string;
+  readonly reason: unknown;
+}
+
+function isRefusal({ reason }: Failure): boolean {
+  if (!(reason instanceof RpcConnectError)) return false;
+  return reason.kind === "refused" || reason.isWrongAddress;
 }
 
 /**
@@ -104,16 +120,16 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
 async function findRunningNodes(
   addresses: readonly string[],
   options: FetchOptions,
-  failures: string[],
+  failures: Failure[],
 ): Promise<[address: string, status: ServiceStatus][]> {
   const found = new Map<string, ServiceStatus>();
   const probe = async (address: string): Promise<void> => {
     const { clusterName = "", signal = new AbortController().signal } = options;
     const status = await askStatus(address, { ...options, clusterName, signal, ...statusTiming })
-      .catch((error) => void failures.push(`${address}: ${messageOf(error)}`));
+      .catch((error) => void failures.push({ address, reason: error }));
     options.signal?.throwIfAborted();
     if (status?.state === "running") found.set(address, status);
-    else if (status !== undefined) failures.push(`${address}: ${status.waiting || `it is ${status.state}`}`);
+    else if (status !== undefined) failures.push({ address, reason: status.waiting || `it is ${status.state}` });
   };
   const followers = (): [string, ServiceStatus][] => [...found].filter(([, { role }]) => role === "follower");
   await Promise.all(addresses.map(probe));

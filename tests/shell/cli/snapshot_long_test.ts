@@ -1,5 +1,5 @@
 /** Tests `snapshot save` on nodes that start after it. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { freeAddress } from "../../support/free_ports.ts";
@@ -37,3 +37,21 @@ for (const isSharded of [false, true]) {
     assertEquals(await exitCode, 0, output.notes.join("\n"));
   });
 }
+
+Deno.test("snapshot save: does not wait for a node that refuses the connection", async () => {
+  await using stack = new AsyncDisposableStack();
+  const directory = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const listen = freeAddress();
+  stack.use(
+    await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir: `${directory}/n1`, onEvent() {} }),
+  );
+  const shown: string[] = [];
+  const output = Object.assign(new RecordedOutput(), {
+    isStderrTerminal: true,
+    control: (text: string): void => void shown.push(text),
+  });
+  const words = ["snapshot", "save", `${directory}/backup`, "--servers", listen, "--cluster", "misspelt"];
+  assertEquals(await runProgram(words, output), 1);
+  assertStringIncludes(output.notes.join(), "misspelt");
+  assertEquals(shown.filter((text) => text.includes("Waiting")), []);
+});
