@@ -22,6 +22,7 @@ import "../raft/embed/health_test.ts";
 import "../raft/monitoring/cached_test.ts";
 import "../raft/monitoring/http_test.ts";
 import "../raft/platform/host_names_test.ts";
+import "../raft/platform/lock_file_test.ts";
 import "../raft/replicate/state/plain_state_test.ts";
 import "../raft/service/tokens_test.ts";
 import "./batching.ts";
