@@ -3,6 +3,7 @@ import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/
 import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
 import { maxKeyBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Clerk, ClerkError, KvServer } from "../../../mod.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 
 const sessionModule = { Store: class {} };
 
@@ -66,6 +67,33 @@ for (const ttlMs of [undefined, 60_000]) {
     }
   });
 }
+
+Deno.test("a cache keeps its old value if a write of the largest size fails for another reason", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const caches = cachesOf(clerk, 60_000);
+  for (const { set } of caches) await set("page", "old");
+  clerk.put = () => Promise.reject(new ClerkError("overloaded", "busy"));
+  for (const { set, has } of caches) {
+    for (const value of ["x".repeat(maxValueBytes), new Uint8Array(maxValueBytes)]) {
+      await assertRejects(() => set("page", value), ClerkError, "busy");
+      assert(await has("page"));
+    }
+  }
+});
+
+Deno.test("an invalid ttlMs is ignored with a warning, and a missing one without", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  using warnings = captureWarnings();
+  cachesOf(clerk, undefined);
+  assertEquals(warnings.lines, []);
+  for (const { set, has } of cachesOf(clerk, 0)) {
+    await set("page", "kept");
+    assert(await has("page"));
+  }
+  assertStringIncludes(warnings.lines.join(), "keyvStore() ignores ttlMs");
+});
 
 Deno.test("the errors of sessions and rate limits keep their code, and never contain the key", async () => {
   await using server = await KvServer.inMemory();
