@@ -15,6 +15,8 @@ interface Internals {
   /** How many rows a redraw moves up to reach the prompt. */
   prevRows: number;
   readonly history: string[];
+  /** The recalled entry of the history; -1 for none. */
+  historyIndex: number;
   /** False for a key that arrived together with the next one, as in a paste. */
   readonly isCompletionEnabled: boolean;
   _ttyWrite(text: string | undefined, key: Key): void;
@@ -119,6 +121,7 @@ export class LineEditor {
     this.#forwardKey(undefined, { name: "end" });
     this.#internals.line = "";
     this.#internals.cursor = 0;
+    this.#internals.historyIndex = -1;
   }
 
   /** Makes `command` the newest entry of the history. Call this from `onLine`. */

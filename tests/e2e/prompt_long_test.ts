@@ -42,10 +42,25 @@ Deno.test("the prompt of deno task start", { ignore: Deno.build.os !== "linux" }
     await terminal.type("\x12warm\r", ok);
   });
 
+  await test.step("after Ctrl-C, Up starts from the newest command again", async () => {
+    await terminal.type("append order 1\r", ok);
+    await terminal.type("append order 2\r", ok);
+    await terminal.type(`${up}\x03${up}\r`, ok);
+    assertEquals(await stored("order"), "122");
+  });
+
   await test.step("a long paste arrives whole", async () => {
     const value = "0123\t56789".repeat(10_000);
     await terminal.type(`put long "${value}"\r`, ok);
     assertEquals(await stored("long"), value);
+  });
+
+  await test.step("editing a paste of three rows redraws it from its first row", async () => {
+    await terminal.type(`put wide ${"x".repeat(200)}y`, /y$/);
+    const pasteEnd = terminal.raw.length;
+    await terminal.type("\x7f\r", ok);
+    const twoRowsUp = "\x1b[2A";
+    assertStringIncludes(terminal.raw.slice(pasteEnd), twoRowsUp);
   });
 
   await test.step("Ctrl-C counts the commands that it drops", async () => {

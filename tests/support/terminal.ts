@@ -37,6 +37,11 @@ export class Terminal implements AsyncDisposable {
     return this.#shownSince(0);
   }
 
+  /** The output so far, with its control sequences. */
+  get raw(): string {
+    return this.#raw;
+  }
+
   #shownSince(offset: number): string {
     return stripVTControlCharacters(this.#raw.slice(offset)).replaceAll("\r", "");
   }
