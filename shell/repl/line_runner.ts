@@ -13,7 +13,7 @@ import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggest
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
 import { LineJoiner } from "./line_joiner.ts";
-import { quoted, tokenize } from "./tokenize.ts";
+import { quoted, tokenize, unreadJsonEscape } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
 
@@ -24,6 +24,7 @@ const unfinishedMessage =
 export class LineRunner {
   readonly #context: ShellContext;
   readonly #tree = new Command().name("balsa").description("Commands of the shell").throwErrors().noExit();
+  #hasWarnedAboutEscape = false;
 
   /** Runs lines in `context`. */
   constructor(context: ShellContext) {
@@ -50,6 +51,7 @@ export class LineRunner {
       this.#reportError(place + (tokens.kind === "unreadable" ? tokens.message : unfinishedMessage));
       return exitUsage;
     }
+    this.#warnAboutEscape(line, place);
     const words = normalizeWords(tokens.words, known);
     try {
       await this.#runWords(words);
@@ -64,6 +66,17 @@ export class LineRunner {
       );
       return failure.exitCode;
     }
+  }
+
+  /** Reading such an escape, or rejecting it, would break the scripts that store it as text. */
+  #warnAboutEscape(line: string, place: string): void {
+    if (this.#hasWarnedAboutEscape) return;
+    const escape = unreadJsonEscape(line);
+    if (escape === undefined) return;
+    this.#hasWarnedAboutEscape = true;
+    this.#context.output.note(
+      `${place}${escape} is taken literally, not as a control character; to copy such data, use export and import`,
+    );
   }
 
   async #runWords(words: readonly string[]): Promise<void> {
@@ -166,7 +179,8 @@ async function* commandsOf(
   input: ReadableStream<Uint8Array>,
 ): AsyncGenerator<{ readonly text: string; readonly lineNumber: number; readonly hasOpenBracket?: boolean }> {
   const joiner = new LineJoiner();
-  let [linesRead, lineNumber] = [0, 1];
+  let linesRead = 0;
+  let lineNumber = 1;
   for await (const line of eachLine(input, { maxLineBytes })) {
     linesRead++;
     // Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. If the next line

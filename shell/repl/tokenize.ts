@@ -46,8 +46,16 @@ interface Word {
 
 /** A line that cannot be read. */
 class Unreadable extends Error {
+  /** See {@link Tokens}. */
   openQuote: string | undefined;
+
+  constructor(message: string, openQuote?: string) {
+    super(message);
+    this.openQuote = openQuote;
+  }
 }
+
+const comment = /^\s*#/;
 
 /**
  * Splits `line` into words. By default, an unclosed bracket can start a JSON value that continues on the next line.
@@ -55,7 +63,7 @@ class Unreadable extends Error {
  */
 export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
-  if (/^\s*#/.test(line)) return { kind: "words", words };
+  if (comment.test(line)) return { kind: "words", words };
   try {
     for (let at = skipBlanks(line, 0); at < line.length;) {
       const depth = isComplete ? 0 : openDepth(line, at);
@@ -84,14 +92,36 @@ export function onOneLine(command: string): string {
   if (!command.includes("\n")) return command;
   if (tokenize(command).kind !== "words") return command.replaceAll("\n", " ");
   const words: string[] = [];
-  for (let at = skipBlanks(command, 0); at < command.length;) {
-    const { text, end } = readWord(command, at);
-    const written = command.slice(at, end);
+  for (const { text, written } of wordsOf(command)) {
     const hasQuotedBreak = written !== text && written.includes("\n");
     words.push(hasQuotedBreak ? quoted(text) : written.replace(/\n\s*/g, " "));
-    at = skipBlanks(command, end);
   }
   return words.join(" ");
+}
+
+/**
+ * Finds an escape that is taken literally, such as `\u001b`, in a string that looks like the output of `scan` or
+ * `watch`. They quote a field as JSON if it has a line feed or a tab. `command` must be readable.
+ */
+export function unreadJsonEscape(command: string): string | undefined {
+  for (const { written } of wordsOf(command)) {
+    if (!written.startsWith('"') || !isJson(written)) continue;
+    const all: readonly string[] = written.match(/\\(?:u00[01].|.)/g) ?? [];
+    if (!all.includes("\\n") && !all.includes("\\t")) continue;
+    const unread = all.find((escape) => /^\\(?:b|f|u00)/.test(escape));
+    if (unread !== undefined) return unread;
+  }
+  return undefined;
+}
+
+/** Yields each word of a readable command, and how it was written. */
+function* wordsOf(command: string): Generator<{ readonly text: string; readonly written: string }> {
+  if (comment.test(command)) return;
+  for (let at = skipBlanks(command, 0); at < command.length;) {
+    const { text, end } = readWord(command, at);
+    yield { text, written: command.slice(at, end) };
+    at = skipBlanks(command, end);
+  }
 }
 
 function skipBlanks(line: string, from: number): number {
@@ -207,6 +237,12 @@ function unpairedQuote(line: string, start: number): string | undefined {
   return open;
 }
 
+/** Returns the quote that the words after a rejected word leave open, if any. `end` is the end of that word. */
+function quoteOpenAfter(line: string, end: number): string | undefined {
+  const offset = line.slice(end).search(/[ \t]["']/);
+  return offset === -1 ? undefined : unpairedQuote(line, end + offset);
+}
+
 function describePosition(command: string, offset: number): string {
   const lines = command.slice(0, offset + 1).split("\n");
   const column = `column ${lines.at(-1)?.length}`;
@@ -247,7 +283,9 @@ function unescaped(content: string): string {
   const text = content.replace(/\\(.)/g, (all, character) => escapes[character] ?? all);
   if (!/^[a-z]:\\(?!\\)/i.test(content) || text === content) return text;
   throw new Unreadable(
-    `between double quotes, \\n, \\r and \\t are control characters; write '${content}' if this is a path`,
+    `between double quotes, \\n, \\r and \\t are control characters; write '${content}' if this is a path, or else ${
+      quoted(text)
+    }`,
   );
 }
 
@@ -256,10 +294,8 @@ function readPlain(line: string, start: number): Word {
   const [written = ""] = /[^ \t\\]*(?:\\[ \t]?[^ \t\\]*)*/y.exec(line.slice(start)) ?? [];
   const end = start + written.length;
   const escaped = written.match(/\\./gs) ?? [];
-  const [spaces, all] = [
-    escaped.some((pair) => /\s/.test(pair)),
-    escaped.every((pair) => /[\s"'\\]/.test(pair.charAt(1))),
-  ];
+  const spaces = escaped.some((pair) => /\s/.test(pair));
+  const all = escaped.every((pair) => /[\s"'\\]/.test(pair.charAt(1)));
   const hasQuotes = /["']/.test(written.replace(/\\./gs, ""));
   checkQuotes(line, written, end);
   if (all && !hasQuotes && !/(?:^|[^\\])(?:\\\\)*\\$/.test(written)) {
@@ -269,6 +305,7 @@ function readPlain(line: string, start: number): Word {
   if (isPlain) return { text: written, end };
   throw new Unreadable(
     `only some of the backslashes in ${written} escape something; write '${written}' if all of them belong to the word`,
+    quoteOpenAfter(line, end),
   );
 }
 
@@ -281,8 +318,11 @@ function checkQuotes(line: string, written: string, end: number): void {
   for (const quote of ['"', "'"]) {
     const isOdd = written.replaceAll(`\\${quote}`, "").split(quote).length % 2 === 0;
     if (!isOdd || !line.slice(end).includes(quote)) continue;
+    const open = quoteOpenAfter(line, end);
     throw new Unreadable(
       `the quote within ${written} does not join words because it is not at the start of a word; put quotes around the whole value`,
+      // In `separator=", "`, the second quote is meant to close the first.
+      open === quote ? undefined : open,
     );
   }
 }

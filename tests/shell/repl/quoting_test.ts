@@ -2,6 +2,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runBatch } from "../../../shell/repl/line_runner.ts";
 import { onOneLine, quoted } from "../../../shell/repl/tokenize.ts";
+import { renderField } from "../../../shell/common/render.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { fakeContext } from "../fakes.ts";
 
@@ -48,3 +49,40 @@ for (
     assertStringIncludes(notes.join(), `line 2: Cannot read the line: ${problem}`);
   });
 }
+
+Deno.test("nothing runs within a quoted value that follows a rejected key", async () => {
+  for (const key of ["ada's", "\\\\server\\share", "C:\\my\\ files"]) {
+    const { values, notes } = await run(`put ${key} "it's one\nput intruder x\n"\nput a 1`);
+    assertEquals([values, notes.length], [[["a", "1"]], 1], key);
+  }
+});
+
+Deno.test("a rejected line whose quotes are closed does not continue", async () => {
+  for (const words of ['b separator=", "', "don't won't", `ada's "it's"`, "\\\\server\\share it's"]) {
+    const { values, notes } = await run(`put ${words}\nput a 1`);
+    assertEquals([values, notes.length], [[["a", "1"]], 1], words);
+  }
+});
+
+Deno.test("an escape that scan prints but the prompt does not read is kept, with one warning", async () => {
+  for (const [character, escape] of [["\x1b", "\\u001b"], ["\b", "\\b"], ["\f", "\\f"]]) {
+    const printed = renderField(`one\n${character}`, /\n/);
+    const { exitCode, values, notes } = await run(`put a ${printed}\nput a ${printed}`);
+    assertEquals([exitCode, values, notes.length], [0, [["a", `one\n${escape}`]], 1]);
+    assertStringIncludes(notes.join(), `line 1: ${escape} is taken literally`);
+  }
+});
+
+Deno.test("paths, patterns and JSON cause no warning about escapes", async () => {
+  for (
+    const value of ['"C:\\foo\\bar"', '"\\bword\\b"', '"\\n\\\\b"', "'\\n\\u001b'", '["\\n\\u001b"]', '"\\n\\b\\d"']
+  ) {
+    assertEquals((await run(`put a ${value}`)).notes, [], value);
+  }
+});
+
+Deno.test("the advice for a value that resembles a Windows path gives both meanings", async () => {
+  const { notes } = await run('put a "x:\\n  y: 1"');
+  const [, path, text] = /write (.*) if this is a path, or else (.*)/.exec(notes.join()) ?? [];
+  assertEquals((await run(`put a ${path}\nput b ${text}`)).values, [["a", "x:\\n  y: 1"], ["b", "x:\n  y: 1"]]);
+});
