@@ -20,9 +20,9 @@ const clients = {
     const controllers = ["127.0.0.1:7002"];
     await KvServer.start({ ...nodeOn(simulation, "c1", controllers[0]), clusterName: "shard-controller" });
     await ShardServer.start({ ...nodeOn(simulation), group: 1, controllers });
-    await new ShardController(controllers, { ...platform, shardCount: 1 }).join({ 1: [listen] });
+    await new ShardController(controllers, { ...platform, shardCount: 4 }).join({ 1: [listen] });
     const clerk = new ShardClerk(controllers, platform);
-    return () => clerk.increment("n");
+    return (key = "n") => clerk.increment(key);
   },
   async "replicate()"(simulation) {
     const server = await replicate({ ...nodeOn(simulation), ...program });
@@ -47,6 +47,21 @@ for (const [name, start] of Object.entries(clients)) {
     });
   });
 }
+
+Deno.test("batches: the calls of one turn to several shards do not wait for each other", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const platform = simulation.process("client").start();
+    const call = await clients["a ShardClerk"](simulation, platform);
+    const callAll = () => Promise.all([..."abcdef"].map((key) => call(key)));
+    await callAll();
+    await simulation.sleep(10);
+    platform.clock.afterEvents = () => {
+      throw new Error("A call has waited");
+    };
+    assertEquals(await callAll(), [2, 2, 2, 2, 2, 2]);
+  });
+});
 
 Deno.test("batches: a lone call does not wait for other events, also beside a watch and a lease", async () => {
   using simulation = new Simulation({ seed: 1 });
