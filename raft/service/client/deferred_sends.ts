@@ -25,6 +25,11 @@ export class DeferredSends {
     this.#sends.add(send);
   }
 
+  /** Calls `send` now if it is waiting. */
+  expedite(send: () => void): void {
+    if (this.#sends.delete(send)) send();
+  }
+
   #flush(): void {
     const sends = this.#sends;
     this.#sends = new Set();

@@ -1,5 +1,5 @@
 /** Calls from separate I/O events, such as the requests of a web server, share requests. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertLess } from "@std/assert";
 import { Clerk, connect, KvServer, replicate, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 
@@ -77,5 +77,15 @@ Deno.test("batches: a lone call does not wait for other events, also beside a wa
       throw new Error("A call has waited");
     };
     for (let count = 1; count <= 10; count++) assertEquals(await clerk.increment("n"), count);
+  });
+});
+
+Deno.test("batches: a call waits for the other events, but not for the reply to an earlier call", async () => {
+  using simulation = new Simulation({ seed: 1, network: { latency: { minMs: 20, maxMs: 20 } } });
+  await simulation.run(async () => {
+    const call = await clients["a Clerk"](simulation, simulation.process("client").start());
+    await call();
+    const endsMs = await Promise.all([1, 2].map((ms) => simulation.sleep(ms).then(call).then(() => simulation.nowMs)));
+    assertLess(endsMs[1] - endsMs[0], 10);
   });
 });
