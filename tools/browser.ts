@@ -154,7 +154,8 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return ~crc >>> 0;
 }
 
-// node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:net, node:stream, node:tls
+// node:async_hooks, node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:net,
+// node:stream, node:tls
 
 function refuse(): never {
   throw new Error("a web page has no files and no sockets: pass a `platform`, for example a MemoryPlatform");
@@ -173,4 +174,4 @@ export { refuse as createHash, refuse as randomBytes, refuse as timingSafeEqual 
 export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readdir };
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
 export { refuse as closeSync, refuse as openSync, refuse as readdirSync };
-export { None as Duplex, None as Server, None as X509Certificate };
+export { None as AsyncResource, None as Duplex, None as Server, None as X509Certificate };

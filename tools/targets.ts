@@ -45,6 +45,7 @@ export const forLauncher: BuildOptions = {
 
 /** The Node modules that Balsa imports; `browser.ts` replaces them in a web page. */
 const nodeModules = [
+  "async_hooks",
   "buffer",
   "child_process",
   "crypto",

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { AsyncResource } from "node:async_hooks";
 import type { Network, Socket } from "../ports/network.ts";
 import { deliverLater } from "./delivery_queue.ts";
 import { MemorySocket } from "./memory.ts";
@@ -23,6 +24,10 @@ export function withLocalConnections(network: Network, advertised: () => string)
   let port: { readonly address: string; readonly accept: (socket: Socket) => void } | null = null;
   const isLocal = (address: string): boolean => port !== null && [port.address, advertised()].includes(address);
   const unresolved = { ips: [], problem: "" };
+  // As over TCP, the node works in the async context of its start. Otherwise a command would see the AsyncLocalStorage
+  // of whichever caller happened to start the deliveries.
+  const context = new AsyncResource("BalsaNode");
+  const deliverInContext = (deliver: () => void): void => deliverLater(() => context.runInAsyncScope(deliver));
 
   const node: Required<Network> = {
     async listen(address, accept, refuse, limits) {
@@ -47,8 +52,8 @@ export function withLocalConnections(network: Network, advertised: () => string)
       await Promise.resolve();
       if (port === null || !isLocal(address)) return await node.connect(address, options);
       options?.signal?.throwIfAborted();
-      const [near, far] = MemorySocket.pair(address, deliverLater);
-      port.accept(far);
+      const [near, far] = MemorySocket.pair(address, deliverInContext);
+      context.runInAsyncScope(port.accept, null, far);
       return near;
     },
     resolve: (address, options) => isLocal(address) ? Promise.resolve(unresolved) : node.resolve(address, options),

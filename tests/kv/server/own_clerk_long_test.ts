@@ -1,4 +1,5 @@
 /** One table of tests for a Clerk in its node's process, which connects in memory, and the same Clerk over TCP. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, KvServer, realPlatform, replicate, TokensClient } from "../../../mod.ts";
 import { TestCertificates } from "../../support/certificates.ts";
@@ -72,6 +73,19 @@ for (const [way, wayOptions] of Object.entries({ "in memory": {}, "over TCP": { 
     await Promise.all(numbers.map(async (number) => assert(await clerk.get(`k${number}`) === valueOf(number))));
   });
 
+  test("closing sends a write that was waiting for others to join its batch", {}, async ({ connect }) => {
+    const clerk = connect();
+    await clerk.put("session", "open");
+    for (const key of ["sent", "waiting"]) {
+      clerk.put(key, "v").catch(() => {});
+      // Only microtasks run, so the first write is still in flight during the second.
+      for (let step = 0; step < 20; step++) await Promise.resolve();
+    }
+    await clerk.close();
+    const reader = connect();
+    await until("the second write", async () => await reader.get("waiting") === "v");
+  });
+
   test("access tokens apply", {}, async ({ server, connect }) => {
     await using tokens = new TokensClient([server.address]);
     const token = await tokens.add({ name: "ops", read: true, write: true, admin: true, prefix: null });
@@ -130,4 +144,20 @@ Deno.test("replicate() calls its own node without dialing", async () => {
   const [node] = nodeOptions(stack, 1);
   await using app = await replicate({ ...node, state: () => ({ n: 0 }), commands: { add: (state) => ++state.n } });
   assertEquals([await app.call.add(), dialed], [1, []]);
+});
+
+Deno.test("replicate() does not run a command in the async context of a caller", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [node] = nodeOptions(stack, 1);
+  const user = new AsyncLocalStorage();
+  await using app = await replicate({
+    ...node,
+    state: () => ({}),
+    commands: { who: () => user.getStore() ?? "nobody" },
+  });
+  await app.call.who();
+  // The series of deliveries ends with an empty turn. The next caller then starts a new one.
+  for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setTimeout(resolve));
+  const seen = await Promise.all(["ann", "bob"].map((name) => user.run(name, () => app.call.who())));
+  assertEquals(seen, ["nobody", "nobody"]);
 });
