@@ -16,6 +16,8 @@ import { namesOf } from "./next_membership.ts";
 const delaysMs = [5_000, 60_000, 600_000];
 /** The delay of later transfers. Once preferred nodes have led for this long, the delays start over. */
 const maxDelayMs = 3_600_000;
+/** A node is due this much before its delay ends, because asking whether it can serve takes three round trips. */
+const askAheadMs = 300;
 
 /** One node's record of the preferred leaders. */
 export class LeaderPreference {
@@ -60,7 +62,7 @@ export class LeaderPreference {
       const known = before.get(id);
       const health = known?.run === run ? known : { sinceMs: nowMs, run };
       this.#healthy.set(id, health);
-      if (nowMs - health.sinceMs >= this.#delayMs(name)) due.push(id);
+      if (nowMs - health.sinceMs >= this.#delayMs(name) - askAheadMs) due.push(id);
     }
     return due;
   }

@@ -143,3 +143,13 @@ Deno.test("preferred leader: a node of a release that cannot be asked is presume
     await untilLeads(cluster, "n3", 6_000);
   });
 });
+
+Deno.test("preferred leader: asking a distant node whether it can serve does not delay the transfer", () =>
+  underWrites({ roundTripMs: 80, preferredLeaders: ["n3"] }, async (cluster, messagesOf) => {
+    const successor = cluster.leader() === "n1" ? "n2" : "n1";
+    const transfer = new MembersClient(cluster.addresses, cluster.platform()).lead(successor);
+    await untilLeads(cluster, successor);
+    // Health is checked every 300 ms. The delay starts at the second check, and ends 17 checks later.
+    await cluster.until("the transfer", () => messagesOf("leaderPreferred").length > 0, 19 * 300);
+    await transfer;
+  }));

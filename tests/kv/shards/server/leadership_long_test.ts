@@ -1,5 +1,5 @@
 /** A group's new leader needs the controller, so leadership goes to the servers that reach it. */
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
 import { MembersClient } from "../../../../raft/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
@@ -68,6 +68,19 @@ test("a preferred node that cannot reach the controller gets no transfer", ["n1"
   await group.restartCutOff("n1");
   await assertNoElection(group);
   await clerk.put("key", "after", { timeoutMs: 500 });
+});
+
+test("a preferred node that is slow to answer is asked once at a time", ["n1"], async (group) => {
+  await group.restartCutOff("n1");
+  await group.simulation.sleep(5_000);
+  let frames = 0;
+  group.simulation.network.intercept(({ role, to }) => {
+    if (role === "member" && to === "n1") frames++;
+    return null;
+  });
+  await group.simulation.sleep(10_000);
+  // Asking takes two frames and 4 s, and is followed by a pause of 1 s.
+  assert(frames > 0 && frames <= 6, `${frames} frames in 10 s`);
 });
 
 test("a leader that cannot reach the controller gives way once, even if preferred", ["n1"], async (group, clerk) => {
