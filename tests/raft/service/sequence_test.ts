@@ -1,7 +1,7 @@
 /** The sequence numbers with which new and restored clusters start. */
 import { assert, assertEquals } from "@std/assert";
 import { maxCounter } from "../../../raft/encoding/fields.ts";
-import { firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/service/sequence.ts";
+import { clusterScale, firstSequence, sequenceAfterLoss, skippedNumbers } from "../../../raft/service/sequence.ts";
 
 const dayMs = 86_400_000;
 const nowMs = Date.UTC(2027, 0);
@@ -27,4 +27,12 @@ Deno.test("sequence: whatever the clock shows, a restore skips the numbers of an
     const next = sequenceAfterLoss(sequence, nowMs, clockMs);
     assert(next >= sequence + skippedNumbers && next < maxCounter - 2 ** 44, `at ${clockMs}`);
   }
+});
+
+Deno.test("sequence: the offset of a recovery grows to 64 steps, and stays there", () => {
+  const step = 2 ** 39;
+  const resumed = [62, 63, 64].map((steps) =>
+    sequenceAfterLoss(firstSequence(nowMs - dayMs) + steps * step, nowMs - dayMs, nowMs, clusterScale)
+  );
+  assertEquals(resumed, [63, 64, 64].map((steps) => firstSequence(nowMs) + steps * step));
 });
