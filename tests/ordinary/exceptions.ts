@@ -126,7 +126,7 @@ export const exceptions: readonly Exception[] = [
     reason: "A call that meets the transfer waits up to two more round trips. The releases make no transfer.",
   },
   {
-    cells: /^large-values\/rolling-restart\//,
+    cells: /^large-values\/rolling-restart\/Clerk\//,
     checks: /^release bytes$/,
     factor: 1.35,
     reason:

@@ -222,3 +222,14 @@ Deno.test("outbox: heartbeats stay prompt on a link that has become narrow while
   await link.pass(50);
   assertEquals(link.arrived.length, 2);
 });
+
+Deno.test("outbox: the latency is first measured ahead of the first long message, on an empty link", () => {
+  const frames: string[] = [];
+  const record = (frame: Uint8Array) =>
+    frames.push(numberOfPing(frame.slice(frameHeaderBytes)) === null ? "message" : "ping");
+  const outbox = new Outbox(record, new ManualClock());
+  for (const message of [append(2, 0), append(2, 1_000), append(3, 1_000)]) {
+    outbox.send(message, encodeMessageFrame(message));
+  }
+  assertEquals(frames, ["message", "ping", "message", "message"]);
+});
