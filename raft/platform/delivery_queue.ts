@@ -37,7 +37,7 @@ function turn(): void {
   const nowMs = realTime.nowMs();
   if (slice.turns >= turnsPerPoll) slice = { startedMs: nowMs, turns: 0 };
   // Every slice has at least one turn, however slow other callbacks are.
-  if (slice.turns > 0 && nowMs - slice.startedMs > sliceMs) return void realTime.after(1, resume);
+  if (slice.turns > 0 && nowMs - slice.startedMs > sliceMs) return realTime.afterPause(resume);
   slice.turns++;
   afterEvents(turn);
   // As microtasks, so that a handler that throws does not keep the others from running.
