@@ -73,6 +73,17 @@ test("a client that falls behind is throttled before any call has failed", (send
   assertEquals(opened, [true, true, false]);
 });
 
+test("a slow cluster excuses late answers only if two idle round trips fit the timeout", () => {
+  const sentAfter = (idleMs: number): number => {
+    const sender = new Sender();
+    const [first, second] = sender.fill();
+    sender.flow.ended(first!, "done", idleMs);
+    sender.flow.ended(second!, "done", 2 * idleMs);
+    return sender.fill().length;
+  };
+  assertEquals([sentAfter(timeoutMs / 2 - 1), sentAfter(timeoutMs / 2)], [2, 0]);
+});
+
 test("a shed call throttles a backlogged client for one timeout", (sender) => {
   const round = () => sender.round((position) => 50 * position);
   sender.flow.shed(sender.call(), sender.nowMs);
