@@ -1,6 +1,6 @@
 /** The rules and invariants of a client's flow control. */
 import { assertEquals, assertLess } from "@std/assert";
-import { Batch, Call } from "../../../../raft/service/client/calls.ts";
+import { Batch, type BatchKind, Call } from "../../../../raft/service/client/calls.ts";
 import { FlowControl } from "../../../../raft/service/client/flow_control.ts";
 import { costOf } from "../../../../raft/service/window.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
@@ -13,20 +13,22 @@ class Sender {
   readonly flow = Object.assign(new FlowControl({ next: () => 0 }), { isBacklogged: true });
   nowMs = 0;
 
-  call(leftMs = timeoutMs): Call {
-    return new Call(new Batch("commands"), null, this.nowMs + leftMs - timeoutMs, timeoutMs, () => {});
+  call(leftMs = timeoutMs, kind: BatchKind = "commands"): Call {
+    return new Call(new Batch(kind), null, this.nowMs + leftMs - timeoutMs, timeoutMs, () => {});
+  }
+
+  send(kind: BatchKind): Batch {
+    const call = this.call(timeoutMs, kind);
+    call.batch.calls.push(call);
+    call.batch.sentAtMs = this.nowMs;
+    this.flow.sent(call.batch);
+    return call.batch;
   }
 
   /** Sends requests until the window is full, and returns them. */
   fill(): Batch[] {
     const batches: Batch[] = [];
-    while (this.flow.isOpen(this.nowMs)) {
-      const call = this.call();
-      call.batch.calls.push(call);
-      call.batch.sentAtMs = this.nowMs;
-      this.flow.sent(call.batch);
-      batches.push(call.batch);
-    }
+    while (this.flow.isOpen(this.nowMs)) batches.push(this.send("commands"));
     return batches;
   }
 
@@ -83,6 +85,16 @@ test("a slow cluster excuses late answers only if two idle round trips fit the t
   };
   assertEquals([sentAfter(timeoutMs / 2 - 1), sentAfter(timeoutMs / 2)], [2, 0]);
 });
+
+for (const kind of ["stale", "lease"] as const) {
+  test(`a quick ${kind} read does not make linearizable reads seem late`, (sender) => {
+    const quick = sender.send(kind);
+    const [slow] = Array.from({ length: initialWidth - 1 }, () => sender.send("linearizable"));
+    sender.flow.ended(quick, "done", 1);
+    sender.flow.ended(slow!, "done", 300);
+    assertEquals(sender.flow.isOpen(300), true);
+  });
+}
 
 test("a shed call throttles a backlogged client for one timeout", (sender) => {
   const round = () => sender.round((position) => 50 * position);
