@@ -133,4 +133,23 @@ export const exceptions: readonly Exception[] = [
       "A leader that stops first asks who can serve, so its transfer meets the only upload, which is sent again. " +
       "0.4.0 does the same if it is stopped 2 ms later.",
   },
+  {
+    cells: /^(?:steady\/longer-route|import\/narrow-client|leases\/(?:narrow-client|silent-leader))\/ShardClerk\//,
+    checks: /^twin (?:bytes|p99 (?:put|get))$/,
+    factor: 1.1,
+    reason: "A ShardClerk is no worse here than with 0.4.0, but a Clerk is up to 12 % better. Its calls share a " +
+      "batch, whereas each shard needs its own.",
+  },
+  {
+    cells: /^import\/uneven-disks\/ShardClerk\//,
+    checks: /^release p99 get$/,
+    factor: 1.4,
+    reason: "p99 is 51 ms on some schedules. With 0.4.0, they include --shift 4 and --shift 6.",
+  },
+  {
+    cells: /^ttls\/uneven-disks\/(?:Clerk|HTTP)\//,
+    checks: /^release p99 put$/,
+    factor: 1.45,
+    reason: "p99 is 339 ms on some schedules. With 0.4.0, they include --shift 2 and --shift 3.",
+  },
 ];
