@@ -242,7 +242,7 @@ async function browseEntryPoints(page: BrowserPage, site: string): Promise<void>
     page.leaveBy(`[...document.links].find((link) => link.textContent === "${label}").click()`);
   await load(page, `${site}/api/index.html`);
   assertEquals((await page.texts(".namespaceItemContent > a")).slice(0, 2), ["Clerk", "KvServer"]);
-  const names = { http: "HttpApi", testing: "testMachine", raft: "ReplicatedStateMachine" };
+  const names = { http: "HttpApi", testing: "testMachine", raft: "RaftNode" };
   for (const [entry, name] of Object.entries(names)) {
     await load(page, `${site}/docs/tips.html`);
     await follow(`@balsa/balsa/${entry}`);
