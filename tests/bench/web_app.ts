@@ -11,7 +11,7 @@ import process from "node:process";
 export interface WebAppSettings {
   readonly port: number;
   readonly store:
-    | { readonly kind: "Clerk" | "ShardClerk"; readonly module: string; readonly addresses: readonly string[] }
+    | { readonly kind: "Clerk"; readonly module: string; readonly addresses: readonly string[] }
     | { readonly kind: "ioredis"; readonly directory: string; readonly port: number; readonly pipelines: boolean };
 }
 
@@ -21,7 +21,7 @@ interface Client {
 }
 
 async function connect(store: WebAppSettings["store"]): Promise<Client> {
-  if (store.kind !== "ioredis") return new (await import(store.module))[store.kind](store.addresses);
+  if (store.kind === "Clerk") return new (await import(store.module)).Clerk(store.addresses);
   const Redis = createRequire(`${store.directory}/`)("ioredis");
   const redis = new Redis(store.port, "127.0.0.1", { enableAutoPipelining: store.pipelines });
   return { get: (key) => redis.get(key), put: (key, value) => redis.set(key, value) };
