@@ -19,9 +19,14 @@ export function hasMajority(cluster: ClusterStatus, version: number): boolean {
   return runningVoters(cluster).filter((voter) => versionOf(voter) >= version).length > cluster.voters.length / 2;
 }
 
-/** Whether the leader runs a version of the program before `version`. */
-export function hasOlderLeader(cluster: ClusterStatus, version: number): boolean {
-  return runningVoters(cluster).some((voter) => voter.role === "leader" && versionOf(voter) < version);
+/**
+ * Whether a leader with a program before `version` is likely to stay. One that cannot run commands gives way as soon
+ * as a majority runs `version`.
+ */
+export function keepsOlderLeader(cluster: ClusterStatus, version: number): boolean {
+  const leader = runningVoters(cluster).find((voter) => voter.role === "leader" && versionOf(voter) < version);
+  if (leader === undefined) return false;
+  return leader.figures.programProblem === undefined || !hasMajority(cluster, version);
 }
 
 /** Returns the other voters that run exactly `version` of the program. */

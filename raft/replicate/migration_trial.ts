@@ -10,7 +10,7 @@
  * @module
  */
 import { sleep } from "../ports/clock.ts";
-import { hasOlderLeader, peersWith } from "./member_versions.ts";
+import { keepsOlderLeader, peersWith } from "./member_versions.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import { requiredVersion, versionCounter } from "./program/program.ts";
 import type { ObjectService } from "./scheduler.ts";
@@ -34,8 +34,8 @@ export async function tryMigration<State extends object>(
     await service.caughtUp({ timeoutMs: retryMs, signal });
     if (!machine.needsMigration) return "wait";
     const cluster = await service.clusterStatus(signal);
-    // A leader with this version runs the migration itself.
-    if (!hasOlderLeader(cluster, program.version) || node.leader === node.id) return "wait";
+    // A leader with this version runs the migration itself. A trial now would only leave fewer nodes that can.
+    if (!keepsOlderLeader(cluster, program.version) || node.leader === node.id) return "wait";
     if (machine.trial === "failed") return "try";
     const peers = peersWith(cluster, program.version);
     if (peers.some(({ figures }) => figures.migrationTrial === "passed")) return "skip";

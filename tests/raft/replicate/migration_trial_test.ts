@@ -1,6 +1,7 @@
 /** The trial of a migration halts a bad deploy, and costs a good one no data. */
 import { assert, assertEquals } from "@std/assert";
 import { MembersClient } from "../../../raft/members/client.ts";
+import { keepsOlderLeader } from "../../../raft/replicate/member_versions.ts";
 import { type Diaries, type Diary, test } from "./jobs/diaries.ts";
 
 /** Returns a program for one process, whose migration keeps its cursor in a variable. */
@@ -147,4 +148,20 @@ test("nodes that join to replace the old one migrate its state", { size: 1 }, as
   await members.remove("n1");
   for await (const last of cluster.server("n2").follow(({ notes }) => notes.at(-1))) if (last === "C") break;
   assertEquals(await cluster.notes("n2"), ["A", "B", "C"]);
+});
+
+Deno.test("no trial is due under an older leader that cannot serve, once a majority could take over", () => {
+  const isDue = (versions, programProblem) => {
+    const members = versions.map((programVersion, at) => {
+      const figures = at === 0 ? { programVersion, programProblem } : { programVersion };
+      return {
+        id: `n${at}`,
+        kind: "up",
+        status: { state: "running", role: at === 0 ? "leader" : "follower", figures },
+      };
+    });
+    return keepsOlderLeader({ voters: members.map(({ id }) => id), members }, 3);
+  };
+  assertEquals([isDue([2, 3, 3]), isDue([3, 3, 2])], [true, false]);
+  assertEquals([isDue([1, 3, 1], "too old"), isDue([1, 3, 3], "too old")], [true, false]);
 });
