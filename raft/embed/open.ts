@@ -24,7 +24,7 @@ import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts"
 import type { Platform } from "./platform.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import { type LocalNetworks, withLocalConnections } from "../platform/local_connections.ts";
-import { isDenoBefore, realNetwork } from "../platform/real_network.ts";
+import { closedPortsReleased, isDenoBefore, realNetwork } from "../platform/real_network.ts";
 import type { Network } from "../ports/network.ts";
 import { freeDescriptors } from "../platform/descriptors.ts";
 import type { FileSystem } from "../ports/file_system.ts";
@@ -217,6 +217,8 @@ async function openMonitored<Request>(
         members.stop();
         listener.close();
         await closeInOrder(monitor, transport, storage);
+        // The program may bind the port next. A simulated node must not wait for real I/O.
+        if (platform.network === realNetwork) await closedPortsReleased();
       },
     };
   } catch (error) {

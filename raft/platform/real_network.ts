@@ -99,7 +99,7 @@ export class DenoNetwork implements Network {
     _refuse?: Refuse,
     limits?: ListenLimits,
   ): Promise<Listener> {
-    if (closingListeners.size > 0) await Promise.all(closingListeners);
+    if (closingListeners.size > 0) await closedPortsReleased();
     return this.listenNow(address, accept, limits);
   }
 
@@ -177,6 +177,11 @@ class Acceptor {
 
 /** The last `accept` of each closed listener, until it ends. Deno releases the port only then. */
 const closingListeners = new Set<Promise<void>>();
+
+/** Resolves once the ports of all closed listeners can be bound again. */
+export async function closedPortsReleased(): Promise<void> {
+  await Promise.all(closingListeners);
+}
 
 class DenoListener implements Listener {
   readonly address: string;

@@ -9,7 +9,7 @@ import { checkpointEntries } from "../../raft/node/replica_check.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { type Bundle, unpackBundle } from "../releases/bundle.ts";
 import { comparedReleases } from "../releases/releases.ts";
-import { freePorts } from "../support/free_ports.ts";
+import { freePorts, portReleased } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 
 const timeoutMs = 30_000;
@@ -24,10 +24,12 @@ class MixedCluster implements AsyncDisposable {
   /** Starts a node, or restarts it on its data. */
   async start(id: string, release: Bundle, { takesSnapshots = false } = {}): Promise<void> {
     await this.#servers.get(id)?.[Symbol.asyncDispose]();
+    const listen = this.#peers[id] ?? "";
+    await portReleased(listen);
     const server = await release.KvServer.start({
       id,
       peers: this.#peers,
-      listen: this.#peers[id] ?? "",
+      listen,
       dataDir: `${this.directory}/${id}`,
       maxRaftState: takesSnapshots ? 10_000 : -1,
       onEvent() {},

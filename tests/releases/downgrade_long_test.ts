@@ -4,21 +4,10 @@ import * as current from "../../mod.ts";
 import { realClock } from "../../raft/ports/clock.ts";
 import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
 import { FileStorage } from "../../raft/storage/file_storage.ts";
-import { freeAddress } from "../support/free_ports.ts";
+import { freeAddress, portReleased } from "../support/free_ports.ts";
 import { testNeeding } from "../support/requirements.ts";
-import { until } from "../support/until.ts";
 import { type Bundle, unpackBundle } from "./bundle.ts";
 import { comparedReleases } from "./releases.ts";
-
-function isFree(address: string): boolean {
-  try {
-    Deno.listen({ hostname: "127.0.0.1", port: Number(address.split(":")[1]) }).close();
-    return true;
-  } catch (error) {
-    if (error instanceof Deno.errors.AddrInUse) return false;
-    throw error;
-  }
-}
 
 for (const name of ["88bbc65", ...comparedReleases.map(({ name }) => name)]) {
   // Earlier releases were tested only on Linux.
@@ -31,8 +20,7 @@ for (const name of ["88bbc65", ...comparedReleases.map(({ name }) => name)]) {
       const old: Bundle = await import(await unpackBundle(name, directory));
       const [listen, dataDir] = [freeAddress(), `${directory}/n1`];
       const appendWith = async ({ KvServer, Clerk }: Bundle, text: string) => {
-        // Earlier releases may still hold the port just after they have stopped.
-        await until("the port to be free", () => isFree(listen));
+        await portReleased(listen);
         const options = { id: "n1", listen, peers: { n1: listen }, dataDir, onEvent() {} };
         await using _server = await KvServer.start(
           KvServer === current.KvServer ? { ...options, upgradeAfterMs: Infinity } : options,

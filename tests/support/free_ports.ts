@@ -7,6 +7,7 @@
  * @module
  */
 import { tryListen } from "../../shell/process/local_cluster.ts";
+import { until } from "./until.ts";
 
 /** The start of the first block. Lower ports are often used by system services. */
 const firstPort = 10_000;
@@ -55,6 +56,14 @@ export function consecutivePorts(count: number): number[] {
     if (ports.every((port, at) => port - at === ports[0])) return ports;
   }
   throw new Error(`Cannot find ${count} consecutive free ports above ${guard.addr.port}`);
+}
+
+/** Waits until a closed server's loopback port is free. Releases up to 0.4 free it shortly after they have closed. */
+export function portReleased(address: string): Promise<void> {
+  return until(`${address} to be released`, () => {
+    using listener = tryListen(Number(address.split(":")[1]));
+    return listener !== null;
+  });
 }
 
 /** Returns a loopback address with a free port. */

@@ -15,7 +15,7 @@ import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { unpackBundle } from "../../releases/bundle.ts";
 import { RecordedOutput } from "../../shell/fakes.ts";
-import { freeAddress } from "../../support/free_ports.ts";
+import { freeAddress, portReleased } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { Journal } from "../node/support/journal.ts";
 
@@ -246,6 +246,7 @@ for (const owner of [program, coordinator]) {
       await using _server = await old.KvServer.start({ ...options, onStopped });
       await promise;
     }
+    await portReleased(options.listen);
     {
       const { promise, resolve: onStopped } = Promise.withResolvers<unknown>();
       assertStringIncludes((await balsa("disk", "verify", options.dataDir))[1], "--drop-foreign");
@@ -274,6 +275,7 @@ Deno.test("a store can go back to release 0.3 and forth, also after a program of
     await using clerk = server.clerk();
     assertEquals(await clerk.increment("writes"), 2);
   }
+  await portReleased(options.listen);
   assertEquals(await addOnce(store, options), 3);
 });
 
