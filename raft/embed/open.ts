@@ -11,7 +11,7 @@ import type { CborValue } from "../encoding/cbor_value.ts";
 import { ClusterClock } from "../members/clocks.ts";
 import { mintMemberId } from "../members/bootstrap.ts";
 import type { LeaderChecks } from "../node/members_port.ts";
-import type { OperatorRefusal } from "../members/known_cluster.ts";
+import type { MembersOptions, OperatorRefusal } from "../members/known_cluster.ts";
 import { Members } from "../members/members.ts";
 import { openStorage, type OpenStorageOptions } from "../members/open_storage.ts";
 import { planConnections } from "./connection_budget.ts";
@@ -120,6 +120,12 @@ export interface ClientService<Request> {
    * @internal
    */
   readonly leaderChecks?: LeaderChecks;
+  /**
+   * See `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
 }
 
 /**
@@ -172,8 +178,7 @@ async function openMonitored<Request>(
     random,
     stored: latestConfiguration(storage.initial),
     askTimeoutMs: limits.peerConnectTimeoutMs,
-    leaderChecks: service.leaderChecks,
-    authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
+    ...memberRulesOf(service),
     addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
   });
   const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
@@ -225,6 +230,17 @@ async function openMonitored<Request>(
     await closeInOrder(transport, storage);
     throw error;
   }
+}
+
+/** Returns the service's part in changes of members and of the leader. */
+function memberRulesOf<Request>(
+  service: ClientService<Request>,
+): Pick<MembersOptions, "leaderChecks" | "featureDelayMs" | "authorizeOperator"> {
+  return {
+    leaderChecks: service.leaderChecks,
+    featureDelayMs: service.featureDelayMs,
+    authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
+  };
 }
 
 async function closeInOrder(...resources: readonly AsyncDisposable[]): Promise<void> {

@@ -1,7 +1,7 @@
 /**
  * Keeps a group's addresses up to date in the sharded store's configuration. The group's leader updates them when
- * members are added or removed, or move to another address. In this file, "the configuration" always means the sharded
- * store's configuration, never the Raft membership.
+ * members are added or removed, or move to another address. It adds no non-voter. In this file, "the configuration"
+ * always means the sharded store's configuration, never the Raft membership.
  *
  * The group's log has the addresses at which the members reach each other. The configuration has the addresses that
  * clients and other groups use. The two may differ, for example if clients connect through a proxy. An address is
@@ -20,7 +20,7 @@ import type { WatchOptions } from "./configuration_watch.ts";
 import { askStatus } from "../machine/status.ts";
 import { Pause } from "./mover.ts";
 import type { ShardConfiguration } from "../config.ts";
-import { nameOf } from "../../../raft/core/types.ts";
+import { type Configuration, nameOf } from "../../../raft/core/types.ts";
 
 /** A member of a group, as the group's leader sees it. */
 export interface GroupMember {
@@ -141,8 +141,9 @@ export class AddressWatch {
     const { machine: { group }, members: cluster, controller, askTimeoutMs } = this.#options;
     const before = configuration.known[group]?.servers ?? [];
     const logged = cluster.configuration;
-    const members = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
-    const present = new Set(members.map(keyOf));
+    const voting = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
+    const members = [...voting, ...listedNonVoters(logged, before)];
+    const present = new Set(voting.map(keyOf));
     const hasChanged = present.size !== baseline.size || members.some(({ isNew }) => isNew);
     if (before.length === 0 || (!hasChanged && before.join() === this.#verified)) return;
     const former = logged.formerAddresses;
@@ -183,13 +184,24 @@ export class AddressWatch {
     return names;
   }
 
-  #members({ addresses } = this.#options.members.configuration): Omit<GroupMember, "isNew">[] {
+  /** Returns the members, except the non-voters. */
+  #members({ addresses, nonVoters = [] } = this.#options.members.configuration): Omit<GroupMember, "isNew">[] {
     const { id: own, members } = this.#options;
     const heard = [own, ...members.peers().filter(({ connected }) => connected).map(({ id }) => id)];
-    return [...addresses].map(([id, address]) => (
+    return [...addresses].filter(([id]) => !nonVoters.includes(id)).map(([id, address]) => (
       { name: nameOf(id), address, isHeard: heard.includes(nameOf(id)) }
     ));
   }
+}
+
+/**
+ * Returns the non-voters that an operator has put among the group's `servers`. The others are not added, because every
+ * client dials all servers, and a dead one would delay its calls.
+ */
+function listedNonVoters({ nonVoters = [], addresses }: Configuration, servers: readonly string[]): GroupMember[] {
+  return nonVoters
+    .map((id) => ({ name: nameOf(id), address: addresses.get(id) ?? "", isHeard: false, isNew: false }))
+    .filter(({ address }) => servers.includes(address));
 }
 
 /**

@@ -143,6 +143,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         whyUnable: () => handler?.leaderChecks.whyUnable() ?? Promise.resolve("it is starting"),
         isStalled: () => handler?.leaderChecks.isStalled() ?? false,
       },
+      featureDelayMs,
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {
@@ -169,8 +170,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   }
 
   /** Asks all members for their status. */
-  clusterStatus(signal: AbortSignal): Promise<ClusterStatus> {
-    return askCluster(this.opened, this.status(), signal);
+  clusterStatus(signal: AbortSignal, asksNonVoters = true): Promise<ClusterStatus> {
+    return askCluster(this.opened, this.status(), signal, asksNonVoters);
   }
 
   /** Returns the reply for a command or query that was not executed. */
