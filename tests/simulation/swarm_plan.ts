@@ -167,8 +167,10 @@ export type PartitionKind = "isolate" | "groups" | "oneWay" | "partial" | "isola
 
 /** One run. */
 export interface SwarmPlan {
-  /** Cluster size. */
+  /** Number of nodes that bootstrap the cluster. */
   readonly nodes: number;
+  /** Number of further nodes, which join as non-voters; see `non_voters/`. */
+  readonly nonVoters: number;
   /** The nodes' tick and timeout settings. */
   readonly timing: Timing;
   /** See `MachineOptions`. */
@@ -237,6 +239,7 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
   };
   return {
     nodes,
+    nonVoters: 0,
     timing: {
       tickMs,
       heartbeatTicks,
