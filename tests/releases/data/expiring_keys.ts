@@ -1,10 +1,10 @@
 /**
- * The keys with a TTL in the archived data of releases (`RELEASE.tgz`). `write.ts` wrote them with {@link writeTtls}.
+ * The keys with a TTL in the archived data of releases. `write.ts` wrote them with {@link writeTtls}.
  * The keys and TTLs here must never change, because tests compare the existing archives with them.
  *
  * @module
  */
-import type { Clerk, ShardClerk } from "../../mod.ts";
+import type { Clerk, ShardClerk } from "../../../mod.ts";
 
 /** The unit of the stored TTLs. */
 export const dayMs = 86_400_000;

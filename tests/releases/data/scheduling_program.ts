@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { ReplicatedMap } from "../../mod.ts";
-import type { EffectContext, ProgramOptions, ReplicatedContext } from "../../raft/mod.ts";
-import { until } from "../support/until.ts";
+import type { ReplicatedMap } from "../../../mod.ts";
+import type { EffectContext, ProgramOptions, ReplicatedContext } from "../../../raft/mod.ts";
+import { until } from "../../support/until.ts";
 import { dayMs } from "./expiring_keys.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 

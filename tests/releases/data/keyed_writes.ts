@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { Clerk } from "../../mod.ts";
-import { until } from "../support/until.ts";
+import type { Clerk } from "../../../mod.ts";
+import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 
 /** Makes each kind of write that cluster version 8 added, with an idempotency key. Returns the results as JSON. */

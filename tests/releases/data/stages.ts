@@ -4,13 +4,13 @@
  *
  * @module
  */
-import type { Platform, ServiceStatus } from "../../raft/mod.ts";
-import { until } from "../support/until.ts";
+import type { Platform, ServiceStatus } from "../../../raft/mod.ts";
+import { until } from "../../support/until.ts";
 
 /** The modules of the release that writes an archive. */
 export interface Checkout {
-  readonly balsa: typeof import("../../mod.ts");
-  readonly raft: typeof import("../../raft/mod.ts");
+  readonly balsa: typeof import("../../../mod.ts");
+  readonly raft: typeof import("../../../raft/mod.ts");
 }
 
 /** The stages, in the order in which they are written. */

@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { ShardClerk } from "../../mod.ts";
-import type { Network } from "../../raft/mod.ts";
-import { until } from "../support/until.ts";
+import type { ShardClerk } from "../../../mod.ts";
+import type { Network } from "../../../raft/mod.ts";
+import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, stageOptions, stages } from "./stages.ts";
 
 /** The numbers of the servers' addresses. */

@@ -1,11 +1,11 @@
 /**
- * The `replicate()` program whose state is in the archived data of releases (`RELEASE.tgz`). This program must never
+ * The `replicate()` program whose state is in the archived data of releases (`VERSION/data.tgz`). This program must never
  * change: `write.ts` ran it to produce that data, and later releases must replay the archived log with the same
  * program.
  *
  * @module
  */
-import type { ReplicatedMap } from "../../mod.ts";
+import type { ReplicatedMap } from "../../../mod.ts";
 
 /** A value in the `orders` map. */
 interface Order {

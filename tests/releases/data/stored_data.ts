@@ -5,10 +5,11 @@
  */
 import { fileURLToPath } from "node:url";
 import { extract } from "npm:tar@^8.2.0";
-import { realPlatform } from "../../mod.ts";
-import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../raft/mod.ts";
-import { readMeta, writeMeta } from "../../raft/storage/meta.ts";
+import { realPlatform } from "../../../mod.ts";
+import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../../raft/mod.ts";
+import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { type SoleNode, soleNode } from "./stages.ts";
+import { archiveOf } from "../releases.ts";
 
 /** Maps the member addresses in the stored data to free ports, so that no test depends on a fixed port. */
 class StoredAddresses implements Network {
@@ -47,7 +48,7 @@ export class StoredData implements AsyncDisposable {
   /** Unpacks the archive. The nodes' clock starts `laterMs` after the data was written, whatever the real date is. */
   static async of(release: string, { laterMs = 0 } = {}): Promise<StoredData> {
     const directory = await Deno.makeTempDir({ prefix: "balsa-release-" });
-    const archive = fileURLToPath(new URL(`${release}.tgz`, import.meta.url));
+    const archive = fileURLToPath(archiveOf(release, "data.tgz"));
     await extract({ file: archive, cwd: directory, strip: 1, strict: true });
     // `extract` restores the time at which the file was written.
     const { mtime } = await Deno.stat(`${directory}/store.backup`);

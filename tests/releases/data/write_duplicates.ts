@@ -7,8 +7,8 @@
  * | `shifted` | a snapshot, in which a client session's result count is higher than the number of stored results |
  *
  * ```sh
- * deno run -A tests/releases/write_duplicates.ts CHECKOUT DIRECTORY
- * tar czf tests/releases/13b5482_duplicates.tgz -C DIRECTORY .
+ * deno run -A tests/releases/data/write_duplicates.ts CHECKOUT DIRECTORY
+ * tar czf tests/releases/0.1.0-late/duplicates.tgz -C DIRECTORY .
  * ```
  *
  * The node runs in that release's simulator, on a disk that stalls. `facts.json` records the state as it was last read
@@ -20,8 +20,8 @@ import { countingProgram } from "./program.ts";
 
 const [checkout = "", target = ""] = Deno.args;
 const load = (path: string) => import(new URL(path, `file://${Deno.realPathSync(checkout)}/`).href);
-const { connect, replicate, ReplicatedMap }: typeof import("../../mod.ts") = await load("mod.ts");
-const { Simulation }: typeof import("../../raft/testing/mod.ts") = await load("raft/testing/mod.ts");
+const { connect, replicate, ReplicatedMap }: typeof import("../../../mod.ts") = await load("mod.ts");
+const { Simulation }: typeof import("../../../raft/testing/mod.ts") = await load("raft/testing/mod.ts");
 const { Session } = await load("raft/service/session_table.ts");
 
 const address = "127.0.0.1:24909";

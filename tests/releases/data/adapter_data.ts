@@ -5,11 +5,11 @@
  * @module
  */
 import { promisify } from "node:util";
-import type { Clerk } from "../../mod.ts";
+import type { Clerk } from "../../../mod.ts";
 import { dayMs } from "./expiring_keys.ts";
 import { type Checkout, soleNode } from "./stages.ts";
 
-type Adapters = typeof import("../../kv/adapters/mod.ts");
+type Adapters = typeof import("../../../kv/adapters/mod.ts");
 
 /** Calls a method that only the adapter's library knows, so that the adapter's type omits it. */
 function call(adapter: object, method: string, ...values: unknown[]): Promise<unknown> {

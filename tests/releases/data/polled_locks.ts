@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Bundle, unpackBundle } from "./bundle.ts";
+import { type Bundle, unpackBundle } from "../bundle.ts";
 import { execute, leaseMs } from "./lock_queues.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 

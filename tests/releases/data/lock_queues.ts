@@ -4,9 +4,9 @@
  *
  * @module
  */
-import type { Operation } from "../../kv/operations/mod.ts";
-import type { Clerk, ShardClerk } from "../../mod.ts";
-import { until } from "../support/until.ts";
+import type { Operation } from "../../../kv/operations/mod.ts";
+import type { Clerk, ShardClerk } from "../../../mod.ts";
+import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 
 /** The lease of the holders and waiters. */

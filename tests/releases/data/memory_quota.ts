@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { until } from "../support/until.ts";
+import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 
 /** Exceeds a quota of 1 MiB in memory, where each character takes two bytes, but not in UTF-8. */

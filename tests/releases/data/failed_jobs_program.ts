@@ -5,8 +5,8 @@
  *
  * @module
  */
-import type { ProgramOptions, ReplicatedContext } from "../../raft/mod.ts";
-import { until } from "../support/until.ts";
+import type { ProgramOptions, ReplicatedContext } from "../../../raft/mod.ts";
+import { until } from "../../support/until.ts";
 import { type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
 
 interface State {

@@ -1,11 +1,11 @@
 /**
  * Uses the release in CHECKOUT to write a data directory of each kind, for later releases to open:
- * `deno run -A tests/releases/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24931. See
- * `releases.ts` for what to do with the result.
+ * `deno run -A tests/releases/data/write.ts CHECKOUT OUT`. This script needs the local ports 24901 to 24931. See
+ * `tests/releases/releases.ts` for what to do with the result.
  *
  * @module
  */
-import { Journal } from "../raft/node/support/journal.ts";
+import { Journal } from "../../raft/node/support/journal.ts";
 import { writeAdapterData } from "./adapter_data.ts";
 import { writeTtls } from "./expiring_keys.ts";
 import { writeKeyedWrites } from "./keyed_writes.ts";
@@ -20,14 +20,14 @@ import { address, soleNode } from "./stages.ts";
 
 const [checkout, out] = Deno.args;
 if (checkout === undefined || out === undefined) {
-  console.error("Usage: deno run -A tests/releases/write.ts CHECKOUT OUT");
+  console.error("Usage: deno run -A tests/releases/data/write.ts CHECKOUT OUT");
   Deno.exit(2);
 }
 const root = `file://${await Deno.realPath(checkout)}`;
-const balsa: typeof import("../../mod.ts") = await import(`${root}/mod.ts`);
-const raft: typeof import("../../raft/mod.ts") = await import(`${root}/raft/mod.ts`);
+const balsa: typeof import("../../../mod.ts") = await import(`${root}/mod.ts`);
+const raft: typeof import("../../../raft/mod.ts") = await import(`${root}/raft/mod.ts`);
 const { saveBackup } = raft;
-const { ConnectDoor, saveShardsBackup }: typeof import("../../kv/mod.ts") = await import(`${root}/kv/mod.ts`);
+const { ConnectDoor, saveShardsBackup }: typeof import("../../../kv/mod.ts") = await import(`${root}/kv/mod.ts`);
 const {
   Clerk,
   KvServer,
@@ -197,7 +197,7 @@ async function writeRecoveredStore(): Promise<void> {
 
 /** Writes a directory for the two kinds of state machine that no other writer runs. */
 async function writeOtherKinds(): Promise<void> {
-  const { CoordinatorServer }: typeof import("../../mapreduce/mod.ts") = await import(`${root}/mapreduce/mod.ts`);
+  const { CoordinatorServer }: typeof import("../../../mapreduce/mod.ts") = await import(`${root}/mapreduce/mod.ts`);
   const node = (id: string, n: number) => ({ ...soleNode(id, n), dataDir: `${out}/kinds/${id}`, onEvent });
   await using coordinator = await CoordinatorServer.start(node("m1", 1));
   await using client = coordinator.client();
