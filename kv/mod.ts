@@ -88,32 +88,31 @@ export type { ReadResult } from "./state/store.ts";
 export type { Value } from "./values.ts";
 export { maxKeyBytes, maxValueBytes } from "./limits.ts";
 
-export {
-  type JoinOptions,
-  type LeaveOptions,
-  type ReassignOptions,
-  type SettleOptions,
-  ShardController,
-  type ShardControllerOptions,
-} from "./shards/client/controller.ts";
+export { ShardController } from "./shards/client/controller.ts";
+export type {
+  JoinOptions,
+  LeaveOptions,
+  ReassignOptions,
+  SettleOptions,
+  ShardControllerOptions,
+} from "./shards/client/controller_options.ts";
 export type { FoundStore } from "./shards/client/controller_choice.ts";
 export { ShardTokens } from "./shards/client/tokens.ts";
 export { ShardClerk } from "./shards/client/clerk.ts";
 export { ShardsLease, type ShardsLeaseOptions } from "./shards/client/lease.ts";
 export { ShardServer, type ShardServerOptions } from "./shards/server/server.ts";
-export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/machine/status.ts";
-export type { ShardLoss } from "./shards/machine/status.ts";
+export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/reports.ts";
+export type { ShardLoss } from "./shards/client/loss.ts";
 export type { GroupStatus, ShardStatus } from "./shards/protocol.ts";
 export {
   contentsOfShards,
   entriesOfShards,
   isOfShards,
   openShardsBackup,
-  restoreShardsBackup,
-  type RestoreShardsOptions,
-  saveShardsBackup,
   type ShardsBackup,
-} from "./shards/client/backup.ts";
+} from "./shards/backup/file.ts";
+export { restoreShardsBackup, type RestoreShardsOptions } from "./shards/backup/restore.ts";
+export { saveShardsBackup } from "./shards/backup/save.ts";
 export { defaultShardCount, shardIn, shardOf } from "./shards/config.ts";
 export type {
   GroupId,

@@ -17,8 +17,8 @@
 import { ClerkError } from "../../client/errors.ts";
 import { relocate } from "./addresses.ts";
 import type { WatchOptions } from "./configuration_watch.ts";
-import { askStatus } from "../machine/status.ts";
-import { Pause } from "./mover.ts";
+import { askStatus } from "../reports.ts";
+import { Pause } from "./pause.ts";
 import type { ShardConfiguration } from "../config.ts";
 import { type Configuration, nameOf } from "../../../raft/core/types.ts";
 
@@ -64,14 +64,20 @@ export function addressesOf(
   const separate = new Map([...found].filter(([address]) => !isLogged(address) && !former.includes(address)));
   const answers = new Set(separate.values());
   const missing = members.filter(({ name, address }) => !found.has(address) && !answers.has(name));
-  const added = missing.filter(({ address, isNew, isHeard }) =>
-    address !== "" && (!answers.has(null) || (isNew && isHeard))
-  );
+  const isEverySeparateKnown = !answers.has(null);
+  const shouldAdd = ({ address, isNew, isHeard }: GroupMember): boolean => {
+    if (address === "") return false;
+    if (isEverySeparateKnown) return true;
+    return isNew && isHeard;
+  };
+  const added = missing.filter(shouldAdd);
   const isComplete = added.length === missing.length;
-  const kept = [...found].filter(([address, name]) =>
-    !isComplete || isLogged(address) ||
-    (name === null ? separate.has(address) && !hasChanged : members.some((member) => member.name === name))
-  );
+  const shouldKeep = (address: string, name: string | null): boolean => {
+    if (!isComplete || isLogged(address)) return true;
+    if (name === null) return separate.has(address) && !hasChanged;
+    return members.some((member) => member.name === name);
+  };
+  const kept = [...found].filter(([address, name]) => shouldKeep(address, name));
   const servers = new Set([...kept.map(([address]) => address), ...added.map(({ address }) => address)]);
   return { servers: [...servers], isComplete };
 }
@@ -118,7 +124,8 @@ export class AddressWatch {
     const { machine, leader } = this.#options;
     while (!leader.stopped.aborted) {
       this.wake();
-      const [{ configuration }, baseline] = [machine.state, this.#baseline];
+      const { configuration } = machine.state;
+      const baseline = this.#baseline;
       if (configuration !== null && baseline !== null && leader.leads && machine.isOpenIn(leader.term)) {
         await this.#compare(configuration, baseline);
       }
@@ -138,14 +145,15 @@ export class AddressWatch {
   }
 
   async #compare(configuration: ShardConfiguration, baseline: ReadonlySet<string>): Promise<void> {
-    const { machine: { group }, members: cluster, controller, askTimeoutMs } = this.#options;
+    const { machine: { group }, members: cluster, controller, controllerTimeoutMs } = this.#options;
     const before = configuration.known[group]?.servers ?? [];
     const logged = cluster.configuration;
     const voting = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
     const members = [...voting, ...listedNonVoters(logged, before)];
     const present = new Set(voting.map(keyOf));
     const hasChanged = present.size !== baseline.size || members.some(({ isNew }) => isNew);
-    if (before.length === 0 || (!hasChanged && before.join() === this.#verified)) return;
+    const isVerified = !hasChanged && before.join() === this.#verified;
+    if (before.length === 0 || isVerified) return;
     const former = logged.formerAddresses;
     const unlisted = before.filter((address) => !members.some((member) => member.address === address));
     const probes = hasChanged || unlisted.some((address) => former.includes(address)) ? maxProbes : 1;
@@ -154,7 +162,10 @@ export class AddressWatch {
     const found = new Map(before.map((address) => [address, names.get(address) ?? null]));
     const { servers, isComplete } = addressesOf({ members, former, hasChanged, found });
     if (servers.join() === before.join()) {
-      if (isComplete) [this.#baseline, this.#verified] = [present, before.join()];
+      if (isComplete) {
+        this.#baseline = present;
+        this.#verified = before.join();
+      }
       return;
     }
     try {
@@ -163,7 +174,7 @@ export class AddressWatch {
           latest.store === configuration.store
             ? relocate(latest, group, before, servers)
             : { kind: "unknownGroup", group },
-        { timeoutMs: 4 * askTimeoutMs },
+        { timeoutMs: controllerTimeoutMs },
       );
     } catch (error) {
       // The next poll retries.

@@ -9,12 +9,9 @@ import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { controllerClusterName, type GroupId, type Groups } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
-import {
-  restoreShardsBackup,
-  type ShardsBackup,
-  shardsBackupOf,
-  stateOfShards,
-} from "../../../kv/shards/client/backup.ts";
+import { type ShardsBackup, shardsBackupOf } from "../../../kv/shards/backup/file.ts";
+import { restoreShardsBackup } from "../../../kv/shards/backup/restore.ts";
+import { stateOfShards } from "../../../kv/shards/backup/save.ts";
 import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
 import type { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";

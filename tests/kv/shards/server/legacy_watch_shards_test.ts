@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { maxAnswerChanges } from "../../../../kv/limits.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
-import { prefixPoll } from "../../../../kv/shards/server/prefix_poll.ts";
+import { prefixPoll } from "../../../../kv/shards/server/legacy_watch_shards.ts";
 import { configuration, configureAll, Group } from "../some_groups.ts";
 
 Deno.test("prefixPoll: a shard whose changes exceed the answer's limit on their number keeps its position", () => {

@@ -1,6 +1,6 @@
 /** The address at which a restore offers the shards to the groups. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { restoreShardsBackup, type RestoreShardsOptions } from "../../../../kv/shards/client/backup.ts";
+import { restoreShardsBackup, type RestoreShardsOptions } from "../../../../kv/shards/backup/restore.ts";
 import { backupGroup } from "../../../../kv/shards/config.ts";
 import { BackupError, NodeOptionsError } from "../../../../raft/mod.ts";
 import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";

@@ -18,7 +18,9 @@ export function prefixPoll(machine: ShardGroupMachine, query: WatchShardsQuery):
     look() {
       const answer = answerOf(machine, query);
       const { shards } = answer;
-      return shards.length < query.positions.length || shards.some(({ changes }) => changes.length > 0) ? answer : null;
+      const omitsShard = shards.length < query.positions.length;
+      const hasChanges = shards.some(({ changes }) => changes.length > 0);
+      return omitsShard || hasChanges ? answer : null;
     },
     wait: (_, waiter) => wait(machine, query, waiter),
     close: () => {},
@@ -73,7 +75,9 @@ function answerOf(
     const { changes, index, offset } = found;
     count += changes.length;
     if (changes.length > 0) bytes += kvProtocol.answer.bytesOf?.(found) ?? 0;
-    shards.push(count > maxAnswerChanges && count > changes.length ? unread : { shard, changes, index, offset });
+    // The first changes always fit, so that the watch advances.
+    const fits = count <= maxAnswerChanges || count === changes.length;
+    shards.push(fits ? { shard, changes, index, offset } : unread);
   }
   return { kind: "shardChanges", shards };
 }
