@@ -61,7 +61,6 @@ export function idempotentOf<Inner extends { readonly kind: string }>(
     code: 33,
     since: idempotencyKeysSince,
     scope: "store",
-    maxResultBytes: 0,
     verb: "register the idempotency key",
     fields: (io, it) => ({
       kind: "idempotent",
@@ -142,7 +141,6 @@ export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> =
   code: 34,
   since: idempotencyKeysSince,
   scope: "store",
-  maxResultBytes: 0,
   leaderOnly: true,
   verb: "expire idempotency keys",
   fields: (io, it) => ({ kind: "expireIdempotencyKeys", limit: io.integer(it.limit, limit) }),
