@@ -2,7 +2,7 @@
  * Prints a `--config` flag for Deno that replaces the JSR packages with the stand-ins in this folder. Prints nothing if
  * JSR can be reached, or if the real packages are already in Deno's cache.
  *
- * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
+ * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`, as in the tasks `run:shell` and `run:tests`.
  *
  * With the argument `shell`, the script checks only the packages that the shell needs, not the packages that the tests
  * need.
