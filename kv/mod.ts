@@ -28,7 +28,7 @@
 
 export { Clerk } from "./client/clerk.ts";
 export { KeyCalls } from "./client/key_calls.ts";
-export { StoreCalls, type StoreCallsOptions } from "./client/clerk.ts";
+export { StoreCalls, type StoreCallsOptions } from "./client/store_calls.ts";
 export type {
   AcquireResult,
   CallOptions,
