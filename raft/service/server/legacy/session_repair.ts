@@ -1,5 +1,5 @@
 /**
- * Repairs the client sessions in a snapshot. A node of release 13b5482 could execute a command twice. In the snapshots
+ * Repairs the client sessions in a snapshot. A node of release 13b5482 (0.1) could execute a command twice. In the snapshots
  * that the node wrote afterwards, the sessions are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.
@@ -14,11 +14,46 @@
  *
  * @module
  */
-import { CborError, type CborValue } from "../../encoding/cbor_value.ts";
-import { ShapeError } from "../../encoding/fields.ts";
-import type { Shape } from "../../encoding/shape.ts";
-import { decodeResult, type SnapshotHead } from "../session_snapshot.ts";
-import { maxOutstanding, type SessionTable } from "../session_table.ts";
+import { CborError, type CborValue } from "../../../encoding/cbor_value.ts";
+import { ShapeError } from "../../../encoding/fields.ts";
+import type { Shape } from "../../../encoding/shape.ts";
+import { decodeResult, type SessionsReader, type SnapshotHead } from "../../session_snapshot.ts";
+import { maxOutstanding, type SessionTable } from "../../session_table.ts";
+
+/** A session begins with its id, its last activity, its lowest serial number and its number of results. */
+const headerFields = 4;
+
+/**
+ * Returns a reader that reads like `reader`. If that fails, it passes all fields to `repair`, which returns the sessions,
+ * or null if it cannot repair them.
+ */
+export function repairingReader<Result>(
+  reader: SessionsReader<Result>,
+  repair: (fields: readonly CborValue[]) => SessionTable<Result | null> | null,
+): SessionsReader<Result> {
+  const kept: CborValue[][] = [];
+  let damage: unknown = null;
+  return {
+    push(fields) {
+      kept.push(fields.map((field) => field instanceof Uint8Array ? field.slice() : field));
+      try {
+        if (damage === null) reader.push(fields);
+      } catch (error) {
+        damage = error;
+      }
+    },
+    finish() {
+      try {
+        if (damage === null) return reader.finish();
+      } catch (error) {
+        damage = error;
+      }
+      const repaired = repair(kept.flat());
+      if (repaired === null) throw damage;
+      return repaired;
+    },
+  };
+}
 
 /**
  * Loads the fields of all session frames into `sessions`, and returns the ids of the sessions in which a command ran
@@ -36,7 +71,8 @@ export function repairSessions<Result>(
   let at = 0;
   try {
     while (sessions.size < count) {
-      const [id = 0, lastActiveMs = 0, lowestSerial = 0, declared = 0] = numbers.slice(at, at += 4);
+      const [id = 0, lastActiveMs = 0, lowestSerial = 0, declared = 0] = numbers.slice(at, at + headerFields);
+      at += headerFields;
       if (id < 1 || lowestSerial < 1 || lastActiveMs > clusterTimeMs) return [];
       const kept = new Map<number, Result | null>();
       for (let listed = 0; listed < declared; listed++) {
