@@ -106,7 +106,10 @@ export class ServerList {
 
   /** Returns the next server to try. */
   next(): string {
-    if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % fullRoundInterval === 0);
+    if (this.#untried.length === 0) {
+      this.#rounds++;
+      this.#untried = this.#round(this.#rounds % fullRoundInterval === 0);
+    }
     const address = this.#untried.shift() ?? "";
     const at = this.#known.given.indexOf(address);
     if (at >= 0) this.#first = (at + 1) % this.#known.given.length;

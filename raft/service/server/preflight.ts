@@ -52,7 +52,8 @@ export function withPreflight<Command, Result, Query, Answer>(
       const { preflight } = machine;
       const { currentTerm } = node.readableState;
       for (const one of commands) {
-        const isWithheld = one !== null && (preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one));
+        if (one === null) continue;
+        const isWithheld = preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one);
         if (isWithheld) return callback({ kind: "done", result: withheld });
       }
       submitInParts(served, command, entry, callback, timeoutMs);

@@ -91,7 +91,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly #admission: Admission;
   #calls = 0;
   /** Adds answered commands or queries to the status. */
-  readonly countCalls = (count: number): void => void (this.#calls += count);
+  readonly countCalls = (count: number): void => {
+    this.#calls += count;
+  };
 
   private constructor(
     options: ServiceOptions,
@@ -157,7 +159,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         },
       });
       node = new ServingNode(options, opened, replica, () => handler?.figures() ?? { sessions: 0, figures: {} });
-      return handler = createHandler(node);
+      const created = createHandler(node);
+      handler = created;
+      return created;
     } catch (error) {
       await opened[Symbol.asyncDispose]();
       throw error;
