@@ -18,7 +18,7 @@ import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
 import { LongPolls } from "../../service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
-import type { FrozenState } from "../state/state.ts";
+import type { FrozenState } from "../state/slices.ts";
 import { Transfers } from "./transfers.ts";
 
 const thresholds = defineThresholds("feed", {

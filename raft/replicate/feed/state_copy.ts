@@ -29,7 +29,8 @@ import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "..
 import { ContactMonitor } from "./contact_monitor.ts";
 import { withPrototypes } from "../state/copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
-import { PlainState, StateReader } from "../state/state.ts";
+import { StateReader } from "../state/slices.ts";
+import { PlainState } from "../state/state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
   /** Long-poll timeout for changes, in milliseconds. The actual value is capped at a quarter of `timeoutMs`. */

@@ -20,7 +20,7 @@ import { crc32 } from "../../encoding/checksums.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
 import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { StateChunk } from "./feed_protocol.ts";
-import { firstSlice, type FrozenState, type SlicePosition } from "../state/state.ts";
+import { firstSlice, type FrozenState, type SlicePosition } from "../state/slices.ts";
 
 const thresholds = defineThresholds("transfers", {
   /** Target size of a chunk, in bytes. */
