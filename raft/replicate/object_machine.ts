@@ -19,8 +19,8 @@ import { Feed } from "./feed/feed.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
 import { encodedUndefined, type ObjectCommand, objectProtocol, type ObjectResult } from "./program/object_protocol.ts";
 import { newFieldFigures } from "./new_fields.ts";
-import { type CommandSources, sourcesOf } from "./legacy/member_programs.ts";
-import { refusalOfOldCommand, runOldCommand } from "./legacy/old_commands.ts";
+import { type CommandSources, sourcesOf } from "./legacy_member_programs.ts";
+import { refusalOfOldCommand, runOldCommand } from "./legacy_commands.ts";
 import {
   isStepBlocking,
   migratingCounter,
@@ -118,7 +118,7 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Executes a command from a log entry that predates cluster version 4; see `legacy/old_commands.ts`.
+   * Executes a command from a log entry that predates cluster version 4; see `legacy_commands.ts`.
    */
   apply(command: ObjectCommand, context: CommandContext): ObjectResult {
     if (command.kind === "initialize") {

@@ -79,7 +79,8 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   publish(id: number, changes: Uint8Array | null): void {
     if (changes === null || id === 0) {
       this.#history = [];
-      this.#historyBytes = this.#dropped = 0;
+      this.#historyBytes = 0;
+      this.#dropped = 0;
       this.#positions.clear();
       this.#baseId = id;
     } else {

@@ -252,7 +252,8 @@ export class StateCopy {
     this.#isLoading = true;
     try {
       while (this.#completed === completed) {
-        const load = this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        const load = this.#load;
         const query: FeedQuery = load.last === null
           ? { kind: "since", id: 0 }
           : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
@@ -336,7 +337,8 @@ export class StateCopy {
       this.#following = null;
     });
     if (this.#following === null) {
-      const following = this.#following = new AbortController();
+      const following = new AbortController();
+      this.#following = following;
       this.#follow(following).catch((error) => following.signal.aborted || this.#contact.failAll(error));
     }
     return change;

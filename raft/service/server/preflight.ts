@@ -52,8 +52,7 @@ export function withPreflight<Command, Result, Query, Answer>(
       const { preflight } = machine;
       const { currentTerm } = node.readableState;
       for (const one of commands) {
-        if (one === null) continue;
-        const isWithheld = preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one);
+        const isWithheld = one !== null && (preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one));
         if (isWithheld) return callback({ kind: "done", result: withheld });
       }
       submitInParts(served, command, entry, callback, timeoutMs);

@@ -22,7 +22,7 @@ import { CborWriter, Pool } from "../../encoding/cbor_writer.ts";
 import type { OpenedRaft } from "../../embed/open.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
 import { EntryBuilder, type EntryContext } from "./entry_builder.ts";
-import { OldCluster } from "./legacy/old_cluster.ts";
+import { OldCluster } from "./legacy_cluster.ts";
 import type { Overruns } from "./overruns.ts";
 import type { SessionCommand } from "../protocol.ts";
 import { type Outcome, outcomeOf, type Request, RequestQueue, unavailable } from "./request_queue.ts";

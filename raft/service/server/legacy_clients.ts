@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { ServiceProtocol, type SessionCommand } from "../../protocol.ts";
-import type { Protocol } from "../../served_machine.ts";
-import { type Batch, isBatch } from "../batch_entries.ts";
+import { ServiceProtocol, type SessionCommand } from "../protocol.ts";
+import type { Protocol } from "../served_machine.ts";
+import { type Batch, isBatch } from "./batch_entries.ts";
 
 /** A command with its encoding. */
 interface Encoded<Command> {

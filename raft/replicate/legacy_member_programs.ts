@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { checksumOfText } from "../../encoding/checksums.ts";
-import type { ClusterStatus, MemberReport } from "../../embed/status.ts";
-import { CallError } from "../../service/client/call_error.ts";
+import { checksumOfText } from "../encoding/checksums.ts";
+import type { ClusterStatus, MemberReport } from "../embed/status.ts";
+import { CallError } from "../service/client/call_error.ts";
 
 /** Checksums of the commands' sources, by name. */
 export type CommandSources = Readonly<Record<string, number>>;

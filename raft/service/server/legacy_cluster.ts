@@ -7,12 +7,12 @@
  *
  * @module
  */
-import { speculativeEntriesSince } from "../../../core/version.ts";
-import type { Clock } from "../../../ports/clock.ts";
-import { hasRun } from "../changes_entry.ts";
-import { type ClientCommand, type Request, type RequestQueue, unavailable } from "../request_queue.ts";
-import type { SpeculativeReplica, SpeculativeSessions } from "../speculative_sessions.ts";
-import type { VersionRaiser } from "../version_raiser.ts";
+import { speculativeEntriesSince } from "../../core/version.ts";
+import type { Clock } from "../../ports/clock.ts";
+import { hasRun } from "./changes_entry.ts";
+import { type ClientCommand, type Request, type RequestQueue, unavailable } from "./request_queue.ts";
+import type { SpeculativeReplica, SpeculativeSessions } from "./speculative_sessions.ts";
+import type { VersionRaiser } from "./version_raiser.ts";
 
 /** Polling interval, in milliseconds, while the leader waits to learn that a majority has the same state as it does. */
 const agreementMs = 5;

@@ -6,20 +6,20 @@
  *
  * @module
  */
-import { ShapeError } from "../../encoding/fields.ts";
-import type { CommandContext } from "../../service/served_machine.ts";
+import { ShapeError } from "../encoding/fields.ts";
+import type { CommandContext } from "../service/served_machine.ts";
 import {
   encodeResult,
   messageOf,
   needsUpgrade,
   type ObjectCommand,
   type ObjectResult,
-} from "../program/object_protocol.ts";
-import type { Program } from "../program/program.ts";
-import { StateBrokenError, StateError } from "../state/copy.ts";
-import { replicatedMessages } from "../state/replicated_messages.ts";
-import { decodePlain, type PlainState } from "../state/state.ts";
-import { deterministic, randomFrom } from "./deterministic.ts";
+} from "./program/object_protocol.ts";
+import type { Program } from "./program/program.ts";
+import { StateBrokenError, StateError } from "./state/copy.ts";
+import { replicatedMessages } from "./state/replicated_messages.ts";
+import { decodePlain, type PlainState } from "./state/state.ts";
+import { deterministic, randomFrom } from "./legacy_determinism.ts";
 
 /** What an old command needs of the `ObjectMachine`. */
 interface Machine<State extends object> {

@@ -1,10 +1,10 @@
 /**
- * Makes the commands of release 88bbc65 (early 0.1) deterministic. Every replica runs them; see `old_commands.ts`.
+ * Makes the commands of release 88bbc65 (early 0.1) deterministic. Every replica runs them; see `legacy_commands.ts`.
  *
  * @module
  */
-import { StateError } from "../state/copy.ts";
-import { replicatedMessages } from "../state/replicated_messages.ts";
+import { StateError } from "./state/copy.ts";
+import { replicatedMessages } from "./state/replicated_messages.ts";
 
 // While such a command runs, nondeterministic functions are replaced with stubs. A stub throws an error that suggests
 // an alternative. All replicas therefore reject the command on its first call, instead of diverging later.
