@@ -126,4 +126,4 @@ export type {
 export { ConnectDoor } from "./connect/http.ts";
 export type { ConnectClientOptions } from "./connect/http.ts";
 export type { ConnectHandlerOptions, RequestOrigin } from "./connect/http.ts";
-export type { OpenKvEntry } from "./state/open_kv/table.ts";
+export type { OpenKvEntry } from "./state/open_kv/snapshot.ts";

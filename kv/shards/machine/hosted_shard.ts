@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type Outcome, sinceOfOutcome } from "../../state/store.ts";
+import type { Outcome } from "../../state/store.ts";
+import { sinceOfOutcome } from "../../state/outcome_encoding.ts";
 import type { KvAnswer } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
