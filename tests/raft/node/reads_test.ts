@@ -63,3 +63,22 @@ Deno.test("more reads than a call can have arguments are retried, after a timeou
   reads.serve(1);
   assertEquals(served, 200_000);
 });
+
+Deno.test("each read is reported for the metrics once, when it is served", () => {
+  const reported: number[] = [];
+  const reads = new Reads(new SeededRandom(1), 100, (readers) => {
+    for (const { requestedMs } of readers) reported.push(requestedMs);
+  });
+  reads.add(() => {}, 3, Infinity);
+  reads.add(() => {}, 5, Infinity);
+  let context = 0;
+  reads.stepAll((event) => {
+    if (event.type === "readIndex") context = event.context;
+  }, 5);
+  reads.answer({ kind: "ready", context, index: 2 }, null);
+  reads.serve(1);
+  assertEquals(reported, []);
+  reads.serve(2);
+  reads.serve(3);
+  assertEquals(reported, [3, 5]);
+});

@@ -8,7 +8,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { InstallSnapshot, PeerMessage, RaftEvent } from "../../../raft/core/message.ts";
 import type { SnapshotMeta } from "../../../raft/core/types.ts";
 import { SnapshotExchange } from "../../../raft/node/snapshot_exchange.ts";
-import type { ChunkOutcome, SnapshotChunk, Storage } from "../../../raft/storage/storage.ts";
+import { type ChunkOutcome, DiskFullError, type SnapshotChunk, type Storage } from "../../../raft/storage/storage.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { contextWith } from "./support/context.ts";
 
@@ -187,4 +187,17 @@ Deno.test("storage failures are reported; after stop, no events are reported", a
   await stopped.answerRead(null);
   await stop;
   assertEquals(stopped.events, []);
+});
+
+Deno.test("a full disk drops one chunk, and the following ones are stored", async () => {
+  const { exchange: subject, events, calls, failures, answerChunk } = exchange();
+  subject.receive(chunkAt(0));
+  subject.receive(chunkAt(4));
+  await answerChunk(new DiskFullError("no space left"));
+  assertEquals(calls.length, 2, "the queued chunk is tried");
+  await answerChunk(new DiskFullError("no space left"));
+  subject.receive(chunkAt(0));
+  await answerChunk({ kind: "partial", nextOffset: 4 });
+  assertEquals(events, [{ type: "snapshotChunkStored", from: "n2", snapshot: snapshot.last, nextOffset: 4 }]);
+  assertEquals(failures, []);
 });
