@@ -230,7 +230,7 @@ export class SwarmCluster {
       listen: this.addressOf(id),
       dataDir,
       timing,
-      maxRaftState,
+      maxRaftState: this.#plan.hasProportionalSnapshots ? undefined : maxRaftState,
       platform,
       ...(this.#wrongFlags.get(id) ?? this.flagsOf(id)),
       timeoutMs: this.#plan.serverTimeoutMs,

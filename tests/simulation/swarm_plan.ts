@@ -175,6 +175,8 @@ export interface SwarmPlan {
   readonly timing: Timing;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
+  /** Whether the nodes get no `maxRaftState`, and its value replaces the minimum of the default threshold instead. */
+  readonly hasProportionalSnapshots?: boolean;
   /** How long a server waits for a command to be committed and applied, in milliseconds. */
   readonly serverTimeoutMs: number;
   /** Duration of the fault phase, in milliseconds. */

@@ -170,6 +170,12 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.#clusterTimeMs = toMs;
   }
 
+  /** See `StateMachine.stateBytes`. */
+  get stateBytes(): number | undefined {
+    const { stateBytes } = this.inner;
+    return stateBytes === undefined ? undefined : stateBytes + this.sessionBytes;
+  }
+
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
     return {

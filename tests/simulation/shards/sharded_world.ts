@@ -32,8 +32,8 @@ export interface ShardedWorldOptions {
   readonly shardCount?: number;
   /** Whether the store uses hash tags, which place keys with the same `{tag}` in one shard; false by default. */
   readonly hashTags?: boolean;
-  /** Log size that triggers a snapshot, in bytes. */
-  readonly maxRaftState?: number;
+  /** Log size that triggers a snapshot, in bytes. Defaults to 4,000; null leaves the servers' option unset. */
+  readonly maxRaftState?: number | null;
   /** Size of the chunks in which a shard moves, in bytes. */
   readonly pieceBytes?: number;
   /** Distinguishes the machines and ports of several worlds in one simulation. Defaults to 0. */
@@ -146,7 +146,7 @@ export class ShardedWorld {
       else this.#options.onStopped(name, error);
     };
     const { maxRaftState = 4_000 } = this.#options;
-    const common = { id: name, dataDir: "data", platform, maxRaftState, onStopped: failed };
+    const common = { id: name, dataDir: "data", platform, maxRaftState: maxRaftState ?? undefined, onStopped: failed };
     if (group === undefined) {
       const peers = this.#controllerPeers;
       KvServer.start({ ...common, listen: peers[name] ?? "", peers, clusterName: controllerClusterName }).then(
