@@ -7,7 +7,6 @@ export {
   adoptDataDirectory,
   chooseDirectory,
   type DecidedDirectory,
-  decidesAlone,
   type DirectoryReport,
   findForeignCommands,
   inspectDataDirectory,

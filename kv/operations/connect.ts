@@ -65,6 +65,7 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
   code: 18,
   since: 0,
   scope: "store",
+  maxResultBytes: 0,
   verb: "write to the Deno.openKv table",
   fields: (io, it) => ({
     kind: "connectWrite",

@@ -27,6 +27,7 @@ export const acquireLock: OperationDefinition<AcquireLock> = {
   code: 9,
   since: 0,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "acquire lock",
   names: "name",
   fields: (io, it) => ({
@@ -74,6 +75,7 @@ export const renewLock: OperationDefinition<RenewLock> = {
   code: 10,
   since: 0,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "renew lock",
   names: "name",
   fields: (io, it) => ({
@@ -98,6 +100,7 @@ export const releaseLock: OperationDefinition<ReleaseLock> = {
   code: 11,
   since: 0,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "release lock",
   names: "name",
   fields: (io, it) => ({
@@ -126,6 +129,7 @@ export const enqueueLock: OperationDefinition<EnqueueLock> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "wait for lock",
   names: "name",
   fields: (io, it) => ({
@@ -153,6 +157,7 @@ export const renewLockWaiter: OperationDefinition<RenewLockWaiter> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "keep waiting for lock",
   names: "name",
   fields: (io, it) => ({
@@ -177,6 +182,7 @@ export const dequeueLock: OperationDefinition<DequeueLock> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
+  maxResultBytes: 0,
   verb: "stop waiting for lock",
   names: "name",
   fields: (io, it) => ({
@@ -202,6 +208,7 @@ export const grantLock: OperationDefinition<GrantLock> = {
   code: 24,
   since: lockQueuesSince,
   scope: "keys",
+  maxResultBytes: 0,
   leaderOnly: true,
   verb: "grant lock",
   names: "name",

@@ -4,7 +4,7 @@
  * | command | bytes |
  * |---|---|
  * | shard | `[16, shard, entry]`: an entry (`raft/service/protocol.ts`) of the key/value store for one shard |
- * | configure | `[17, configuration]`: see `config_codec.ts` |
+ * | configure | `[17, configuration]`: see `config.ts` |
  * | install | `[18, shard, frozenAt, offset, bytes, isLast]` |
  * | drop | `[19, shard, frozenAt, since]` |
  * | confirmed | `[20, shard, frozenAt, group]` |
@@ -34,8 +34,14 @@ import {
   keepVersionsSince,
   scopedShardsSince,
 } from "../version.ts";
-import { type GroupId, maxShardCount, type ShardConfiguration, type ShardCopy } from "./config.ts";
-import { configurationLayout, groupLayout } from "./config_codec.ts";
+import {
+  configurationLayout,
+  type GroupId,
+  groupLayout,
+  maxShardCount,
+  type ShardConfiguration,
+  type ShardCopy,
+} from "./config.ts";
 import { decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
@@ -205,8 +211,7 @@ const storedCommands = union<StoredCommand>("group command", "kind", {
 
 function toStored(command: Exclude<GroupCommand, ShardCommand>): StoredCommand {
   if (command.kind !== "configure") return command;
-  if (command.isGradual) return { ...command, kind: "gradual" };
-  return { ...command, kind: command.isScoped ? "scoped" : "unscoped" };
+  return { ...command, kind: command.isGradual ? "gradual" : command.isScoped ? "scoped" : "unscoped" };
 }
 
 function fromStored(stored: StoredCommand): GroupCommand {
@@ -246,22 +251,11 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
   },
 
   sinceOf(command) {
-    switch (command.kind) {
-      case "shard":
-        return shardProtocol.sinceOf(command.command);
-      case "configure":
-        if (command.isGradual) return gradualMovesSince;
-        if (command.configuration.hashTags) return hashTagsSince;
-        return command.isScoped ? scopedShardsSince : 0;
-      case "freeze":
-        return gradualMovesSince;
-      case "countMemory":
-        return countMemorySince;
-      case "versions":
-      case "close":
-        return keepVersionsSince;
-      default:
-        return 0;
-    }
+    if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
+    if (command.kind === "freeze" || (command.kind === "configure" && command.isGradual)) return gradualMovesSince;
+    if (command.kind === "configure" && command.configuration.hashTags) return hashTagsSince;
+    if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
+    if (command.kind === "countMemory") return countMemorySince;
+    return command.kind === "versions" || command.kind === "close" ? keepVersionsSince : 0;
   },
 };

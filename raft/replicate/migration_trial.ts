@@ -47,8 +47,7 @@ export async function tryMigration<State extends object>(
   while (!signal.aborted && node.state === "running" && requiredVersion(machine.system) < program.version) {
     const action = await nextAction().catch(() => "wait");
     if (action === "skip") {
-      machine.trial = null;
-      machine.trialProblem = null;
+      machine.trial = machine.trialProblem = null;
       return;
     }
     const isDue = action === "try" && machine.needsMigration;

@@ -111,12 +111,8 @@ export class FakeMembers implements MemberCalls {
     });
   }
 
-  add(name: string, address: string, { voter = true }: { voter?: boolean | undefined } = {}): Promise<void> {
-    return this.#record(`add ${name} ${address}${voter ? "" : " as a non-voter"}`);
-  }
-
-  promote(name: string): Promise<void> {
-    return this.#record(`promote ${name}`);
+  add(name: string, address: string): Promise<void> {
+    return this.#record(`add ${name} ${address}`);
   }
 
   remove(name: string): Promise<void> {

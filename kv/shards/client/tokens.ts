@@ -5,8 +5,7 @@
  */
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
-import { ShardController } from "./controller.ts";
-import type { ShardControllerOptions } from "./controller_options.ts";
+import { ShardController, type ShardControllerOptions } from "./controller.ts";
 import { newToken, type Token, type TokenCommand } from "../../../raft/service/tokens.ts";
 import { quote } from "../../../raft/encoding/truncate.ts";
 

@@ -58,8 +58,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
     }
     this.#viewers = viewers;
     this.#onStale = onStale;
-    const viewer = new Viewer(selector);
-    this.#viewer = viewer;
+    const viewer = this.#viewer = new Viewer(selector);
     const end = (): void => viewers.end(viewer);
     signal?.addEventListener("abort", end);
     viewer.ended.signal.addEventListener("abort", () => signal?.removeEventListener("abort", end));

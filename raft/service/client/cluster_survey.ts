@@ -39,9 +39,7 @@ export async function findRival(
     const found = await identify(address, decided.signal).catch(() => null);
     if (found === null || found.clusterId === "") return;
     if (!areRelated(own, found)) rivals.set(found.clusterId, [...rivals.get(found.clusterId) ?? [], address]);
-    else count++;
-    const isMajority = count > (1 + others.length) / 2;
-    if (isMajority) decided.abort();
+    else if (2 * ++count > 1 + others.length) decided.abort();
   }));
   const [largest] = [...rivals].sort(([, a], [, b]) => b.length - a.length);
   if (largest === undefined || largest[1].length < count) return null;

@@ -31,8 +31,7 @@ export class WaitReport {
    * cluster, or the leader is unreachable, for example because only a follower's port is forwarded to the client.
    */
   setLasting(reason: WaitingReason, server: string, detail: string): void {
-    this.#latest = { reason, server, detail };
-    this.#lasting = this.#latest;
+    this.#lasting = this.#latest = { reason, server, detail };
   }
 
   /** Forgets the lasting cause, unless it concerns another server than the given one. */

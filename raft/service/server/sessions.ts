@@ -84,8 +84,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.inner = inner;
     this.#options = options;
     this.#sessions = this.emptyTable();
-    this.protocol = new ServiceProtocol(inner.protocol);
-    this.commandCodec = this.protocol;
+    this.protocol = this.commandCodec = new ServiceProtocol(inner.protocol);
     if (inner.digest !== undefined) this.digest = () => inner.digest?.() ?? 0;
   }
 
@@ -170,12 +169,6 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.#clusterTimeMs = toMs;
   }
 
-  /** See `StateMachine.stateBytes`. */
-  get stateBytes(): number | undefined {
-    const { stateBytes } = this.inner;
-    return stateBytes === undefined ? undefined : stateBytes + this.sessionBytes;
-  }
-
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
     return {
@@ -194,8 +187,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     const nowMs = this.advanceTime(clusterTimeMs);
     switch (command.kind) {
       case "open":
-        this.#sequence++;
-        this.#sessions.open(this.#sequence, nowMs);
+        this.#sessions.open(++this.#sequence, nowMs);
         return { kind: "opened", session: this.#sequence };
       case "tokens":
         return { kind: "tokens", results: command.commands.map((one) => this.#tokens.apply(one)) };
@@ -385,8 +377,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   }
 
   #execute(command: Command): Result {
-    this.#sequence++;
-    return this.inner.apply(command, { sequence: this.#sequence, clusterTimeMs: this.#clusterTimeMs });
+    return this.inner.apply(command, { sequence: ++this.#sequence, clusterTimeMs: this.#clusterTimeMs });
   }
 
   *#slicesOf(

@@ -4,7 +4,6 @@
  * @module
  */
 import type { CrashPolicy, SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { nonVoterEvents } from "../non_voters/operator.ts";
 import type { Counted } from "../summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
@@ -18,7 +17,6 @@ export const shardCounted: Counted = {
     "lost groups",
     "restored controllers",
     "lost disks",
-    ...nonVoterEvents,
     "kills",
     "partitions",
     "pauses",
