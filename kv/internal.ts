@@ -33,4 +33,4 @@ export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, maxValueBytes, minTtlMs } from "./l
 export { backupGroup, groupOfCluster } from "./shards/config.ts";
 export { ShardClerk } from "./shards/client/clerk.ts";
 export { ShardTokens } from "./shards/client/tokens.ts";
-export { waitsOf, waitText } from "./shards/machine/status.ts";
+export { waitsOf, waitText } from "./shards/reports.ts";

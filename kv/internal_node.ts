@@ -20,4 +20,4 @@ export {
 export { describeQuota } from "./server/quota.ts";
 export { type PastKeys, pastKeysIn } from "./past_keys.ts";
 export { checkShardServer } from "./shards/server/server.ts";
-export { shardsBackupOf } from "./shards/client/backup.ts";
+export { shardsBackupOf } from "./shards/backup/file.ts";

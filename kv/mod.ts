@@ -28,7 +28,7 @@
 
 export { Clerk } from "./client/clerk.ts";
 export { KeyCalls } from "./client/key_calls.ts";
-export { StoreCalls, type StoreCallsOptions } from "./client/clerk.ts";
+export { StoreCalls, type StoreCallsOptions } from "./client/store_calls.ts";
 export type {
   AcquireResult,
   CallOptions,
@@ -88,32 +88,31 @@ export type { ReadResult } from "./state/store.ts";
 export type { Value } from "./values.ts";
 export { maxKeyBytes, maxValueBytes } from "./limits.ts";
 
-export {
-  type JoinOptions,
-  type LeaveOptions,
-  type ReassignOptions,
-  type SettleOptions,
-  ShardController,
-  type ShardControllerOptions,
-} from "./shards/client/controller.ts";
+export { ShardController } from "./shards/client/controller.ts";
+export type {
+  JoinOptions,
+  LeaveOptions,
+  ReassignOptions,
+  SettleOptions,
+  ShardControllerOptions,
+} from "./shards/client/controller_options.ts";
 export type { FoundStore } from "./shards/client/controller_choice.ts";
 export { ShardTokens } from "./shards/client/tokens.ts";
 export { ShardClerk } from "./shards/client/clerk.ts";
 export { ShardsLease, type ShardsLeaseOptions } from "./shards/client/lease.ts";
 export { ShardServer, type ShardServerOptions } from "./shards/server/server.ts";
-export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/machine/status.ts";
-export type { ShardLoss } from "./shards/machine/status.ts";
+export { type GroupReport, type GroupWait, waitsOf, waitText } from "./shards/reports.ts";
+export type { ShardLoss } from "./shards/client/loss.ts";
 export type { GroupStatus, ShardStatus } from "./shards/protocol.ts";
 export {
   contentsOfShards,
   entriesOfShards,
   isOfShards,
   openShardsBackup,
-  restoreShardsBackup,
-  type RestoreShardsOptions,
-  saveShardsBackup,
   type ShardsBackup,
-} from "./shards/client/backup.ts";
+} from "./shards/backup/file.ts";
+export { restoreShardsBackup, type RestoreShardsOptions } from "./shards/backup/restore.ts";
+export { saveShardsBackup } from "./shards/backup/save.ts";
 export { defaultShardCount, shardIn, shardOf } from "./shards/config.ts";
 export type {
   GroupId,
@@ -127,4 +126,4 @@ export type {
 export { ConnectDoor } from "./connect/http.ts";
 export type { ConnectClientOptions } from "./connect/http.ts";
 export type { ConnectHandlerOptions, RequestOrigin } from "./connect/http.ts";
-export type { OpenKvEntry } from "./state/open_kv/table.ts";
+export type { OpenKvEntry } from "./state/open_kv/snapshot.ts";

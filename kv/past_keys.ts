@@ -10,7 +10,7 @@ import { Sessions } from "../raft/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
 import { entriesOf, KvMachine } from "./machine/machine.ts";
 import type { SnapshotEntry } from "./operations/answers.ts";
-import { entriesOfShard } from "./shards/client/backup.ts";
+import { entriesOfShard } from "./shards/backup/file.ts";
 import { groupOfCluster } from "./shards/config.ts";
 import { ShardGroupMachine } from "./shards/machine/machine.ts";
 

@@ -117,7 +117,7 @@ export const platformNames: readonly string[] = [
 const essential = new Set([
   ...["prefix", "from", "to", "reverse", "cursor", "fromIndex", "lease", "ttlMs", "leaseMs"],
   ...["compare", "then", "else", "key", "version", "absent", "idempotencyKey"],
-  ...["tls", "backups", "migrate", "migrations", "effects", "every", "shardCount", "hashTags"],
+  ...["tls", "backups", "migrate", "migrations", "effects", "every", "shardCount", "hashTags", "voter"],
 ]);
 
 const expiry = ["ttl", "expire", "expires", "expiry", "expireIn", "expiresIn", "expireAt", "expiresAt", "ex", "px"];
@@ -144,6 +144,7 @@ const synonyms: Readonly<Record<string, readonly string[]>> = {
   directory: ["dir", "path"],
   clusterName: ["cluster"],
   shardCount: ["shards"],
+  voter: ["nonVoter", "isNonVoter", "isVoter", "voting", "learner", "isLearner", "role"],
 };
 
 /**

@@ -7,6 +7,7 @@ export {
   adoptDataDirectory,
   chooseDirectory,
   type DecidedDirectory,
+  decidesAlone,
   type DirectoryReport,
   findForeignCommands,
   inspectDataDirectory,

@@ -178,6 +178,7 @@ export {
 export { TlsFilesError, type TlsOptions } from "./platform/tls_files.ts";
 export { TlsNetwork } from "./platform/tls_network.ts";
 export {
+  type AddMemberOptions,
   type Member,
   type MemberList,
   MembersClient,

@@ -24,7 +24,6 @@ import {
 import { unicodeWidth } from "@std/cli/unicode-width";
 import { decodeBase64 } from "@std/encoding/base64";
 import { decodeHex, encodeHex } from "@std/encoding/hex";
-import { afterAll, afterEach, beforeAll, beforeEach, describe, it } from "@std/testing/bdd";
 
 class Odd extends Error {
   constructor(readonly value: number) {
@@ -149,29 +148,4 @@ Deno.test("@std/cli: unicodeWidth returns the width of a string in terminal colu
     "…": 1,
   };
   for (const [text, width] of Object.entries(widths)) assertEquals(unicodeWidth(text), width, JSON.stringify(text));
-});
-
-const order: string[] = [];
-
-describe("@std/testing/bdd: a suite", () => {
-  beforeAll(() => void order.push("before all"));
-  beforeEach(() => void order.push("before each"));
-  afterEach(() => void order.push("after each"));
-  afterAll(() => void order.push("after all"));
-  it("runs a test", () => void order.push("test"));
-  describe("with a suite in it", () => {
-    beforeEach(() => void order.push("inner before each"));
-    afterEach(() => void order.push("inner after each"));
-    it("runs a test in it", async () => {
-      await Promise.resolve();
-      order.push("inner test");
-    });
-  });
-});
-
-Deno.test("@std/testing/bdd: the suite above has run its hooks in order", () => {
-  assertEquals(order, [
-    ...["before all", "before each", "test", "after each"],
-    ...["before each", "inner before each", "inner test", "inner after each", "after each", "after all"],
-  ]);
 });

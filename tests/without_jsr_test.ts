@@ -7,7 +7,7 @@ import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
 import { HelpCommand } from "@cliffy/command/help";
 import { assertArrayIncludes, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { beforeEach, describe, it } from "@std/testing/bdd";
+import { beforeEach, describe, it } from "node:test";
 import { stripVTControlCharacters } from "node:util";
 
 /**

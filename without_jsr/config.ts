@@ -2,7 +2,7 @@
  * Prints a `--config` flag for Deno that replaces the JSR packages with the stand-ins in this folder. Prints nothing if
  * JSR can be reached, or if the real packages are already in Deno's cache.
  *
- * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`
+ * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`, as in the tasks `run:shell` and `run:tests`.
  *
  * With the argument `shell`, the script checks only the packages that the shell needs, not the packages that the tests
  * need.
@@ -19,7 +19,6 @@ const testPackages = [
   "jsr:@std/assert@^1.0.0",
   "jsr:@std/cli@^1.0.0",
   "jsr:@std/encoding@^1.0.0",
-  "jsr:@std/testing@^1.0.0/bdd",
 ];
 
 /** JSR counts as unreachable if it does not respond within this time. */

@@ -58,11 +58,11 @@ groups:
           description: "/readyz reports the reason."
 
       - alert: BalsaNoNodeReady
-        expr: max by (job) (balsa_ready) == 0 and max by (job) (balsa_has_leader) == 1
+        expr: max by (job) (balsa_ready unless balsa_is_non_voter == 1) == 0 and max by (job) (balsa_has_leader) == 1
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} has a leader, but no node is ready"
+          summary: "{{ $labels.job }} has a leader, but no voter is ready"
           description: "/readyz reports the reason. A shard group needs the controller after each election."
 
       - alert: BalsaLeaderChangesOften
@@ -73,12 +73,20 @@ groups:
           description: Heartbeats arrive too late. Check the network between the members, and their CPU load.
 
       - alert: BalsaMemberLags
-        expr: balsa_member_lag_entries > 10000
+        expr: balsa_member_lag_entries{kind!="non_voter"} > 10000
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.member }} lacks {{ $value }} entries"
           description: Until it has caught up, one more failure may stop the cluster.
+
+      - alert: BalsaNonVoterLags
+        expr: balsa_member_lag_entries{kind="non_voter"} > 10000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The non-voter {{ $labels.member }} lacks {{ $value }} entries"
+          description: Writes are not affected. Start it, or remove it with "balsa member remove".
 
       - alert: BalsaCatchUpFailing
         expr: >-
@@ -98,7 +106,7 @@ groups:
           description: A member falls behind again and again, or its transfers restart. See the catch-up events in this node's log.
 
       - alert: BalsaDiskHangs
-        expr: balsa_log_write_age_seconds > 5
+        expr: balsa_log_write_age_seconds > 5 unless balsa_is_non_voter == 1
         for: 30s
         labels: { severity: critical }
         annotations:

@@ -90,7 +90,7 @@ export class Barrier {
     try {
       this.#round = await poll(this.#clerk, { ...options, attempt, timeoutReason }, async (limits) => {
         // If the previous round is still open, wait until it closes.
-        hasEntered ||= await this.#tryEnter(limits);
+        if (!hasEntered) hasEntered = await this.#tryEnter(limits);
         return hasEntered ? await this.#roundIfOpen(limits) : undefined;
       });
     } catch (error) {

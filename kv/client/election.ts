@@ -16,6 +16,7 @@ import { anyOf, type CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { electionPrefix } from "../operations/locks.ts";
 import { key as keyLimits } from "../operations/operation.ts";
+import { LockExpiry } from "./legacy_lock_expiry.ts";
 import { describeType, textProblem } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
 
@@ -79,6 +80,7 @@ export class Election {
   readonly name: string;
   readonly #clerk: ElectionClerk;
   readonly #lock: Lock;
+  readonly #expiry: LockExpiry;
 
   /**
    * Creates a handle for the election `name` in the cluster of `clerk`. A leader that fails to renew its lock for
@@ -91,6 +93,7 @@ export class Election {
     this.#clerk = clerk;
     this.name = name;
     this.#lock = new Lock(clerk, electionKey(name), options);
+    this.#expiry = new LockExpiry(clerk, electionKey(name));
   }
 
   /**
@@ -161,34 +164,13 @@ export class Election {
       const current = await poll(this.#clerk, { ...options, attempt, timeoutReason: "" }, async (limits) => {
         const leader = await this.leader(limits);
         if (JSON.stringify(leader) !== known) return { leader };
-        await this.#advanceTime(limits);
+        await this.#expiry.advanceTime(limits);
         return undefined;
       });
       last = JSON.stringify(current.leader);
       yield current.leader;
     }
   }
-
-  /**
-   * Sends a no-op write when the leader's lock is still reported as held although it should have expired by now.
-   * Servers of earlier releases expire a lock only when a client writes. Without this write, they could report a dead
-   * leader forever.
-   */
-  async #advanceTime(limits: CallOptions): Promise<void> {
-    const { name } = this.#lock;
-    const { token, remainingMs } = await this.#clerk.lockState(name, limits);
-    const now = this.#clerk.clock.monotonicMs();
-    const isSame = this.#lease.token === token && this.#lease.remainingMs === remainingMs;
-    if (!isSame) this.#lease = { token, remainingMs, sinceMs: now };
-    if (!isSame || token === 0 || now < this.#lease.sinceMs + remainingMs) return;
-    await this.#clerk.releaseLock(name, 1, limits).catch((error) => {
-      // Observing must also work for a client that is not allowed to write.
-      if (!(error instanceof ClerkError && ["forbidden", "invalid", "unknown"].includes(error.code))) throw error;
-    });
-  }
-
-  /** The state of the leader's lock at the last poll, and the time at which that state was first seen. */
-  #lease = { token: 0, remainingMs: 0, sinceMs: 0 };
 }
 
 /** This client's leadership after winning an election. It lasts until the client resigns or loses its lock. */

@@ -171,7 +171,7 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
   const call = item as Operation | KvQuery;
   const text = isQuery(call) ? queryText(call) : operationText(call);
   if (outcome === "notDone") {
-    const code = reason === "expired" ? "timeout" : reason === "tooManyWaiting" ? "tooManyWatches" : reason;
+    const code = codeOf(reason);
     const limit = code === "tooManyWatches"
       ? `; at most ${maxWaitingWatches} watches can wait for changes on one node`
       : "";
@@ -187,4 +187,9 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
     `Cannot tell whether the call to ${text} was executed: ${message}; ${advice}`,
     options,
   );
+}
+
+function codeOf(reason: CallError["reason"]): ClerkErrorCode {
+  if (reason === "expired") return "timeout";
+  return reason === "tooManyWaiting" ? "tooManyWatches" : reason;
 }

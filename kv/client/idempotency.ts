@@ -9,7 +9,7 @@ import type { ToResult } from "./results.ts";
 import { defaultRetentionMs } from "../limits.ts";
 import { type Idempotent, retentionMs as retentionLimits } from "../operations/idempotent.ts";
 import { type BareOperation, type Operation, operations, operationText, stepsOf } from "../operations/mod.ts";
-import { outcomeShape } from "../state/store.ts";
+import { outcomeShape } from "../state/outcome_encoding.ts";
 import { CborError } from "../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
 import { integerProblem, ShapeError } from "../../raft/encoding/fields.ts";

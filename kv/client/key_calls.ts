@@ -47,7 +47,7 @@ import {
   type ToResult,
   transactionResult,
 } from "./results.ts";
-import { branchesOf, hasOlderSteps, stepOf, transactionOf } from "./transaction.ts";
+import { branchesOf, stepOf, transactionOf } from "./transaction.ts";
 import { keepsTtl, wholeMs } from "./ttl.ts";
 import { Turns } from "./turns.ts";
 import { update } from "./update.ts";
@@ -59,16 +59,12 @@ import type { WatchSelection } from "../state/watches.ts";
 import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type RangeEntry } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
+import { hasOlderSteps, TxnFallback } from "./legacy_txn.ts";
 import type { Clock, Random } from "../../raft/ports/clock.ts";
 import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
 import { warnAbout } from "../../raft/arguments.ts";
 import { describeType } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
-
-/**
- * After the cluster has refused a `txn` that has a fallback, how long the fallback is used at once, in milliseconds.
- */
-const fallbackMs = 10_000;
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {
@@ -82,7 +78,7 @@ export abstract class KeyCalls {
    * @internal
    */
   protected abstract readonly defaultTimeoutMs: number;
-  #fallbackUntilMs = -Infinity;
+  readonly #txnFallback = new TxnFallback();
   readonly #updateTurns = new Turns();
 
   /**
@@ -492,17 +488,10 @@ export abstract class KeyCalls {
   async txn(transaction: Transaction<TransactionStep>, options: TxnOptions = {}): Promise<TransactionResult> {
     checks.txn.assert("txn()", options);
     const branches = branchesOf("txn()", transaction);
-    const run = (hasFallback: boolean): Promise<TransactionResult> =>
-      this.execute({ kind: "txn", ...branches, hasFallback }, options, transactionResult);
-    if (!options.fallback || hasKey(options) || !hasOlderSteps(branches)) return await run(false);
-    try {
-      if (this.clock.monotonicMs() >= this.#fallbackUntilMs) return await run(true);
-    } catch (error) {
-      if (!needsNewerCluster(error)) throw error;
-      this.#fallbackUntilMs = this.clock.monotonicMs() + fallbackMs;
+    if (options.fallback && !hasKey(options) && hasOlderSteps(branches)) {
+      return await this.#txnFallback.run(branches, options, this.clock, this.execute.bind(this));
     }
-    if (typeof options.fallback === "function") return await options.fallback();
-    return { succeeded: await this.execute({ kind: "transaction", ...branches }, options, isOne), results: [] };
+    return await this.execute({ kind: "txn", ...branches, hasFallback: false }, options, transactionResult);
   }
 
   /**

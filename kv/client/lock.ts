@@ -21,6 +21,7 @@ import type { KeyCalls } from "./key_calls.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
+import { PolledLock } from "./legacy_polled_lock.ts";
 import type { Random } from "../../raft/ports/clock.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
@@ -94,21 +95,17 @@ export class Lock {
     checks.call.assert("acquire()", options);
     const { clock } = this.#clerk;
     const attempt = `acquire lock ${quote(this.name)}`;
-    let heldUntilMs = 0;
+    const polled = new PolledLock(this.#clerk, this.name);
     const timeoutReason = "another client, or another call of this client, holds it";
-    const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => heldUntilMs };
+    const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => polled.heldUntilMs };
     return await poll(this.#clerk, pollOptions, async (limits) => {
-      // While the holder's lease lasts, only read the lock's state, which is cheaper than trying to acquire the lock.
-      // Once the lease is due to expire, try to acquire the lock, which is a write. Reads alone might never show the
-      // expiry, because only writes advance cluster time.
-      const isHeld = clock.monotonicMs() < heldUntilMs && (await this.#clerk.lockState(this.name, limits)).token !== 0;
-      const result = isHeld ? null : await this.#attempt(limits);
+      if (polled.isWithinLease && await polled.isHeld(limits)) return undefined;
+      const result = await this.#attempt(limits);
       if (result instanceof HeldLock) return result;
-      if (result === null) return undefined;
-      heldUntilMs = clock.monotonicMs() + result.remainingMs;
+      polled.heldUntilMs = clock.monotonicMs() + result.remainingMs;
       const deadlineMs = limits.sinceMs + limits.timeoutMs;
       const outcome = await this.#clerk.lockQueue?.wait(this.name, this.#leaseMs, deadlineMs, limits.signal);
-      if (outcome?.kind === "left") heldUntilMs = 0;
+      if (outcome?.kind === "left") polled.heldUntilMs = 0;
       if (outcome?.kind !== "granted") return undefined;
       return new HeldLock(this.#clerk, this.name, outcome.token, this.#leaseMs, outcome.sentAtMs, outcome.scope);
     });

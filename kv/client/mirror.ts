@@ -164,7 +164,8 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
       if (event.kind === "delete") this.#values.delete(event.key);
       if (event.kind !== "snapshot") return [event.key];
       const before = this.#values;
-      const after = this.#values = new Map(event.entries.map(({ key, value }) => [key, value]));
+      const after = new Map(event.entries.map(({ key, value }) => [key, value]));
+      this.#values = after;
       return [...new Set([...before.keys(), ...after.keys()])].filter((key) => {
         const [was, now] = [before.get(key), after.get(key)];
         return was === undefined || now === undefined || !valuesEqual(was, now);

@@ -5,7 +5,7 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
-import type { OpenKvEntry } from "../state/open_kv/table.ts";
+import type { OpenKvEntry } from "../state/open_kv/snapshot.ts";
 import type { TransactionResult } from "../state/results.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { KeySelection } from "../operations/pages.ts";

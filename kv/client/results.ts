@@ -29,15 +29,6 @@ export function numberOf(outcome: Outcome, operation: Operation): number {
   throw operationError(outcome, operation);
 }
 
-/** Converts the outcome of a write that returns a key's value. */
-export function valueOf(outcome: Outcome, operation: Operation): ReadResult {
-  if (typeof outcome === "number") {
-    throw new ClerkError("invalid", `Cannot ${operationText(operation)}: the server returned a number, not a value`);
-  }
-  if (outcome.kind !== "value") throw operationError(outcome, operation);
-  return { value: outcome.value, version: outcome.version };
-}
-
 /** Converts the outcome of a `txn`. */
 export function transactionResult(outcome: Outcome, operation: Operation): TransactionResult {
   if (typeof outcome === "number") {

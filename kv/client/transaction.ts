@@ -8,11 +8,9 @@ import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { selectionOf, type Transaction, type TransactionComparison, type TransactionStep } from "./options.ts";
 import { wholeMs } from "./ttl.ts";
-import { operations } from "../operations/mod.ts";
 import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";
-import { txnSince } from "../version.ts";
 import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/arguments.ts";
 import { describeType, formatValue } from "../../raft/encoding/fields.ts";
 import { quote } from "../../raft/encoding/truncate.ts";
@@ -80,14 +78,8 @@ export function transactionOf(transaction: Transaction): TransactionOperation {
 }
 
 /** Returns whether no step of a transaction reads. */
-function onlyWrites(branches: Branches<Step>): branches is Branches<WriteStep> {
+export function onlyWrites(branches: Branches<Step>): branches is Branches<WriteStep> {
   return !branches.then.some(isRead) && !branches.else.some(isRead);
-}
-
-/** Returns whether all steps of a transaction are older than `txn`, so that an older cluster can run them. */
-export function hasOlderSteps(branches: Branches<Step>): branches is Branches<WriteStep> {
-  return onlyWrites(branches) &&
-    [...branches.then, ...branches.else].every((step) => operations.sinceOf(step) < txnSince);
 }
 
 /** Converts a transaction to the parts of its operation. Throws a {@link ClerkError} if it is malformed. */
@@ -197,14 +189,10 @@ function comparisonOf(call: string, comparison: TransactionComparison): Comparis
   }
   const { key, value, version, absent }: { key: string; value?: unknown; version?: unknown; absent?: true } =
     comparison;
-  if (
-    Number(value !== undefined) + Number(version !== undefined) + Number(absent === true) +
-        Number("bytes" in comparison) > 1
-  ) {
-    const [used, advice] = [
-      value !== undefined ? "value" : version !== undefined ? "version" : "absence",
-      "give each condition as a separate comparison",
-    ];
+  const conditions = [value !== undefined, version !== undefined, absent === true, "bytes" in comparison];
+  if (conditions.filter(Boolean).length > 1) {
+    const used = ["value", "version", "absence"][conditions.indexOf(true)];
+    const advice = "give each condition as a separate comparison";
     warnAbout("conditions", `transaction() checks only the ${used} of a comparison with several conditions; ${advice}`);
   }
   if ("value" in comparison) return { kind: "value", key, value: comparison.value };

@@ -115,7 +115,8 @@ function readStep(members: Members): TransactionStep {
   for (const [name, value] of fields) {
     const [type, found] = [fieldTypes[name] ?? "string", typeof value];
     const isNullable = name === "cursor" || kind === "expire";
-    if (found !== type && !(value === null && isNullable)) throw parseError(`"${name}" is not a ${type}`);
+    if (value === null && isNullable) continue;
+    if (found !== type) throw parseError(`"${name}" is not a ${type}`);
   }
   return { kind, ...Object.fromEntries(fields) } as TransactionStep;
 }

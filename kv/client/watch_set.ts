@@ -9,11 +9,10 @@
  * @module
  */
 import { expectAnswer } from "./results.ts";
-import type { WatchProgress } from "./watch.ts";
-import { clerkWatchBytes, clerkWatchWaitMs, maxWatchSetEdits } from "../limits.ts";
+import { clerkWatchWaitMs, maxWatchSetEdits } from "../limits.ts";
 import type { KvAnswer, WatchSetAnswer } from "../operations/answers.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
+import type { KeyChange, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { Clock, Timer } from "../../raft/ports/clock.ts";
 import { defineThresholds } from "../../raft/hooks/thresholds.ts";
 import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
@@ -39,28 +38,11 @@ const maxLostSets = 3;
 /** The interval at which a set looks for reassigned shards, in milliseconds. */
 const routeCheckMs = 1_000;
 
-/**
- * A client notices a silent server only when a poll is overdue. So after a change, a watch's own poll waits only for this
- * multiple of the time that the change took to come, but at least for the minimum, in milliseconds.
- */
-const busyWaitFactor = 3;
-const minBusyWaitMs = 1_000;
-
 /** Sends a long poll. */
-type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
-
-/** Where a watch of one store or shard waits. */
-export interface WatchPlacement {
-  /** 0 without shards. */
-  readonly shard: number;
-  /** Whether this is one of several shards of a watch. They share a poll however few they are. */
-  readonly isPart: boolean;
-  /** Returns the set of the group that has last answered for the shard. */
-  readonly setOf: () => WatchSet;
-}
+export type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
 
 /** A watch that waits in a set. */
-interface Member extends WatchSelection {
+export interface Member extends WatchSelection {
   readonly shard: number;
   readonly scope: ClusterScope;
   readonly wait: Wait;
@@ -71,56 +53,6 @@ interface Member extends WatchSelection {
 }
 
 type Changes = Extract<WatchReading, { readonly kind: "changes" }>;
-
-/** Polls for one watch of one store or shard: in a set if that is possible, otherwise alone. */
-export class WatchPoller {
-  readonly #selection: WatchSelection;
-  readonly #placement: WatchPlacement;
-  readonly #wait: Wait;
-  /** Changes only after a poll of its own, because a shard's former owner has the changes from before a move. */
-  #set: WatchSet | null = null;
-  #member: Member | null = null;
-  #wasHandedBack = false;
-  /** See {@link busyWaitFactor}. */
-  #maxWaitMs = Infinity;
-
-  constructor(selection: WatchSelection, placement: WatchPlacement, wait: Wait) {
-    this.#selection = selection;
-    this.#placement = placement;
-    this.#wait = wait;
-  }
-
-  /** Null unless the watch waits in a set. */
-  get progress(): WatchProgress | null {
-    return this.#member && this.#set && { dueMs: this.#set.dueMs, index: this.#member.index };
-  }
-
-  /** See `WatchSource.ask`. In a set, the watch waits for changes without a time limit. */
-  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal, scope: ClusterScope): Promise<WatchReading> {
-    const { shard, isPart, setOf } = this.#placement;
-    const set = this.#set ??= setOf();
-    if (waitMs > 0 && from.offset === 0 && !this.#wasHandedBack && !signal.aborted && set.accepts(scope, isPart)) {
-      this.#member = { ...this.#selection, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
-      const reading = await set.join(this.#member, signal);
-      this.#member = null;
-      this.#wasHandedBack = reading.changes.length === 0;
-      return reading;
-    }
-    this.#wasHandedBack = false;
-    set.ownPolls++;
-    try {
-      const query = { kind: "watch", ...this.#selection, ...from, maxBytes: clerkWatchBytes } as const;
-      const askedMs = set.clock.monotonicMs();
-      const answer = await this.#wait(query, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
-      const tookMs = "changes" in answer && answer.changes.length > 0 ? set.clock.monotonicMs() - askedMs : Infinity;
-      this.#maxWaitMs = Math.max(minBusyWaitMs, Math.ceil(busyWaitFactor * tookMs));
-      this.#set = setOf();
-      return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
-    } finally {
-      set.ownPolls--;
-    }
-  }
-}
 
 interface WatchSetOptions {
   readonly clock: Clock;
@@ -142,7 +74,7 @@ interface Series {
 
 /** The watches of a client that wait at one Raft group. */
 export class WatchSet {
-  /** The number of watches that poll this group alone, which {@link WatchPoller} counts. */
+  /** The number of watches that poll this group alone, which `WatchPoller` counts. */
   ownPolls = 0;
   readonly clock: Clock;
   readonly #options: WatchSetOptions;
@@ -271,7 +203,8 @@ export class WatchSet {
     this.#sendTimer ??= this.clock.after(0, () => {
       this.#sendTimer = null;
       const [first] = this.#added.values();
-      const series = this.#series ??= this.#newSeries(this.#stayingMember ?? first as Member);
+      this.#series ??= this.#newSeries(this.#stayingMember ?? first as Member);
+      const series = this.#series;
       while (series.sent === series.answered || this.#added.size + this.#removed.length > 0) void this.#poll(series);
     });
   }
@@ -299,7 +232,9 @@ export class WatchSet {
     if (answer === null) return this.disable(fallbackMs);
     this.#scheduleSending();
     // After a missing answer, this one's progress could skip the changes that were in it.
-    if (answer.isKnown && sequence === series.answered++) return this.#apply(answer, sequence);
+    const isNext = sequence === series.answered;
+    if (answer.isKnown) series.answered++;
+    if (answer.isKnown && isNext) return this.#apply(answer, sequence);
     this.#endSeries();
     if (series.answered === 0) this.#lostSets++;
     if (this.#lostSets >= maxLostSets) return this.disable(fallbackMs);

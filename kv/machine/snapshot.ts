@@ -16,7 +16,7 @@
  * | last, exactly one | `[3, keys, hash, locks, index, clusterTimeMs, leases, attachments, quota, deletedVersion, countsMemory]`: `keys`, `locks`, `leases` and `attachments` are counts |
  *
  * The keys written through `Deno.openKv` are in a separate table. Unless it is empty, that table follows these frames
- * (see `kv/state/open_kv/table.ts`).
+ * (see `kv/state/open_kv/snapshot.ts`).
  *
  * A frame of locks has at most one `queue`, which belongs to its last lock. A lock needs a `queue` if it has waiters,
  * or if its holder acquired it by waiting in the queue. Such a lock therefore ends its frame. `queue` is
@@ -40,7 +40,7 @@
  *
  * @module
  */
-import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/table.ts";
+import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/snapshot.ts";
 import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { ExpiryTable, type FrozenExpiries, remainingMsOf } from "../state/expiries.ts";
 import { IdempotencyTable } from "../state/idempotency.ts";

@@ -65,7 +65,6 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
   code: 18,
   since: 0,
   scope: "store",
-  maxResultBytes: 0,
   verb: "write to the Deno.openKv table",
   fields: (io, it) => ({
     kind: "connectWrite",

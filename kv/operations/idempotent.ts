@@ -5,7 +5,8 @@
  */
 import { idempotencyReserveBytes, maxDeletedKeys, maxRetentionMs } from "../limits.ts";
 import { idempotencyMemory } from "../state/idempotency.ts";
-import { type Outcome, outcomeShape } from "../state/store.ts";
+import type { Outcome } from "../state/store.ts";
+import { outcomeShape } from "../state/outcome_encoding.ts";
 import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
 import type { KvState, OperationDefinition } from "./operation.ts";
 import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
@@ -61,7 +62,6 @@ export function idempotentOf<Inner extends { readonly kind: string }>(
     code: 33,
     since: idempotencyKeysSince,
     scope: "store",
-    maxResultBytes: 0,
     verb: "register the idempotency key",
     fields: (io, it) => ({
       kind: "idempotent",
@@ -87,8 +87,9 @@ function executeOnce<Inner extends { readonly kind: string }>(
   const { store, idempotency, cluster } = state;
   const [operation] = it.operations;
   const hasLimits = cluster.clusterVersion() >= recordLimitsSince;
+  const isRenewal = operation?.kind === "renewLock" || operation?.kind === "keepLeaseAlive";
   // A stored answer would confirm a renewal that did not happen.
-  if (hasLimits && (operation?.kind === "renewLock" || operation?.kind === "keepLeaseAlive")) return execute(operation);
+  if (hasLimits && operation !== undefined && isRenewal) return execute(operation);
   // Keys must be Latin-1 strings. The name of a token needs no escaping.
   const key = it.id.padEnd(fingerprintBytes, "\0") + encodeURIComponent(it.owner);
   const fingerprint = it.fingerprint.padEnd(fingerprintBytes, "\0");
@@ -110,15 +111,30 @@ function executeOnce<Inner extends { readonly kind: string }>(
   return outcome ?? 0;
 }
 
-/**
- * Whether the records leave enough space for writes without a key. They may take 4/5 of the space that the data leaves,
- * and those of deletes, locks and leases 8/9. The latter also go on in a store that is full mostly of data. Replicated.
- */
-function leavesSpace({ store, idempotency, cluster }: KvState, usesReserve: boolean): boolean {
+/** Bytes that the records may take for each byte that stays free. That is 4/5 of the space that the data leaves. */
+const recordBytesPerFreeByte = 4;
+/** The same for the records of deletes, locks and leases, which use the reserve: 8/9 of that space. */
+const reserveBytesPerFreeByte = 8;
+/** In a full store, records that use the reserve are still accepted while all records take this share of the quota. */
+const fullStoreRecordShare = 1 / 2;
+
+/** Whether the records leave enough space for writes without an idempotency key. Replicated. */
+function leavesSpace(state: KvState, usesReserve: boolean): boolean {
+  const { idempotency, cluster } = state;
+  const maxBytes = maxRecordBytes(state, usesReserve);
+  // The records need not be counted if they may fill the whole quota.
+  if (maxBytes >= cluster.quotaBytes()) return true;
+  const recordBytes = cluster.group?.recordBytes() ?? idempotency.memoryBytes;
+  return recordBytes <= maxBytes;
+}
+
+/** Returns the total size of the records above which a new one is refused. */
+function maxRecordBytes({ store, cluster }: KvState, usesReserve: boolean): number {
   const freeBytes = store.quotaBytes - store.bytes;
-  const fullStoreBytes = freeBytes < idempotencyReserveBytes ? cluster.quotaBytes() / 2 : 0;
-  const maxBytes = usesReserve ? Math.max(8 * freeBytes, fullStoreBytes) : 4 * freeBytes;
-  return maxBytes >= cluster.quotaBytes() || (cluster.group?.recordBytes() ?? idempotency.memoryBytes) <= maxBytes;
+  if (!usesReserve) return recordBytesPerFreeByte * freeBytes;
+  const isFull = freeBytes < idempotencyReserveBytes;
+  const fullStoreBytes = isFull ? fullStoreRecordShare * cluster.quotaBytes() : 0;
+  return Math.max(reserveBytesPerFreeByte * freeBytes, fullStoreBytes);
 }
 
 /** Whether an outcome is the answer to its request. After "storeFull" or "refused", a retry may succeed. */
@@ -142,7 +158,6 @@ export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> =
   code: 34,
   since: idempotencyKeysSince,
   scope: "store",
-  maxResultBytes: 0,
   leaderOnly: true,
   verb: "expire idempotency keys",
   fields: (io, it) => ({ kind: "expireIdempotencyKeys", limit: io.integer(it.limit, limit) }),

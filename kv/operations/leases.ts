@@ -28,7 +28,6 @@ export const grantLease: OperationDefinition<GrantLease> = {
   code: 12,
   since: 0,
   scope: "store",
-  maxResultBytes: 0,
   verb: "grant a lease",
   fields: (io, it) => ({ kind: "grantLease", ttlMs: io.integer(it.ttlMs, ttlMs) }),
   apply: ({ leases }, it, { sequence, clusterTimeMs }) =>
@@ -47,7 +46,6 @@ export const keepLeaseAlive: OperationDefinition<KeepLeaseAlive> = {
   code: 13,
   since: 0,
   scope: "store",
-  maxResultBytes: 0,
   verb: "renew lease",
   names: "lease",
   fields: (io, it) => ({ kind: "keepLeaseAlive", lease: io.integer(it.lease, lease) }),
@@ -66,7 +64,6 @@ export const revokeLease: OperationDefinition<RevokeLease> = {
   code: 14,
   since: 0,
   scope: "store",
-  maxResultBytes: 0,
   verb: "revoke lease",
   names: "lease",
   fields: (io, it) => ({ kind: "revokeLease", lease: io.integer(it.lease, lease) }),
@@ -91,7 +88,6 @@ export const expireLeases: OperationDefinition<ExpireLeases> = {
   code: 17,
   since: 0,
   scope: "store",
-  maxResultBytes: 0,
   verb: "expire leases",
   fields: () => ({ kind: "expireLeases" }),
   apply(state, _it, { clusterTimeMs }) {

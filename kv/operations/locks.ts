@@ -27,7 +27,6 @@ export const acquireLock: OperationDefinition<AcquireLock> = {
   code: 9,
   since: 0,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "acquire lock",
   names: "name",
   fields: (io, it) => ({
@@ -75,7 +74,6 @@ export const renewLock: OperationDefinition<RenewLock> = {
   code: 10,
   since: 0,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "renew lock",
   names: "name",
   fields: (io, it) => ({
@@ -100,7 +98,6 @@ export const releaseLock: OperationDefinition<ReleaseLock> = {
   code: 11,
   since: 0,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "release lock",
   names: "name",
   fields: (io, it) => ({
@@ -129,7 +126,6 @@ export const enqueueLock: OperationDefinition<EnqueueLock> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "wait for lock",
   names: "name",
   fields: (io, it) => ({
@@ -157,7 +153,6 @@ export const renewLockWaiter: OperationDefinition<RenewLockWaiter> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "keep waiting for lock",
   names: "name",
   fields: (io, it) => ({
@@ -182,7 +177,6 @@ export const dequeueLock: OperationDefinition<DequeueLock> = {
   since: lockQueuesSince,
   hasFallback: true,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "stop waiting for lock",
   names: "name",
   fields: (io, it) => ({
@@ -208,7 +202,6 @@ export const grantLock: OperationDefinition<GrantLock> = {
   code: 24,
   since: lockQueuesSince,
   scope: "keys",
-  maxResultBytes: 0,
   leaderOnly: true,
   verb: "grant lock",
   names: "name",

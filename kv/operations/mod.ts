@@ -131,12 +131,9 @@ function usesLease({ kind }: { readonly kind: string }): boolean {
   return kind === "putWithLease";
 }
 
-const returningValues = new Set(operationDefinitions.filter((one) => one.maxResultBytes > 0).map(({ kind }) => kind));
-
 /** Returns whether an operation can return the value of a key. */
 export function returnsValue(operation: Operation): boolean {
-  const { kind } = unwrapped(operation);
-  return kind === "txn" ? stepsOf(operation).some(isRead) : returningValues.has(kind);
+  return unwrapped(operation).kind === "txn" && stepsOf(operation).some(isRead);
 }
 
 /**

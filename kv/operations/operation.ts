@@ -12,7 +12,7 @@ import type { IdempotencyTable } from "../state/idempotency.ts";
 import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
-import type { NumericOutcome, Outcome, Store, ValueResult } from "../state/store.ts";
+import type { NumericOutcome, Outcome, Store } from "../state/store.ts";
 import type { Definition } from "../../raft/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
@@ -53,7 +53,7 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
 }
 
 /**
- * The definition of an operation. If the operation returns a value rather than a number, use the type
+ * The definition of an operation. If the operation returns more than a number, use the type
  * `OperationDefinition<Item, Outcome>`. `tests/kv/operations/definitions_test.ts` checks the rules that the types
  * cannot express.
  */
@@ -74,11 +74,6 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    * - "store": anything else. Tokens that are restricted to a prefix do not allow such an operation.
    */
   readonly scope: "keys" | "store" | (Item extends { readonly prefix: string } ? "prefix" : never);
-  /**
-   * Maximum size, in bytes, of the value that the operation returns. It must not exceed `maxValueBytes`. Use 0 if the
-   * operation returns a number.
-   */
-  readonly maxResultBytes: ValueResult extends Result ? number : 0;
   /**
    * If true, only the leader may propose the operation (see `kv/server/`), and clients may not. False by
    * default.

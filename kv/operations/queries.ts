@@ -380,7 +380,7 @@ const watch: QueryDefinition<WatchQuery> = {
   },
 };
 
-/** Like a {@link WatchQuery} for a prefix, but for several shards of a group; see `shards/server/prefix_poll.ts`. */
+/** Like a {@link WatchQuery} for a prefix, in several shards of a group; see `shards/server/legacy_watch_shards.ts`. */
 export interface WatchShardsQuery {
   /** The kind of query. */
   readonly kind: "watchShards";

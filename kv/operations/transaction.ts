@@ -100,7 +100,6 @@ export const transaction: OperationDefinition<Transaction> = {
   code: 5,
   since: 0,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "run the transaction",
   fields(io, it) {
     const { comparisons, then, else: otherwise } = branchesOf(io, it, writeShape);
@@ -116,7 +115,6 @@ export const txn: OperationDefinition<Txn, Outcome> = {
   code: 35,
   since: txnSince,
   scope: "keys",
-  maxResultBytes: 0,
   verb: "run the transaction",
   fields(io, it) {
     const { comparisons, then, else: otherwise } = branchesOf(io, it, stepShape);

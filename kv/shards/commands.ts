@@ -4,7 +4,7 @@
  * | command | bytes |
  * |---|---|
  * | shard | `[16, shard, entry]`: an entry (`raft/service/protocol.ts`) of the key/value store for one shard |
- * | configure | `[17, configuration]`: see `config.ts` |
+ * | configure | `[17, configuration]`: see `config_codec.ts` |
  * | install | `[18, shard, frozenAt, offset, bytes, isLast]` |
  * | drop | `[19, shard, frozenAt, since]` |
  * | confirmed | `[20, shard, frozenAt, group]` |
@@ -34,14 +34,8 @@ import {
   keepVersionsSince,
   scopedShardsSince,
 } from "../version.ts";
-import {
-  configurationLayout,
-  type GroupId,
-  groupLayout,
-  maxShardCount,
-  type ShardConfiguration,
-  type ShardCopy,
-} from "./config.ts";
+import { type GroupId, maxShardCount, type ShardConfiguration, type ShardCopy } from "./config.ts";
+import { configurationLayout, groupLayout } from "./config_codec.ts";
 import { decodeCbor } from "../../raft/encoding/cbor.ts";
 import { CborReader } from "../../raft/encoding/cbor_reader.ts";
 import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
@@ -211,7 +205,8 @@ const storedCommands = union<StoredCommand>("group command", "kind", {
 
 function toStored(command: Exclude<GroupCommand, ShardCommand>): StoredCommand {
   if (command.kind !== "configure") return command;
-  return { ...command, kind: command.isGradual ? "gradual" : command.isScoped ? "scoped" : "unscoped" };
+  if (command.isGradual) return { ...command, kind: "gradual" };
+  return { ...command, kind: command.isScoped ? "scoped" : "unscoped" };
 }
 
 function fromStored(stored: StoredCommand): GroupCommand {
@@ -251,11 +246,22 @@ export const groupCommandCodec: CommandCodec<GroupCommand> = {
   },
 
   sinceOf(command) {
-    if (command.kind === "shard") return shardProtocol.sinceOf(command.command);
-    if (command.kind === "freeze" || (command.kind === "configure" && command.isGradual)) return gradualMovesSince;
-    if (command.kind === "configure" && command.configuration.hashTags) return hashTagsSince;
-    if (command.kind === "configure") return command.isScoped ? scopedShardsSince : 0;
-    if (command.kind === "countMemory") return countMemorySince;
-    return command.kind === "versions" || command.kind === "close" ? keepVersionsSince : 0;
+    switch (command.kind) {
+      case "shard":
+        return shardProtocol.sinceOf(command.command);
+      case "configure":
+        if (command.isGradual) return gradualMovesSince;
+        if (command.configuration.hashTags) return hashTagsSince;
+        return command.isScoped ? scopedShardsSince : 0;
+      case "freeze":
+        return gradualMovesSince;
+      case "countMemory":
+        return countMemorySince;
+      case "versions":
+      case "close":
+        return keepVersionsSince;
+      default:
+        return 0;
+    }
   },
 };

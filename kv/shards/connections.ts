@@ -10,6 +10,9 @@ import { isSameOrSuccessor } from "../../raft/service/client/cluster_scope.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
+/** A single attempt must give up on a dead host soon, but TLS and the hello take two more round trips. */
+const handshakeTimeoutFactor = 1.5;
+
 interface ConnectionsOptions {
   readonly network: Network;
   readonly clock: Clock;
@@ -120,8 +123,7 @@ export class Connections {
       // A chunk of a shard may take any time, as long as its bytes keep arriving.
       ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
-      // A single attempt must give up on a dead host soon, but TLS and the hello take two more round trips.
-      ...reconnectMs === undefined && { handshakeTimeoutMs: 1.5 * connectTimeoutMs },
+      ...reconnectMs === undefined && { handshakeTimeoutMs: handshakeTimeoutFactor * connectTimeoutMs },
       reconnectMs,
       signal: this.#closing.signal,
       onClosed: () => void this.#connections.delete(name),

@@ -15,7 +15,8 @@
  * cluster id. That node is the only voter. The other nodes in its `--peers` do not exist yet, and are recorded as
  * learners. Those nodes need no restore: they start as usual, with empty directories. Each of them joins automatically,
  * receives the state from the first node, and is promoted to a voter. If two nodes were restored, they would form two
- * clusters at the same addresses. To prevent that, only the node whose name sorts first can be restored.
+ * clusters at the same addresses. To prevent that, only the node whose name sorts first can be restored. A backup
+ * records no members, so the new cluster has no non-voters, even if the backup was saved from one.
  *
  * The backup includes client sessions, so deduplication still works: if a client retries a command that was executed
  * before the backup, the new cluster does not execute the command again. Leases and locks keep their original expiry

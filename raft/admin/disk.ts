@@ -124,25 +124,32 @@ export interface DecidedDirectory {
   readonly clusterName: string;
   /** Names of the other members, according to the node's log. */
   readonly others: readonly string[];
+  /** Names of the non-voters, which may include this node. Absent if there are none. */
+  readonly nonVoters?: readonly string[];
   /** Last index of the node's log. */
   readonly lastIndex: number;
+}
+
+/** Whether the other members, if there are any, are all non-voters. */
+export function decidesAlone({ others, nonVoters = [] }: DecidedDirectory): boolean {
+  return others.every((name) => nonVoters.includes(name));
 }
 
 /**
  * Lets a node start from a copy of its data directory. A node normally refuses a copy, because the copy may lack votes
  * and entries that the node has acknowledged since. By calling this function, the operator confirms that the copy is
- * the node's newest state, and that no process uses the original or another copy. If the node is the only member of its
- * cluster, this is the same as {@link recoverDataDirectory}.
+ * the node's newest state, and that no process uses the original or another copy. A non-voter stays a non-voter. If the
+ * cluster has no other members, or only non-voters, this is the same as {@link recoverDataDirectory}.
  */
 export async function adoptDataDirectory(
   directory: string,
   platform: DiskPlatform = realDisk,
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
-  const { others } = storage.decided;
   // No other member can reveal that the copy is outdated. The original may since have issued ids, which must not be
-  // issued again, and added members, which must not count the copy's votes.
-  if (others.length === 0) await startSingleNodeCluster(storage.opened, platform);
+  // issued again, and added members, which must not count the copy's votes. Non-voters cannot keep an outdated copy from
+  // leading, and it would then write other entries under the terms and indexes that they hold.
+  if (decidesAlone(storage.decided)) await startSingleNodeCluster(storage.opened, platform);
   else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
   return storage.decided;
 }
@@ -150,7 +157,8 @@ export async function adoptDataDirectory(
 /**
  * Turns a stopped node's directory into a single-node cluster with a new cluster id. Use it when a majority of the
  * members have lost their disks. Keeps all entries of the node's log; entries that only other nodes had are lost. The
- * change is one atomic write: a crash leaves either the old cluster or the new one.
+ * node becomes the only voter, even if it was a non-voter, whose log may lag by any amount. The change is one atomic
+ * write: a crash leaves either the old cluster or the new one.
  */
 export async function recoverDataDirectory(
   directory: string,
@@ -259,12 +267,18 @@ async function openOffline(
   const { memberId, clusterName } = await metaOf(fileSystem, attempt);
   const opened = await FileStorage.open({ fileSystem, clusterName, newMemberId: memberId, clock, acceptsCopy: true });
   const { initial } = opened;
-  const { voters, outgoing, learners } = configurationOf(opened);
+  const { voters, outgoing, learners, nonVoters } = configurationOf(opened);
   const others = [...new Set([...voters, ...outgoing, ...learners].filter((id) => id !== memberId).map(nameOf))].sort();
   const last = initial.entries.at(-1) ?? initial.snapshot.last;
   return {
     opened,
-    decided: { name: nameOf(memberId), clusterName, others, lastIndex: last.index },
+    decided: {
+      name: nameOf(memberId),
+      clusterName,
+      others,
+      lastIndex: last.index,
+      ...(nonVoters !== undefined && { nonVoters: nonVoters.map(nameOf) }),
+    },
     [Symbol.asyncDispose]: () => opened[Symbol.asyncDispose](),
   };
 }

@@ -7,14 +7,17 @@
  * @module
  */
 import { invariant } from "./invariant.ts";
-import type { Configuration, LogIndex, NodeId } from "./types.ts";
-import { firstVersion } from "./version.ts";
+import { type Configuration, type LogIndex, nameOf, type NodeId } from "./types.ts";
+import { firstVersion, nonVotersSince } from "./version.ts";
 
 function sortedUnique(members: readonly NodeId[]): NodeId[] {
   return [...new Set(members)].sort();
 }
 
-/** The target of a membership change: the new members, and optionally a higher cluster version (see `version.ts`). */
+/**
+ * The target of a membership change: the new members, and optionally a higher cluster version (see `version.ts`).
+ * Without `nonVoters`, a learner is a non-voter if a current non-voter has its name.
+ */
 export type Membership = Omit<Configuration, "outgoing" | "version"> & Partial<Pick<Configuration, "version">>;
 
 /** The placeholder for a log that has no configuration yet. It never has a quorum. */
@@ -31,13 +34,15 @@ export const emptyConfiguration: Configuration = {
 export function simpleConfiguration(
   voters: readonly NodeId[],
   learners: readonly NodeId[] = [],
-  { addresses, formerAddresses, version = firstVersion }: Omit<Membership, "voters" | "learners"> = emptyConfiguration,
+  rest: Omit<Membership, "voters" | "learners"> = emptyConfiguration,
 ): Configuration {
   invariant(voters.length > 0, "a configuration needs at least one voter");
+  const { addresses, formerAddresses, nonVoters = [], version = firstVersion } = rest;
   return {
     voters: sortedUnique(voters),
     outgoing: [],
     learners: sortedUnique(learners).filter((member) => !voters.includes(member)),
+    ...(nonVoters.length > 0 && { nonVoters: sortedUnique(nonVoters) }),
     addresses,
     formerAddresses,
     version,
@@ -48,12 +53,17 @@ export function simpleConfiguration(
 export function jointConfiguration(current: Configuration, next: Membership): Configuration {
   invariant(!isJoint(current), "a joint configuration must be left before the next change");
   const addresses = new Map([...current.addresses, ...next.addresses]);
-  return withMembersOnly({
-    ...simpleConfiguration(next.voters, next.learners, next),
+  const marked = (next.nonVoters ?? current.nonVoters ?? []).map(nameOf);
+  const nonVoters = next.learners.filter((member) => marked.includes(nameOf(member)) && !next.voters.includes(member));
+  const joint = withMembersOnly({
+    ...simpleConfiguration(next.voters, next.learners, { ...next, nonVoters }),
     outgoing: current.voters,
     addresses,
     version: Math.max(current.version, next.version ?? 0),
   });
+  const problem = nonVoterProblem(joint);
+  invariant(problem === null, () => `a change of members is invalid: ${problem}`);
+  return joint;
 }
 
 /** Returns C_new, the configuration that follows the joint configuration C_old,new. */
@@ -77,6 +87,32 @@ export function isJoint(configuration: Configuration): boolean {
 /** Whether `member` votes, in C_old or in C_new. */
 export function isVoter(configuration: Configuration, member: NodeId): boolean {
   return configuration.voters.includes(member) || configuration.outgoing.includes(member);
+}
+
+/** Whether `member` is a learner that is not promoted until an operator asks for it. */
+export function isNonVoter(configuration: Configuration, member: NodeId): boolean {
+  return configuration.nonVoters?.includes(member) === true;
+}
+
+/** Returns the property with which statuses and lists mark a non-voter. Other members lack it. */
+export function markOf(configuration: Configuration, member: NodeId): { readonly isNonVoter?: true } {
+  return isNonVoter(configuration, member) ? { isNonVoter: true } : {};
+}
+
+/** Returns which rule for non-voters a configuration breaks, or null. `members/next_membership.ts` lists the rules. */
+export function nonVoterProblem(configuration: Configuration): string | null {
+  const { voters, outgoing, learners, nonVoters = [], version } = configuration;
+  if (nonVoters.length === 0) return null;
+  if (version < nonVotersSince) return `cluster version ${version} has no non-voters`;
+  const learning = new Set(learners);
+  const marked = new Set(nonVoters);
+  const unmarkedLearners = learners.filter((member) => !marked.has(member));
+  const votingNames = new Set([...voters, ...outgoing, ...unmarkedLearners].map(nameOf));
+  for (const member of nonVoters) {
+    if (!learning.has(member)) return `the non-voter ${member} is no learner`;
+    if (votingNames.has(nameOf(member))) return `${nameOf(member)} is a non-voter, and also votes or is about to`;
+  }
+  return null;
 }
 
 /** Returns all members (both voters and learners), sorted. */

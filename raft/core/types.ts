@@ -63,6 +63,8 @@ export interface Configuration {
   readonly outgoing: readonly NodeId[];
   /** Members that receive the log but do not vote; sorted, disjoint from the voters. */
   readonly learners: readonly NodeId[];
+  /** The learners that are not promoted until an operator asks for it; sorted. Absent if there are none. */
+  readonly nonVoters?: readonly NodeId[];
   /** Address of each member, `HOST:PORT`. The core does not use it. */
   readonly addresses: ReadonlyMap<NodeId, string>;
   /**

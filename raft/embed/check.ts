@@ -21,7 +21,7 @@ import {
 } from "../ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../platform/real_file_system.ts";
 import { nameIn, TlsFiles, type TlsOptions } from "../platform/tls_files.ts";
-import { namesHosts, problemOfHost } from "../platform/tls_network.ts";
+import { namesHosts, problemOfHost } from "../platform/tls_verification.ts";
 import { checkDirectory } from "../storage/directory.ts";
 import { isError } from "../errors.ts";
 

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { isNonVoter } from "../core/configuration.ts";
 import type { EventName } from "../monitoring/events.ts";
 import type { ManagedNode } from "../node/members_port.ts";
 import type { CertificateExpiry } from "../platform/tls_files.ts";
@@ -17,8 +18,8 @@ export function whyNotAlive(node: ManagedNode | null): string | null {
 export const stalledMs = 5_000;
 
 /**
- * Returns why the node does not serve, or does not count towards its majority; otherwise null. Nothing else belongs
- * here: a rule about the replicated state fails all nodes at once, so load balancers drop them all and rollouts stop.
+ * Returns why the node does not serve, or does not count towards its majority although it should; otherwise null.
+ * Nothing else belongs here: a rule about the replicated state fails all nodes at once, so load balancers drop them all and rollouts stop.
  */
 export function whyNotReady(node: ManagedNode | null, serviceProblem: string | null = null): string | null {
   if (node === null) return "the node is opening its data directory";
@@ -33,7 +34,8 @@ export function whyNotReady(node: ManagedNode | null, serviceProblem: string | n
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
   if (!node.hasCaughtUp) return `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
-  if (status.hasVote === false) return "the node has no vote: it is being added or removed; see: balsa member list";
+  const lacksVote = status.hasVote === false && !isNonVoter(status.configuration, status.id);
+  if (lacksVote) return "the node has no vote: it is being added or removed; see: balsa member list";
   if (lagMs < stalledMs) return serviceProblem;
   return role === "leader"
     ? `writes take at least ${seconds(lagMs)}: check the disks and links of the other members`

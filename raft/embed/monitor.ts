@@ -161,7 +161,9 @@ export class Monitor implements AsyncDisposable {
     measureNode(status, instruments);
     // Only the leader reports connections, because followers connect to other members on demand.
     if (status.state !== "running" || status.role !== "leader") return;
-    for (const { id, connected } of members.peers()) instruments.memberConnected.set(connected, { member: id });
+    for (const { id, connected, isNonVoter } of members.peers()) {
+      instruments.memberConnected.set(connected, memberLabels(id, isNonVoter === true));
+    }
   }
 
   #storeSizes({ members }: MonitoredParts): HealthSample["store"] {
@@ -249,7 +251,7 @@ function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: Nod
 
 /** Sets the gauges from a node's status. */
 function measureNode(status: NodeStatus, instruments: NodeInstruments): void {
-  const { configuration: { voters, learners }, storage, last, commitIndex, lastApplied } = status;
+  const { configuration: { voters, learners, nonVoters = [] }, storage, last, commitIndex, lastApplied } = status;
   // A node that has failed keeps its last Raft status.
   const isRunning = status.state === "running";
   instruments.hasLeader.set(isRunning && status.leader !== null);
@@ -259,7 +261,9 @@ function measureNode(status: NodeStatus, instruments: NodeInstruments): void {
   instruments.writeAge.set((storage.inFlightMs ?? 0) / 1000);
   instruments.term.set(status.currentTerm);
   instruments.members.set(voters.length, { kind: "voter" });
-  instruments.members.set(learners.length, { kind: "learner" });
+  instruments.members.set(learners.length - nonVoters.length, { kind: "learner" });
+  instruments.members.set(nonVoters.length, { kind: "non_voter" });
+  instruments.isNonVoter.set(nonVoters.includes(status.id));
   instruments.commitIndex.set(commitIndex);
   instruments.commitLag.set(last.index - commitIndex);
   instruments.applyLag.set(commitIndex - lastApplied);
@@ -268,11 +272,16 @@ function measureNode(status: NodeStatus, instruments: NodeInstruments): void {
   instruments.diskFull.set(status.isDiskFull);
   if (!isRunning) return;
   for (const { id, matchIndex } of status.progress) {
-    instruments.memberLag.set(last.index - matchIndex, { member: nameOf(id) });
+    instruments.memberLag.set(last.index - matchIndex, memberLabels(nameOf(id), nonVoters.includes(id)));
   }
   for (const { id, snapshotBytes, storedBytes } of status.catchUps ?? []) {
-    instruments.catchUpBytes.set(snapshotBytes - storedBytes, { member: nameOf(id) });
+    instruments.catchUpBytes.set(snapshotBytes - storedBytes, memberLabels(nameOf(id), nonVoters.includes(id)));
   }
+}
+
+/** Returns the labels of a leader's series about another member. */
+function memberLabels(member: string, isNonVoter: boolean): Record<string, string> {
+  return isNonVoter ? { member, kind: "non_voter" } : { member };
 }
 
 /**

@@ -120,6 +120,12 @@ export interface ClientService<Request> {
    * @internal
    */
   readonly leaderChecks?: LeaderChecks;
+  /**
+   * See `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
 }
 
 /**
@@ -229,9 +235,10 @@ async function openMonitored<Request>(
 /** Returns the service's part in changes of members and of the leader. */
 function memberRulesOf<Request>(
   service: ClientService<Request>,
-): Pick<MembersOptions, "leaderChecks" | "authorizeOperator"> {
+): Pick<MembersOptions, "leaderChecks" | "featureDelayMs" | "authorizeOperator"> {
   return {
     leaderChecks: service.leaderChecks,
+    featureDelayMs: service.featureDelayMs,
     authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
   };
 }

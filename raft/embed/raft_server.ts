@@ -9,12 +9,13 @@ import { describeType } from "../encoding/fields.ts";
 import { Commands } from "../node/commands.ts";
 import { LogApplier, type LogConsumer } from "../node/log_applier.ts";
 import { unpacedLog } from "../node/log_pace.ts";
+import { snapshotPolicyOf } from "../node/snapshot_threshold.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { ReplicaOptions } from "../node/options.ts";
 import { RequestedSnapshots, type SnapshotData } from "../node/requested_snapshots.ts";
 import type { NodeStatus } from "../node/status.ts";
 import { invalidNodeOption, nodeKinds, type NodeOptions, type OpenedRaft } from "./open.ts";
-import { defaultMaxRaftState, Replica, startReplica, type SubmitOptions } from "./replica.ts";
+import { Replica, startReplica, type SubmitOptions } from "./replica.ts";
 
 /** Options of {@link RaftServer.start}. */
 export interface RaftServerOptions extends NodeOptions, ReplicaOptions, LogConsumer {}
@@ -72,12 +73,14 @@ export class RaftServer implements AsyncDisposable {
     const commands = new Commands<EntryId>(opened.clock, opened.metrics?.instruments.commands);
     this.#opened = opened;
     this.#canRestore = typeof options.restore === "function";
+    // The program decides when to take snapshots. Its followers get the allowances of the default policy.
+    const policy = snapshotPolicyOf(undefined);
     this.#replica = new Replica(opened, options, {
       commands,
       applier: new LogApplier(options, commands),
-      logQuota: unpacedLog(opened.storage, defaultMaxRaftState),
+      logQuota: unpacedLog(opened.storage, policy),
       limitsProposals: true,
-      maxRaftStateBytes: defaultMaxRaftState,
+      maxRaftStateBytes: policy.maxRaftStateBytes,
       onStopped: () => this.#snapshots.stop(),
     });
     this.node = this.#replica.node;

@@ -24,9 +24,6 @@ export interface SubmitOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
-/** The default size of the log between two snapshots, in bytes. */
-export const defaultMaxRaftState = 32 * 1024 * 1024;
-
 /**
  * Upper limit for `maxCommandBytes`. A frame between peers has at most 4 MiB, and must hold the command as well as the
  * other fields of its message.
@@ -50,7 +47,7 @@ interface ReplicaParts<Result, Command> {
   readonly limitsProposals?: boolean;
   /** Called when the node has stopped, before the program is notified. */
   readonly onStopped: () => void;
-  /** The expected size of the log between two snapshots; negative if there are none. */
+  /** The expected minimum size of the log between two snapshots; negative if there are none. */
   readonly maxRaftStateBytes: number;
 }
 

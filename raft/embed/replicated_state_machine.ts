@@ -16,9 +16,10 @@ import { slowestBytesPerMs } from "../node/timing.ts";
 import type { ReadIndexOutcome } from "../node/reads.ts";
 import type { SnapshotView } from "../node/snapshots.ts";
 import { cborCodec, type CommandCodec } from "../node/state_machine.ts";
+import { type SnapshotPolicy, snapshotPolicyOf } from "../node/snapshot_threshold.ts";
 import { StateMachineDriver } from "../node/state_machine_driver.ts";
 import type { NodeOptions } from "./open.ts";
-import { defaultMaxRaftState, Replica, startReplica, type SubmitOptions } from "./replica.ts";
+import { Replica, startReplica, type SubmitOptions } from "./replica.ts";
 
 /** How fresh a read must be. */
 export type Consistency =
@@ -64,7 +65,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   #opened: AsyncDisposable | null = null;
 
   private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
-    const maxRaftStateBytes = maxRaftStateOf(ports.id, options);
+    const policy = checkedPolicyOf(ports.id, options);
     this.#codec = options.machine.commandCodec ?? cborCodec();
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
     this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
@@ -73,7 +74,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       machine: options.machine,
       codec: this.#codec,
       commands: this.#commands,
-      maxRaftStateBytes,
+      ...policy,
       clock: ports.clock,
       node: () => this.node,
     });
@@ -82,7 +83,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       commands: this.#commands,
       applier: this.#driver,
       logQuota: this.#driver.logQuota,
-      maxRaftStateBytes,
+      maxRaftStateBytes: policy.maxRaftStateBytes,
       onStopped: () => this.#driver.stop(),
     });
     this.node = this.#replica.node;
@@ -95,7 +96,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   static async start<Command, Result, Query = never, Answer = never>(
     options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
   ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
-    maxRaftStateOf(options.id, options);
+    checkedPolicyOf(options.id, options);
     return await startReplica(options, async (opened) => {
       const machine = await ReplicatedStateMachine.attach(opened, options);
       machine.#opened = opened;
@@ -301,10 +302,10 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 }
 
-/** Returns the snapshot threshold in bytes. Throws a RangeError if it is invalid. */
-function maxRaftStateOf(id: NodeId, options: Pick<MachineOptions<never, unknown>, "maxRaftState">): number {
-  const { maxRaftState = defaultMaxRaftState } = options;
-  if (maxRaftState === -1 || maxRaftState >= 1) return maxRaftState;
+/** Returns the snapshot policy. Throws a RangeError if `maxRaftState` is invalid. */
+function checkedPolicyOf(id: NodeId, options: Pick<MachineOptions<never, unknown>, "maxRaftState">): SnapshotPolicy {
+  const { maxRaftState } = options;
+  if (maxRaftState === undefined || maxRaftState === -1 || maxRaftState >= 1) return snapshotPolicyOf(maxRaftState);
   throw new RangeError(
     `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
   );

@@ -1,8 +1,9 @@
 /**
  * A node's status as clients see it. It is encoded as a CBOR map with the properties of {@link ServiceStatus}, where
- * `peers` is an array of `[id, connected, address]`. Later releases may add properties, so readers skip unknown
- * properties.
+ * `peers` is an array of `[id, connected, address]`, with a fourth item `true` for a non-voter. Later releases may add
+ * properties, so readers skip unknown properties.
  */
+import { markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
 import type { CborValue } from "../encoding/cbor.ts";
 import { ShapeError } from "../encoding/fields.ts";
@@ -28,6 +29,8 @@ export interface PeerConnection {
   readonly address: string;
   /** Whether the connection is open. */
   readonly connected: boolean;
+  /** Present if the peer is a non-voter. */
+  readonly isNonVoter?: true;
 }
 
 /** A node's status. */
@@ -54,6 +57,8 @@ export interface ServiceStatus {
   readonly clusterVersion: number;
   /** "follower", "preCandidate", "candidate" or "leader". */
   readonly role: string;
+  /** Present if the node is a non-voter. Its role is then "follower". */
+  readonly isNonVoter?: true;
   /** The node's current term. */
   readonly term: number;
   /** The leader's name, if known. */
@@ -123,6 +128,7 @@ export function serviceStatusOf(opened: OpenedRaft, replica: NodeStatus, statist
     waiting: replica.waiting,
     clusterVersion: replica.configuration.version,
     role: replica.role,
+    ...markOf(replica.configuration, replica.id),
     term: replica.currentTerm,
     leader: replica.leader === null ? null : nameOf(replica.leader),
     commitIndex: replica.commitIndex,
@@ -141,7 +147,11 @@ export function serviceStatusOf(opened: OpenedRaft, replica: NodeStatus, statist
 
 /** Encodes a status. */
 export function statusToCbor(status: ServiceStatus): CborValue {
-  return { ...status, peers: status.peers.map(({ id, connected, address }) => [id, connected, address]) };
+  return { ...status, peers: status.peers.map(peerToCbor) };
+}
+
+function peerToCbor({ id, connected, address, isNonVoter }: PeerConnection): CborValue {
+  return isNonVoter ? [id, connected, address, true] : [id, connected, address];
 }
 
 /** Default values for missing properties. A node of an earlier release does not send all properties. */
@@ -190,7 +200,7 @@ export function statusFromCbor(cbor: CborValue | undefined): ServiceStatus {
     if (typeof found !== typeof fallback) throw new ShapeError(`${name} must be a ${typeof fallback}`);
     return [name, found];
   });
-  return { ...defaults, ...Object.fromEntries(members) };
+  return { ...defaults, ...Object.fromEntries(members), ...(cbor.isNonVoter === true && { isNonVoter: true }) };
 }
 
 /** Reads the reply to {@link statusRequest}. */
@@ -237,11 +247,11 @@ function stringsFromCbor(name: string, found: unknown): readonly string[] {
 }
 
 function peerFromCbor(cbor: CborValue): PeerConnection {
-  const [id, connected, address] = Array.isArray(cbor) ? cbor : [];
+  const [id, connected, address, isNonVoter] = Array.isArray(cbor) ? cbor : [];
   if (typeof id !== "string" || typeof connected !== "boolean" || typeof address !== "string") {
     throw new ShapeError("a peer must be an array of an id, a connected flag and an address");
   }
-  return { id, connected, address };
+  return { id, connected, address, ...(isNonVoter === true && { isNonVoter }) };
 }
 
 function isMap(value: unknown): value is { readonly [key: string]: CborValue } {
@@ -269,6 +279,8 @@ export interface ClusterStatus {
   readonly clusterName: string;
   /** Names of the voting members. */
   readonly voters: readonly string[];
+  /** Names of the non-voters. Absent if there are none. */
+  readonly nonVoters?: readonly string[];
   /** All members, sorted by name. A node that is not in a cluster yet reports only itself. */
   readonly members: readonly MemberReport[];
   /** When the members were asked, in milliseconds on the reporting node's monotonic clock. */
@@ -281,16 +293,18 @@ export interface ClusterStatus {
  */
 const askTimeoutMs = 1_000;
 
-/** Requests the status of all other members. `own` is the status of this node. */
+/** Requests the status of the other members. `own` is the status of this node. */
 export async function askCluster(
   { network, clock, members, address }: Pick<OpenedRaft, "network" | "clock" | "members" | "address">,
   own: ServiceStatus,
   signal: AbortSignal,
+  asksNonVoters = true,
 ): Promise<ClusterStatus> {
   const { id, clusterName } = own;
   const atMs = clock.monotonicMs();
   const options = { network, clock, clusterName, timeoutMs: askTimeoutMs, signal };
-  const others = own.peers.map(async (peer): Promise<MemberReport> => {
+  const asked = own.peers.filter(({ isNonVoter }) => asksNonVoters || !isNonVoter);
+  const others = asked.map(async (peer): Promise<MemberReport> => {
     const member = { id: peer.id, address: peer.address };
     try {
       return { ...member, kind: "up", status: await askStatus(peer.address, options) };
@@ -299,11 +313,13 @@ export async function askCluster(
     }
   });
   const reports = [{ id, address, kind: "up", status: own } as const, ...await Promise.all(others)];
+  const { voters, nonVoters } = members.configuration;
   return {
     self: id,
     atMs,
     clusterName,
-    voters: members.configuration.voters.map(nameOf),
+    voters: voters.map(nameOf),
+    ...(nonVoters !== undefined && { nonVoters: nonVoters.map(nameOf) }),
     members: reports.sort((one, other) => one.id.localeCompare(other.id, "en", { numeric: true })),
   };
 }

@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
-import { upgradeRequestsSince } from "../core/version.ts";
+import { nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../ports/clock.ts";
 import { realNetwork } from "../platform/real_network.ts";
@@ -21,8 +22,10 @@ export interface Member {
   readonly name: string;
   /** Its address, `HOST:PORT`. */
   readonly address: string;
-  /** The member's role. A learner receives the log, and becomes a voter when it has caught up. */
+  /** The member's role. A learner receives the log, and votes once it has caught up, unless it is a non-voter. */
   readonly role: "voter" | "learner";
+  /** Present for a learner that was added with `voter: false`, until {@link MembersClient.promote}. */
+  readonly isNonVoter?: true;
   /** Whether it is the leader. */
   readonly isLeader: boolean;
   /** Whether the leader has heard from it within the last election timeout. */
@@ -50,7 +53,13 @@ export interface UpgradeStatus {
   /** The cluster version in effect. */
   readonly clusterVersion: number;
   /** The highest cluster version that each member supports; null for a member that does not answer. */
-  readonly members: readonly { readonly name: string; readonly address: string; readonly version: number | null }[];
+  readonly members: readonly {
+    readonly name: string;
+    readonly address: string;
+    readonly version: number | null;
+    /** Present for a non-voter. */
+    readonly isNonVoter?: true;
+  }[];
   /** Whether the leader has `upgradeAfterMs: Infinity`, and so waits for {@link MembersClient.finishUpgrade}. */
   readonly isManual: boolean;
   /** Time until the leader switches to the newest version, in milliseconds; null if the delay is not running. */
@@ -77,6 +86,15 @@ export interface MembersClientOptions {
   readonly onProgress?: (text: string) => void;
   /** Called after each failed attempt. The argument says why the call has to wait. */
   readonly onWaiting?: (problem: string) => void;
+}
+
+/** Options of {@link MembersClient.add}. */
+export interface AddMemberOptions {
+  /**
+   * Whether the member votes once it has caught up; true by default. A *non-voter* stores the log and serves reads, but
+   * counts for no majority. It needs cluster version 10.
+   */
+  readonly voter?: boolean | undefined;
 }
 
 /** A membership change failed, or no node could be reached. The message gives the reason and the next step. */
@@ -108,6 +126,8 @@ const membersCheck = new OptionsCheck<MembersClientOptions>((message) => new Mem
   onProgress: "function",
   onWaiting: "function",
 }, { ignored: platformNames });
+
+const addCheck = new OptionsCheck<AddMemberOptions>((message) => new MembersError(message), { voter: "boolean" });
 
 /** Timeout for reaching one node, and again for its handshake, in milliseconds. */
 const askTimeoutMs = 1_000;
@@ -161,10 +181,22 @@ export class MembersClient {
     return await this.#retryAtLeader("list the members", async (node) => listOf(node, await node.about()));
   }
 
-  /** Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. */
-  async add(name: string, address: string): Promise<void> {
-    membersCheck.assertArguments("add()", { name: [name, "string"], address: [address, "string"] });
-    await this.#change({ action: "add", name, address });
+  /**
+   * Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. With
+   * `voter: false`, resolves when it is a non-voter and has stored everything that was committed before it was added.
+   */
+  async add(name: string, address: string, options: AddMemberOptions = {}): Promise<void> {
+    addCheck.assert("add()", options, { name: [name, "string"], address: [address, "string"] });
+    await this.#change({ action: options.voter === false ? "addNonVoter" : "add", name, address });
+  }
+
+  /**
+   * Gives a non-voter a vote. Resolves when it is a voter in a committed configuration. If the call times out because
+   * the member is down or behind, the member still becomes a voter once it has caught up.
+   */
+  async promote(name: string): Promise<void> {
+    membersCheck.assertArguments("promote()", { name: [name, "string"] });
+    await this.#change({ action: "promote", name, address: "" });
   }
 
   /** Removes a member. Resolves when the change is committed. */
@@ -176,7 +208,7 @@ export class MembersClient {
   /**
    * Changes a member's address. The node at the new address must have either the member's data directory or an empty
    * data directory. With an empty directory, the node replaces the member. Resolves when the node is a voter in a
-   * committed configuration.
+   * committed configuration. A non-voter stays a non-voter, and the call resolves when it has caught up.
    */
   async move(name: string, address: string): Promise<void> {
     membersCheck.assertArguments("move()", { name: [name, "string"], address: [address, "string"] });
@@ -201,7 +233,7 @@ export class MembersClient {
       if (configuration === null) return null;
       const members = await Promise.all([...configuration.addresses].map(async ([id, address]) => {
         const version = id === leader.hello.nodeId ? leader.hello.version : await this.#versionAt(address);
-        return { name: nameOf(id), address, version };
+        return { name: nameOf(id), address, version, ...markOf(configuration, id) };
       }));
       const isPending = leader.hello.version >= upgradeRequestsSince && leader.hello.version > configuration.version;
       const delay = isPending ? await leader.request({ kind: "delay" }) : null;
@@ -259,14 +291,23 @@ export class MembersClient {
   }
 
   async #change(change: MemberChange): Promise<void> {
-    const attempt = `${change.action} ${change.name}`;
+    const attempt = `${change.action === "addNonVoter" ? "add the non-voter" : change.action} ${change.name}`;
     const report = this.#progressReporter();
+    const progressAt = progressTracker(change);
     let mayHaveStarted = false;
     await this.#retryAtLeader(attempt, async (node) => {
-      const progress = await progressAt(node, change);
+      const progress = await progressAt(node);
       if (mayHaveStarted && progress.step !== steps.none) {
         report(progress);
         return progress.step === steps.done ? true : null;
+      }
+      const { nodeId, version } = node.hello;
+      if (version < nonVotersSince && (change.action === "addNonVoter" || change.action === "promote")) {
+        throw new MembersError(
+          `Cannot ${attempt}: this operation requires all members to support version ${nonVotersSince}; ` +
+            `${nameOf(nodeId)} runs version ${version}: start it with a newer Balsa`,
+          mayHaveStarted ? "unknown" : "notDone",
+        );
       }
       // An uncommitted change can be lost when the leader fails, so request it again from the next leader.
       const mayHaveStartedBefore = mayHaveStarted;
@@ -276,7 +317,7 @@ export class MembersClient {
       mayHaveStarted = mayHaveStartedBefore;
       // An earlier attempt may have taken effect since the progress check above. That would explain the refusal, so
       // check the progress again.
-      if (mayHaveStarted && (await progressAt(node, change)).step !== steps.none) return null;
+      if (mayHaveStarted && (await progressAt(node)).step !== steps.none) return null;
       // An earlier leader may have appended the change, and a later leader may still commit that entry.
       throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
     }, () => mayHaveStarted);
@@ -388,6 +429,7 @@ function listOf(node: NodeClient, about: About): MemberList {
       id,
       isLeader,
       role: configuration.voters.includes(id) ? "voter" : "learner",
+      ...markOf(configuration, id),
       isHeard: isLeader || known?.isHeard === true,
       matchIndex: isLeader ? commitIndex : known?.matchIndex ?? 0,
     };
@@ -406,16 +448,25 @@ function errorOf(attempt: string, answer: MemberReply, outcome: MembersError["ou
   return new Error(answer.kind === "refused" || answer.kind === "busy" ? answer.reason : `it replied "${answer.kind}"`);
 }
 
-/** Queries the leader for the progress of a change. */
-async function progressAt(leader: NodeClient, change: MemberChange): Promise<Progress> {
-  const about = await leader.about();
-  if (about.leader !== leader.hello.nodeId) throw new Error(`${nameOf(leader.hello.nodeId)} no longer leads`);
-  const progress = progressOf(change, listOf(leader, about));
-  // An uncommitted configuration can still be lost if the leader fails.
-  return progress.step === steps.done && about.waiting !== "" ? { step: steps.started, text: about.waiting } : progress;
+/** Returns a function that queries the leader for the progress of a change. */
+function progressTracker(change: MemberChange): (leader: NodeClient) => Promise<Progress> {
+  /** What a non-voter must store. The goal is fixed, because under steady writes a distant member is always behind. */
+  let goalIndex = Infinity;
+  return async (leader) => {
+    const about = await leader.about();
+    if (about.leader !== leader.hello.nodeId) throw new Error(`${nameOf(leader.hello.nodeId)} no longer leads`);
+    const progress = progressOf(change, listOf(leader, about), goalIndex);
+    // An uncommitted configuration can still be lost if the leader fails.
+    if (about.waiting !== "") {
+      return progress.step === steps.done ? { step: steps.started, text: about.waiting } : progress;
+    }
+    goalIndex = progress.step === steps.none ? Infinity : Math.min(goalIndex, about.commitIndex);
+    return progress;
+  };
 }
 
-function progressOf({ action, name, address }: MemberChange, { members, commitIndex }: MemberList): Progress {
+function progressOf(change: MemberChange, { members, commitIndex }: MemberList, goalIndex: number): Progress {
+  const { action, name } = change;
   const own = members.filter((member) => member.name === name);
   const voters = members.filter(({ role }) => role === "voter").length;
   const quorum = voters === 1
@@ -425,10 +476,21 @@ function progressOf({ action, name, address }: MemberChange, { members, commitIn
     if (own.length > 0) return { step: steps.none, text: "" };
     return { step: steps.done, text: `${name} has left: ${quorum}` };
   }
-  const target = own.find((member) => member.address === address);
+  const target = own.find((member) => isResultOf(change, member));
   if (target === undefined) return { step: steps.none, text: "" };
   if (target.role === "voter" && own.length === 1) return { step: steps.done, text: `${name} votes: ${quorum}` };
-  if (!target.isHeard) return { step: steps.started, text: `${name} does not answer at ${address}` };
+  if (!target.isHeard) return { step: steps.started, text: `${name} does not answer at ${target.address}` };
+  if (target.isNonVoter && target.matchIndex >= goalIndex) {
+    return { step: steps.done, text: `${name} is a non-voter: ${quorum}` };
+  }
   if (target.matchIndex >= commitIndex) return { step: steps.caughtUp, text: `${name} has caught up` };
   return { step: steps.learner, text: `${name} is a learner: it has ${target.matchIndex} of ${commitIndex} entries` };
+}
+
+/** Whether a member with the name in `change` has the address and the mark that the change asks for. */
+function isResultOf({ action, address }: MemberChange, member: Member): boolean {
+  const isNonVoter = member.isNonVoter === true;
+  if (action === "promote") return !isNonVoter;
+  if (member.address !== address) return false;
+  return action === "move" || isNonVoter === (action === "addNonVoter");
 }

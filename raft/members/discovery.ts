@@ -76,8 +76,8 @@ export class Discovery {
   /** Whether a node of the successor has responded. */
   #hasFoundSuccessor = false;
   /**
-   * The latest hello (handshake message) that this new node has received from a member of any cluster. Only a hello
-   * that is addressed to this node's name counts. A member sends one if its log lists that name at this node's address.
+   * The latest hello (handshake message) that this new node has received from a member of any cluster. A peer's hello
+   * counts only if it is addressed to this node's name, which means that the peer's log lists that name at this address.
    */
   #caller: Hello | null = null;
 
@@ -134,6 +134,11 @@ export class Discovery {
     const { id } = this.#cluster;
     if (nameOf(hello.targetNodeId) === nameOf(id) && hello.address !== "") this.#caller = hello;
     this.pollNow();
+  }
+
+  /** Like {@link calledBy}, for a request. A non-voter never campaigns, so its requests are its only sign of life. */
+  askedBy(hello: Hello): void {
+    if (this.#cluster.clusterId === "" && hello.clusterId !== "" && hello.address !== "") this.#caller ??= hello;
   }
 
   /** Starts the next round immediately. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { emptyConfiguration, membersOf } from "../core/configuration.ts";
+import { emptyConfiguration, isNonVoter, markOf, membersOf } from "../core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import type { OpenStorageOptions } from "./open_storage.ts";
 import { type AddressSources, advertisedAddress } from "./own_address.ts";
@@ -53,6 +53,8 @@ export interface MembersOptions
   readonly authorizeOperator?: (caller: Caller, action: string) => OperatorRefusal | null;
   /** What the node's service needs in order to lead. */
   readonly leaderChecks?: LeaderChecks | undefined;
+  /** See `MachineOptions.featureDelayMs`. */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
 }
 
 /** A node's view of its cluster. */
@@ -222,15 +224,27 @@ export class KnownCluster {
 
   /** Returns the members' addresses for clients. */
   clientAddresses(): string[] {
-    return membersOf(this.configuration).flatMap((id) => this.addressOf(id) ?? []);
+    return this.#votersFirst().flatMap((id) => this.addressOf(id) ?? []);
+  }
+
+  /** Returns the members, with the non-voters last: clients search for the leader in this order. */
+  #votersFirst(): NodeId[] {
+    const { configuration } = this;
+    const others = membersOf(configuration).filter((id) => !isNonVoter(configuration, id));
+    return [...others, ...configuration.nonVoters ?? []];
   }
 
   /** Returns the other members, for `status`. */
-  peers(): { readonly id: string; readonly address: string; readonly connected: boolean }[] {
-    const others = membersOf(this.configuration).filter((id) => id !== this.id);
+  peers(): {
+    readonly id: string;
+    readonly address: string;
+    readonly connected: boolean;
+    readonly isNonVoter?: true;
+  }[] {
+    const others = this.#votersFirst().filter((id) => id !== this.id);
     return others.map((id) => {
       const connected = (this.transport?.reachedAt(id) ?? null) !== null;
-      return { id: nameOf(id), address: this.addressOf(id) ?? "", connected };
+      return { id: nameOf(id), address: this.addressOf(id) ?? "", connected, ...markOf(this.configuration, id) };
     });
   }
 

@@ -10,7 +10,7 @@
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { Tell } from "../monitoring/events.ts";
 import type { NodeStatus } from "../node/status.ts";
-import { namesOf } from "./next_membership.ts";
+import { hasNonVoter, namesOf } from "./next_membership.ts";
 
 /** How long a node must be healthy before the first, second and third transfer, in milliseconds. */
 const delaysMs = [5_000, 60_000, 600_000];
@@ -87,6 +87,9 @@ export class LeaderPreference {
     const members = namesOf(configuration);
     for (const name of this.#names.filter((name) => !members.includes(name))) {
       this.#emit?.("preferredNotMember", `the preferred leader "${name}" is none of the members ${members.join(", ")}`);
+    }
+    for (const name of this.#names.filter((name) => hasNonVoter(configuration, name))) {
+      this.#emit?.("preferredNotMember", `the preferred leader "${name}" is a non-voter, and cannot lead`);
     }
   }
 }

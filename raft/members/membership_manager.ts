@@ -4,14 +4,16 @@
  *
  * @module
  */
-import { isJoint, membersOf } from "../core/configuration.ts";
+import { isJoint, isNonVoter, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
+import { nonVotersSince } from "../core/version.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { LeaderPreference } from "./leader_preference.ts";
 import {
   type CatchUpRound,
   changedMembership,
   delayedText,
+  hasNonVoter,
   type LeaderView,
   nextMembership,
   nextRound,
@@ -147,7 +149,7 @@ export class MembershipManager {
       return leader === node.id ? busy("leadership could not be transferred") : this.#notLeader(leader);
     }
     let found: NodeId = "";
-    if (change.action === "add" || change.action === "move") {
+    if (change.action === "add" || change.action === "addNonVoter" || change.action === "move") {
       // Validate only against a committed configuration. Otherwise the change could be refused with "already a member"
       // because of an entry that is later lost.
       if (!isSettled(status)) return anotherChange;
@@ -156,6 +158,12 @@ export class MembershipManager {
       const answer = await this.#probe(change);
       if (typeof answer !== "string") return answer;
       found = answer;
+    }
+    // This comes last, because a request that is refused for another reason must not raise the version.
+    if (change.action === "addNonVoter" && node.status().configuration.version < nonVotersSince) {
+      const delayMs = this.#cluster.options.featureDelayMs?.(nonVotersSince) ?? 0;
+      const reply = await this.finishUpgrade(nonVotersSince, delayMs);
+      return reply.kind === "done" ? busy(`the cluster is switching to version ${nonVotersSince}`) : reply;
     }
     return await this.#propose(change, found, requester);
   }
@@ -199,9 +207,9 @@ export class MembershipManager {
     return failure;
   }
 
-  /** Raises the cluster version at an operator's request, without a delay. "done" means that the change has started. */
-  async finishUpgrade(version: number): Promise<MemberReply> {
-    const failure = await this.raiseVersion(version);
+  /** Raises the cluster version at an operator's request. "done" means that the change has started. */
+  async finishUpgrade(version: number, understoodForMs = 0): Promise<MemberReply> {
+    const failure = await this.raiseVersion(version, understoodForMs);
     if (failure === null) return { kind: "done" };
     if (failure === "notLeader") return this.#notLeader(this.#node.status().leader);
     return failure === "notUnderstood" ? refused(this.#versionProblem) : anotherChange;
@@ -296,7 +304,7 @@ export class MembershipManager {
    * Dials `address` and returns the member id of the node there. If that node cannot become a member, returns a
    * refusal.
    */
-  async #probe({ name, address }: MemberChange): Promise<NodeId | MemberReply> {
+  async #probe({ action, name, address }: MemberChange): Promise<NodeId | MemberReply> {
     const cluster = this.#cluster;
     const asked = await cluster.dial(address);
     if (!(asked instanceof NodeClient)) {
@@ -309,6 +317,12 @@ export class MembershipManager {
     if (version < configuration.version) {
       return refused(
         `${nameOf(nodeId)} runs version ${version}, and the cluster uses version ${configuration.version}: ` +
+          "start the node with a newer Balsa",
+      );
+    }
+    if (action === "addNonVoter" && version < nonVotersSince) {
+      return refused(
+        `${nameOf(nodeId)} runs version ${version}, and a non-voter needs version ${nonVotersSince}: ` +
           "start the node with a newer Balsa",
       );
     }
@@ -326,6 +340,9 @@ export class MembershipManager {
     const { electionTimeoutMs, clock } = this.#cluster.options;
     const node = this.#node;
     if (name === nameOf(node.id)) return { kind: "done" };
+    if (hasNonVoter(status.configuration, name)) {
+      return refused(`${name} is a non-voter; to give it a vote: balsa member promote ${name}`);
+    }
     const { voters } = status.configuration;
     const candidates = voters.filter((id) => id !== node.id && (name === "" ? this.#isHeard(id) : nameOf(id) === name));
     const hasChoice = candidates.length > 1;
@@ -397,10 +414,13 @@ export class MembershipManager {
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),
       confirmedAddress: (id) => {
         // Only other nodes can verify that the leader's own address works. So the leader updates its own address only
-        // if it is the only member.
+        // if it is the only member, apart from non-voters that do not answer.
         if (id === cluster.id) {
           const logged = configuration.addresses.get(id) ?? "";
-          return members.length === 1 && hasLeft(logged, cluster.options.addressSources()) ? cluster.address : null;
+          const isAlone = members.every((other) =>
+            other === id || (isNonVoter(configuration, other) && !this.#isHeard(other))
+          );
+          return isAlone && hasLeft(logged, cluster.options.addressSources()) ? cluster.address : null;
         }
         const announced = transport.connected(id)?.hello.address ?? "";
         return announced !== "" && transport.reachedAt(id) === announced ? announced : null;

@@ -3,7 +3,7 @@
  * members' state. Each change uses joint consensus (thesis section 4.3).
  *
  * Automatic changes:
- * - A learner that has caught up becomes a voter, and replaces any voter with the same name.
+ * - A learner that has caught up becomes a voter, unless it is a non-voter. It replaces any voter with the same name.
  * - A node with an empty data directory may answer at a member's address. Once the member has been silent for an
  *   election timeout, the new node is added as a learner to replace the member. If the member returns before the
  *   learner becomes a voter, the learner is removed.
@@ -11,11 +11,30 @@
  *
  * A change starts only if the reachable members can commit it. An uncommitted change would block all later changes.
  *
+ * A *non-voter* is a learner that the configuration marks, so that it is not promoted. Its invariants:
+ *
+ * 1. Non-voters are learners, and exist only from cluster version 10 on. No quorum counts a learner: not that of a
+ *    commit, an election, a read, a lease, or a comparison of clocks or digests. Nor does the repair of a log count a
+ *    non-voter (`open_storage.ts`).
+ * 2. Only "addNonVoter" marks a name, and only "promote" or "remove" clears the mark. After "promote", the member is an
+ *    ordinary learner. No voter is demoted, and a non-voter shares its name with no voter and no other kind of learner.
+ * 3. The mark belongs to the name, so a member's replacement inherits it (`jointConfiguration`). Addresses, snapshots,
+ *    restarts and `--peers` do not affect it.
+ * 4. "addNonVoter" is an action of its own, which an older leader cannot decode and so cannot take for "add". It raises
+ *    the cluster version first, like any call that needs the new version.
+ * 5. Nothing waits for a non-voter, except a later rise of the cluster version. It never leads, and it pins no more of
+ *    the log than any follower (`node/catch_ups.ts`).
+ * 6. In all other respects it is a follower: it stores the log, serves reads, and is ready once it has caught up.
+ * 7. No mark enters a recovered or restored cluster (`admin/disk.ts`, `admin/backup.ts`).
+ * 8. Older clients see a non-voter as a learner (`protocol.ts`).
+ *
+ * `nonVoterProblem` checks the structure (1 and 2) of every configuration that a leader proposes.
+ *
  * @module
  */
-import { hasQuorum, jointConfiguration, type Membership, membersOf } from "../core/configuration.ts";
+import { hasQuorum, isNonVoter, jointConfiguration, type Membership, membersOf } from "../core/configuration.ts";
 import { type Configuration, type LogIndex, nameOf, type NodeId } from "../core/types.ts";
-import type { MemberChange } from "./protocol.ts";
+import type { MemberAction, MemberChange } from "./protocol.ts";
 
 /** The leader's view of the cluster. */
 export interface LeaderView {
@@ -121,8 +140,9 @@ function* replaced({ self, configuration, isHeard, newcomerInPlaceOf }: LeaderVi
     const newcomer = newcomerInPlaceOf(id);
     const isInPlace = newcomer !== null && newcomer !== id && nameOf(newcomer) === nameOf(id);
     if (!isInPlace || id === self || isHeard(id) || (voters.includes(id) && hasReplacement(id))) continue;
+    const role = isNonVoter(configuration, id) ? "non-voter" : "learner";
     yield {
-      reason: `${newcomer} is replacing ${id} at ${address}: it becomes a learner`,
+      reason: `${newcomer} is replacing ${id} at ${address}: it becomes a ${role}`,
       membership: membershipOf(
         configuration,
         voters,
@@ -137,6 +157,7 @@ function* replaced({ self, configuration, isHeard, newcomerInPlaceOf }: LeaderVi
 function* promoted({ configuration, isHeard, hasCaughtUp }: LeaderView): Generator<NextMembership> {
   const { voters, learners } = configuration;
   for (const learner of learners) {
+    if (isNonVoter(configuration, learner)) continue;
     if (!isHeard(learner) || !hasCaughtUp(learner)) continue;
     const former = voters.filter((id) => nameOf(id) === nameOf(learner));
     const place = former.length === 0 ? "" : ` in place of ${former.join(" and ")}`;
@@ -179,16 +200,35 @@ export function validateChange(
 ): RefusedChange | null {
   const { addresses } = configuration;
   const own = membersOf(configuration).find((id) => nameOf(id) === name);
-  if (action !== "add" && own === undefined) {
+  const isAdding = action === "add" || action === "addNonVoter";
+  if (!isAdding && own === undefined) {
     return { refused: `the cluster has no member ${name}; its members are ${namesOf(configuration).join(", ")}` };
   }
   if (action === "remove") return null;
+  if (action === "promote") {
+    if (hasNonVoter(configuration, name)) return null;
+    const votes = configuration.voters.some((id) => nameOf(id) === name);
+    return { refused: `${name} is ${votes ? "already a voter" : "a learner, which votes once it has caught up"}` };
+  }
   const holder = membersOf(configuration).find((id) => addresses.get(id) === address && nameOf(id) !== name);
   if (holder !== undefined) return { refused: `${address} is the address of member ${nameOf(holder)}` };
-  if (action !== "add" || own === undefined) return null;
+  if (!isAdding || own === undefined) return null;
   const where = addresses.get(own);
   const advice = where === address ? "" : `; to move it: balsa member move ${name} ${address}`;
-  return { refused: `${name} is already a member, at ${where}${advice}` };
+  return { refused: `${name} is already a member, at ${where}${advice}${roleAdvice(configuration, action, name)}` };
+}
+
+/** Returns what to do if the member `name` was added again with the other role; otherwise "". */
+function roleAdvice(configuration: Configuration, action: MemberAction, name: string): string {
+  if (hasNonVoter(configuration, name)) {
+    return action === "add" ? `; to give this non-voter a vote: balsa member promote ${name}` : "";
+  }
+  return action === "addNonVoter" ? "; to make it a non-voter, remove it first" : "";
+}
+
+/** Whether the member `name` is a non-voter. */
+export function hasNonVoter({ nonVoters = [] }: Configuration, name: string): boolean {
+  return nonVoters.some((id) => nameOf(id) === name);
 }
 
 /** Returns the members after an operator's change. `found` is the member id of the node at the change's address. */
@@ -198,7 +238,7 @@ export function changedMembership(
   found: NodeId,
 ): NextMembership | RefusedChange {
   const { configuration } = view;
-  const { voters, learners, addresses } = configuration;
+  const { voters, learners, nonVoters = [], addresses } = configuration;
   const invalid = validateChange(configuration, { action, name, address });
   if (invalid !== null) return invalid;
   const own = membersOf(configuration).filter((id) => nameOf(id) === name);
@@ -211,6 +251,12 @@ export function changedMembership(
     const [stay, rest] = [voters, learners].map((ids) => ids.filter((id) => !own.includes(id)));
     if (stay === undefined || stay.length === 0) return { refused: `${name} is the last voter` };
     next = { reason: `${name} is removed`, membership: membershipOf(configuration, stay, rest ?? []) };
+  } else if (action === "promote") {
+    const others = nonVoters.filter((id) => !own.includes(id));
+    next = {
+      reason: `${name} becomes a voter once it has caught up`,
+      membership: { ...membershipOf(configuration, voters, learners), nonVoters: others },
+    };
   } else if (own.includes(found)) {
     if (addresses.get(found) === address) return { refused: `${name} is already at ${address}` };
     next = {
@@ -219,9 +265,11 @@ export function changedMembership(
     };
   } else {
     const others = learners.filter((id) => !own.includes(id));
+    const membership = membershipOf(configuration, voters, [...others, found], new Map([[found, address]]), outdated);
+    const isMarked = action === "addNonVoter" || hasNonVoter(configuration, name);
     next = {
-      reason: `${name} at ${address} becomes a learner`,
-      membership: membershipOf(configuration, voters, [...others, found], new Map([[found, address]]), outdated),
+      reason: `${name} at ${address} becomes a ${isMarked ? "non-voter" : "learner"}`,
+      membership: action === "addNonVoter" ? { ...membership, nonVoters: [...nonVoters, found] } : membership,
     };
   }
   if (canCommit(view, next.membership)) return next;
@@ -251,9 +299,10 @@ export function withVersion(
       membership: { ...configuration, version },
     };
   }
+  const describe = (id: NodeId): string => `${isNonVoter(configuration, id) ? "the non-voter " : ""}${nameOf(id)}`;
   const problems = [
-    ...older.map((id) => `${nameOf(id)} runs version ${versionOf(id)}: start it with a newer Balsa`),
-    ...silent.map((id) => `${nameOf(id)} does not answer: start it, or remove it`),
+    ...older.map((id) => `${describe(id)} runs version ${versionOf(id)}: start it with a newer Balsa`),
+    ...silent.map((id) => `${describe(id)} does not answer: start it, or remove it`),
   ];
   return {
     refused: `this operation requires all members to support version ${version}; ${problems.join("; ")}`,

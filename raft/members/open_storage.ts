@@ -175,6 +175,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
   const { meta } = damaged;
   const hello = { nodeId: meta.memberId, clusterId: meta.clusterId };
   const quorumAfterMs = quorumAfterTimeouts * options.electionTimeoutMs;
+  const counted = withoutNonVoters(others, damaged.configuration);
   const sources = new Set<string>();
   const answered = new Set<string>();
   const startedMs = clock.monotonicMs();
@@ -187,7 +188,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
     // If `quorumAfterMs` would expire during the next pause, settle for a quorum now. Waiting for another round would
     // cost at least the pause, and a whole second if a member is down.
     const isLate = waitedMs + roundPauseMs >= quorumAfterMs;
-    if (known.isTailUncertain && isEnough(round, names.length, isLate)) {
+    if (known.isTailUncertain && isEnough(round, counted, isLate)) {
       known = settleUncertainTail(known, round.reports);
       if (missingEntries(known).length > 0) continue;
     }
@@ -241,9 +242,20 @@ function otherMembers(
   return others;
 }
 
-/** Returns whether there are enough replies to decide where a log with an uncertain tail ends. */
-function isEnough({ answered }: RepairRound, others: number, isLate: boolean): boolean {
-  return answered.length === others || (isLate && isQuorum(answered.length, others));
+/** Returns the keys of `others`, except those of non-voters: a committed entry need not have reached any of them. */
+function withoutNonVoters(
+  others: Readonly<Record<string, string>>,
+  { nonVoters = [], addresses }: Configuration,
+): string[] {
+  return Object.keys(others).filter((key) =>
+    !nonVoters.some((id) => nameOf(id) === key || addresses.get(id) === others[key])
+  );
+}
+
+/** Returns whether enough of the `counted` members have replied to decide where a log with an uncertain tail ends. */
+function isEnough({ answered }: RepairRound, counted: readonly string[], isLate: boolean): boolean {
+  const replies = answered.filter((name) => counted.includes(name)).length;
+  return replies === counted.length || (isLate && isQuorum(replies, counted.length));
 }
 
 function describeLoss(damaged: DamagedLog): string {

@@ -17,11 +17,12 @@ export const nodeMetrics = {
   ready: ["gauge", "balsa_ready", "1 if /readyz answers 200, else 0."],
   hasLeader: ["gauge", "balsa_has_leader", "1 if the node knows a leader, else 0."],
   isLeader: ["gauge", "balsa_is_leader", "1 if the node is the leader, else 0."],
+  isNonVoter: ["gauge", "balsa_is_non_voter", "1 if the node is a non-voter, else 0."],
   leaderChanges: ["counter", "balsa_leader_changes_total", "Number of times the node has learned of a new leader."],
   term: ["gauge", "balsa_term", "The current term."],
   clusterVersion: ["gauge", "balsa_cluster_version", "The cluster version in use."],
   supportedVersion: ["gauge", "balsa_supported_version", "The highest cluster version that the node supports."],
-  members: ["gauge", "balsa_members", "Members of the cluster, by kind: voter or learner."],
+  members: ["gauge", "balsa_members", "Members of the cluster, by kind: voter, learner or non_voter."],
   memberConnected: [
     "gauge",
     "balsa_member_connected",

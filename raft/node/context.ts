@@ -10,6 +10,7 @@ import type { LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { StorageStatus } from "../storage/storage.ts";
 import type { RaftNodeOptions } from "./options.ts";
+import type { SnapshotPolicy } from "./snapshot_threshold.ts";
 import type { Timing } from "./timing.ts";
 
 /** The context shared by the components of a {@link RaftNode}. */
@@ -32,9 +33,7 @@ export interface NodeContext
 }
 
 /** The context shared by the components of a replicated state machine. */
-export interface MachineContext {
-  /** See {@link MachineOptions.maxRaftState}. */
-  readonly maxRaftStateBytes: number;
+export interface MachineContext extends SnapshotPolicy {
   /** The clock. */
   readonly clock: Clock;
   /** Returns the node whose entries are applied. */

@@ -128,14 +128,3 @@ export function isCutOff(
 ): boolean {
   return votedFor === id && leader === null && role !== "candidate";
 }
-
-/** Returns the voters that the leader has heard from within the last `silentTicks` ticks, longest log first. */
-export function successorsIn(
-  { progress, configuration: { voters } }: Pick<RaftStatus, "progress" | "configuration">,
-  silentTicks: number,
-): NodeId[] {
-  const eligible = progress.filter((peer) =>
-    voters.includes(peer.id) && peer.matchIndex > 0 && peer.silentTicks < silentTicks
-  );
-  return eligible.toSorted((left, right) => right.matchIndex - left.matchIndex).map(({ id }) => id);
-}

@@ -7,6 +7,7 @@ import { defineThresholds } from "../hooks/thresholds.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { MachineContext } from "./context.ts";
 import type { LogQuota } from "./options.ts";
+import { type SnapshotPolicy, thresholdBytes } from "./snapshot_threshold.ts";
 
 const thresholds = defineThresholds("snapshot", {
   /** A cap on {@link LogPace.maxPinnedBytes}. */
@@ -49,8 +50,8 @@ interface SnapshotPace {
  *
  * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. For a large state,
  * the log may grow to the size of the state. A larger state is thus snapshotted less often, which amortizes the cost
- * (thesis section 5.1.2). Let L be `maxRaftState`, and S the size of the newest snapshot. The sizes of the log and of
- * the data directory are then bounded as follows:
+ * (thesis section 5.1.2). Let L be `maxRaftStateBytes`, S the size of the newest snapshot, and T the snapshot
+ * threshold, which is at most max(L, S / 4). The sizes of the log and of the data directory are bounded as follows:
  *
  *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
  *
@@ -58,7 +59,7 @@ interface SnapshotPace {
  *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
  *     directory: 3 S + urgent + bound + two log segments (the log reaches back to the older of the two snapshots)
  *
- * While followers catch up, a leader's directory also holds their snapshots, and up to S + 2 L of older commands
+ * While followers catch up, a leader's directory also holds their snapshots, and up to S + 2 T of older commands
  * (`catch_ups.ts`).
  *
  * Once the log exceeds `urgent`, snapshots are taken without a pause between them, and a leader limits the rate at
@@ -76,9 +77,10 @@ interface SnapshotPace {
  * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
  * in transit. It later receives either those entries again or a snapshot.
  *
- * Throttling cannot deadlock, because a log beyond `urgent` shrinks without further commands. Each of its entries is
- * either applied already, or will be applied once a quorum has stored it. The size of the applied entries then exceeds
- * L / 2, which makes a snapshot due (see `snapshots.ts`).
+ * `urgent` is at least 2 T, so no command waits for a snapshot that the log is still too short for. Throttling cannot
+ * deadlock, because a log beyond `urgent` shrinks without further commands. Each of its entries is either applied
+ * already, or will be applied once a quorum has stored it. The size of the applied entries then exceeds T / 2, which
+ * makes a snapshot due (see `snapshots.ts`).
  */
 export class LogPace implements LogQuota {
   readonly #machine: MachineContext;
@@ -126,8 +128,7 @@ export class LogPace implements LogQuota {
 
   /** See {@link LogQuota.maxPinnedBytes}. */
   get maxPinnedBytes(): number {
-    const { maxRaftStateBytes, node } = this.#machine;
-    return pinBoundBytes(maxRaftStateBytes, node().storageSizes().snapshotBytes);
+    return pinBoundBytes(this.#machine, this.#machine.node().storageSizes().snapshotBytes);
   }
 
   /** See {@link LogQuota.isExceeded}. */
@@ -140,18 +141,18 @@ export class LogPace implements LogQuota {
 }
 
 /** Returns the quota of a node whose program takes the snapshots. It limits only what followers may pin. */
-export function unpacedLog(storage: Storage, maxRaftStateBytes: number): LogQuota {
+export function unpacedLog(storage: Storage, policy: SnapshotPolicy): LogQuota {
   return {
     bytes: () => Infinity,
     fill: () => {},
     isExceeded: false,
     get maxPinnedBytes(): number {
-      return pinBoundBytes(maxRaftStateBytes, storage.status().snapshotBytes);
+      return pinBoundBytes(policy, storage.status().snapshotBytes);
     },
   };
 }
 
 /** Returns how many bytes of commands followers may pin; `catch_ups.ts` explains the amount. */
-function pinBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
-  return Math.min(snapshotBytes + 2 * maxRaftStateBytes, thresholds.pinnedBytes);
+function pinBoundBytes(policy: SnapshotPolicy, snapshotBytes: number): number {
+  return Math.min(snapshotBytes + 2 * thresholdBytes(policy, snapshotBytes), thresholds.pinnedBytes);
 }

@@ -7,6 +7,7 @@ import type { LogIndex, SnapshotMeta } from "../core/types.ts";
 import { Backoff, sleep, type Timer } from "../ports/clock.ts";
 import type { MachineContext } from "./context.ts";
 import { urgentLogBytes } from "./log_pace.ts";
+import { thresholdBytes } from "./snapshot_threshold.ts";
 import type { SnapshotSource } from "./state_machine.ts";
 
 /** A snapshot to be streamed. */
@@ -30,8 +31,12 @@ interface SnapshottedState {
   readonly snapshotDue: LogIndex;
   /** Index of the last entry that shrank the state substantially, or 0 if there is no such entry. */
   readonly shrunkAt: LogIndex;
+  /** The current size of the state, or Infinity if it is unknown. */
+  readonly stateBytes: number;
 }
 
+/** The heap that a log entry takes besides its command, rounded up. A small put takes only 50 bytes on disk. */
+const entryHeapBytes = 256;
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
 /**
@@ -49,10 +54,14 @@ const sliceMs = 5;
 /**
  * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
  *
- * A snapshot is due when the log on disk exceeds the limit `maxRaftStateBytes`. Two rules prevent back-to-back
- * snapshots when the state is large or the limit is tiny. First, a snapshot is taken only if the applied entries that
- * it replaces amount to at least half the limit. Second, each snapshot is followed by a pause of twice its duration. A
- * snapshot that becomes due during the pause is taken when the pause ends.
+ * A snapshot is due when the log on disk exceeds the threshold (`snapshot_threshold.ts`). Two rules prevent
+ * back-to-back snapshots when the state is large or the threshold is tiny. First, a snapshot is taken only if the
+ * applied entries that it replaces amount to at least half the threshold. Second, each snapshot is followed by a pause
+ * of twice its duration. A snapshot that becomes due during the pause is taken when the pause ends.
+ *
+ * A proportional threshold follows the newest snapshot, or the state if that has since become smaller. The log is also
+ * in memory, where small entries take several times their size on disk. So once it exceeds `maxRaftStateBytes`, a
+ * snapshot is also due when the entries' overhead on the heap reaches the threshold.
  *
  * The pause is skipped once the log has reached half the *log bound*, the maximum log size that `log_pace.ts` allows.
  * Skipping the pause cannot cause excessive writes. The log bound is at least the size of the state, so the log is by
@@ -146,8 +155,18 @@ export class Snapshotter {
   }
 
   #isLogLong(): boolean {
-    const { maxRaftStateBytes: limit, node } = this.#machine;
-    return node().storageSizes().logBytes > limit && node().logBytesThrough(node().appliedIndex) * 2 >= limit;
+    const { maxRaftStateBytes, node } = this.#machine;
+    if (!this.#logExceeds(maxRaftStateBytes)) return false;
+    const stateBytes = Math.min(node().storageSizes().snapshotBytes, this.#state.stateBytes);
+    const limit = thresholdBytes(this.#machine, stateBytes);
+    const heapBytes = (node().appliedIndex - this.#savedIndex) * entryHeapBytes;
+    return this.#logExceeds(limit) || heapBytes > limit;
+  }
+
+  /** Whether the log exceeds `bytes`, and a snapshot would free at least half as many. */
+  #logExceeds(bytes: number): boolean {
+    const node = this.#machine.node();
+    return node.storageSizes().logBytes > bytes && node.logBytesThrough(node.appliedIndex) * 2 >= bytes;
   }
 
   #start(): void {

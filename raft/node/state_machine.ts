@@ -144,6 +144,13 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   readonly shrunkAt?: LogIndex;
   /**
+   * Approximate size of the state in bytes. A state that has shrunk then need not wait for a log in proportion to its
+   * last snapshot. It is read after each batch of entries, so it must be cheap.
+   *
+   * @internal
+   */
+  readonly stateBytes?: number | undefined;
+  /**
    * Requests an extra comparison of the replicas' digests. While applying an entry, set this property to the entry's
    * index. The replicas then compare their digests right after that entry. The initial value is 0.
    */

@@ -85,6 +85,11 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#options.machine.shrunkAt ?? 0;
   }
 
+  /** See {@link StateMachine.stateBytes}. */
+  get stateBytes(): number {
+    return this.#options.machine.stateBytes ?? Infinity;
+  }
+
   /** Index of the entry that is being applied, or else of the last one applied. */
   get currentIndex(): LogIndex {
     return this.#appliedIndex;

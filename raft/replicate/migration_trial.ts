@@ -47,7 +47,8 @@ export async function tryMigration<State extends object>(
   while (!signal.aborted && node.state === "running" && requiredVersion(machine.system) < program.version) {
     const action = await nextAction().catch(() => "wait");
     if (action === "skip") {
-      machine.trial = machine.trialProblem = null;
+      machine.trial = null;
+      machine.trialProblem = null;
       return;
     }
     const isDue = action === "try" && machine.needsMigration;

@@ -11,24 +11,16 @@
  * @module
  */
 import { currentVersion } from "../core/version.ts";
-import { ShapeError } from "../encoding/fields.ts";
 import { digestOf } from "../node/value_digest.ts";
 import { type Clock, type Random, realClock, realRandom } from "../ports/clock.ts";
 import type { CommandContext, Protocol, RepeatContext, Restoring, ServedMachine } from "../service/served_machine.ts";
-import { type Alteration, StateBrokenError, StateError } from "./state/copy.ts";
+import { type Alteration } from "./state/copy.ts";
 import { Feed } from "./feed/feed.ts";
 import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
-import {
-  encodedUndefined,
-  encodeResult,
-  messageOf,
-  needsUpgrade,
-  type ObjectCommand,
-  objectProtocol,
-  type ObjectResult,
-} from "./program/object_protocol.ts";
+import { encodedUndefined, type ObjectCommand, objectProtocol, type ObjectResult } from "./program/object_protocol.ts";
 import { newFieldFigures } from "./new_fields.ts";
-import { type CommandSources, deterministic, randomFrom, sourcesOf } from "./old_commands.ts";
+import { type CommandSources, sourcesOf } from "./legacy_member_programs.ts";
+import { refusalOfOldCommand, runOldCommand } from "./legacy_commands.ts";
 import {
   isStepBlocking,
   migratingCounter,
@@ -42,9 +34,9 @@ import { overdueMs, retryingCounter } from "./program/job_record.ts";
 import { pageOfJobs } from "./jobs/listing.ts";
 import { hasRecurring } from "./jobs/schedule.ts";
 import { SpeculativeObject } from "./speculative_object.ts";
-import { decodePlain, maxEntries, PlainState, StateReader } from "./state/state.ts";
+import { StateReader } from "./state/slices.ts";
+import { maxEntries, PlainState } from "./state/state.ts";
 import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./program/system_area.ts";
-import { replicatedMessages } from "./state/replicated_messages.ts";
 
 /** A state with its commands. */
 export class ObjectMachine<State extends object>
@@ -74,7 +66,7 @@ export class ObjectMachine<State extends object>
   #system = new SystemArea();
   #isInitialized = false;
 
-  /** Throws a {@link StateError} if `initial` contains a value that the state cannot store, or an option is invalid. */
+  /** Throws a `StateError` if `initial` contains a value that the state cannot store, or an option is invalid. */
   constructor(
     initial: State,
     commands: Readonly<Record<string, ReplicatedCommand<State>>>,
@@ -126,42 +118,18 @@ export class ObjectMachine<State extends object>
   }
 
   /**
-   * Executes a command from a log entry that predates cluster version 4. It must behave exactly as in release 88bbc65,
-   * because the meaning of a log entry must never change.
+   * Executes a command from a log entry that predates cluster version 4; see `legacy_commands.ts`.
    */
-  apply(command: ObjectCommand, { sequence, clusterTimeMs }: CommandContext): ObjectResult {
+  apply(command: ObjectCommand, context: CommandContext): ObjectResult {
     if (command.kind === "initialize") {
       if (!this.#isInitialized) this.state.decode(command.state);
       this.#isInitialized = true;
       this.waiting.publish(0, null);
       return { kind: "done", value: encodedUndefined };
     }
-    if (!this.#isInitialized) return { kind: "threw", message: replicatedMessages.notInitialized };
-    if (command.kind !== "call") return needsUpgrade;
-    const run = this.program.command(command.name);
-    if (run === undefined) {
-      throw new ShapeError(
-        `${
-          this.program.lacks("this version of the program", command.name)
-        }. If another version has it, start this node with ` +
-          "that one",
-      );
-    }
-    const context = { clusterTimeMs, random: randomFrom(sequence, 0), after: noSchedule, cancel: noSchedule };
-    try {
-      const value = this.state.run((state) => {
-        const argument = decodePlain(command.argument);
-        const returned = deterministic(() => run(state, argument, context));
-        // `PlainState.run` throws if the result is a promise, and suppresses any later rejection of that promise.
-        if (returned instanceof Promise) return returned as never;
-        return encodeResult(returned);
-      });
-      this.waiting.publish(0, null);
-      return { kind: "done", value };
-    } catch (error) {
-      if (error instanceof StateBrokenError) throw error;
-      return { kind: error instanceof StateError ? "wrong" : "threw", message: messageOf(error) };
-    }
+    const result = runOldCommand(this, command, context);
+    if (result.kind === "done") this.waiting.publish(0, null);
+    return result;
   }
 
   /** See {@link ServedMachine.running}. */
@@ -201,10 +169,7 @@ export class ObjectMachine<State extends object>
 
   /** Rejects an unknown command before it enters the log. A replica would stop if it had to apply such a command. */
   refusalOf(command: ObjectCommand): ObjectResult | null {
-    if (command.kind === "initialize") return null;
-    if (command.kind !== "call" || command.key !== undefined) return needsUpgrade;
-    if (this.program.command(command.name) !== undefined) return null;
-    return { kind: "wrong", message: this.program.lacks("the program of the leader", command.name) };
+    return refusalOfOldCommand(this.program, command);
   }
 
   /** Returns the command that sets the initial state, or null if it is already set. */
@@ -246,7 +211,8 @@ export class ObjectMachine<State extends object>
   repeat(changes: Uint8Array, { id }: RepeatContext): boolean {
     if (!hasSystemWrites(changes)) return this.#repeatOnState(changes, id);
     const parts = splitChanges(changes);
-    if (parts === null || (parts.ofState.length > 0 && !this.#repeatOnState(parts.ofState, id))) return false;
+    if (parts === null) return false;
+    if (parts.ofState.length > 0 && !this.#repeatOnState(parts.ofState, id)) return false;
     const { trialBatch } = this.program;
     const awaitsTriedStep = trialBatch !== null && requiredVersion(this.#system) < trialBatch.version;
     for (const [key, value] of parts.writes) this.#system.write(key, value);
@@ -296,7 +262,10 @@ export class ObjectMachine<State extends object>
   /** See {@link ServedMachine}. */
   restoring(): Restoring {
     let reader: StateReader | null = null;
-    const system = new SystemAreaReader((bytes) => (reader ??= new StateReader()).push(bytes));
+    const system = new SystemAreaReader((bytes) => {
+      reader ??= new StateReader();
+      reader.push(bytes);
+    });
     return {
       push: (bytes) => system.push(bytes),
       end: (_sequence, id = 0) => {
@@ -308,13 +277,4 @@ export class ObjectMachine<State extends object>
       },
     };
   }
-}
-
-/**
- * Serves as `context.after` and `context.cancel` for commands of old log entries. The release that wrote those entries
- * had neither function, so a call of either one threw, and the command's result had the kind "threw". This function
- * throws a plain Error to give that result. A StateError would give the kind "wrong".
- */
-function noSchedule(): never {
-  throw new Error(needsUpgrade.message);
 }

@@ -38,7 +38,8 @@ export class Readiness<State extends object> {
   async initialize(options?: ServiceCallOptions): Promise<void> {
     const { isInitialized, program } = this.#machine;
     if (isInitialized) return;
-    const state = this.#initial ??= program.initial.encode();
+    this.#initial ??= program.initial.encode();
+    const state = this.#initial;
     const problem = initialProblem(state);
     if (problem !== null) throw new StateError(problem);
     // A program with a `version` does not send its initial state; the leader takes one from its own program. If we sent

@@ -45,7 +45,7 @@ import { type Jobs, jobsOf } from "./jobs/listing.ts";
 import { tryMigration } from "./migration_trial.ts";
 import { constantFields } from "./new_fields.ts";
 import { ObjectMachine } from "./object_machine.ts";
-import { MemberPrograms } from "./old_commands.ts";
+import { MemberPrograms } from "./legacy_member_programs.ts";
 import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program/program.ts";
 import { Readiness } from "./readiness.ts";
 import { type ObjectService, Scheduler } from "./scheduler.ts";

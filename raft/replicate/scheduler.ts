@@ -133,7 +133,8 @@ export class Scheduler<State extends object> implements Disposable {
       this.#hasNews = true;
       if (!this.#hasOutcome) await this.#sleep(0);
       if (signal.aborted) return;
-      this.#hasNews = this.#hasOutcome = false;
+      this.#hasNews = false;
+      this.#hasOutcome = false;
     }
   }
 

@@ -60,6 +60,9 @@ const thresholds = defineThresholds("idempotency", {
  */
 const overrunPauseMs = 60_000;
 
+/** The warning about a nearly full state is repeated only after the state has shrunk below this share of its threshold. */
+const rewarnShare = 0.9;
+
 const done: ObjectResult = { kind: "done", value: encodedUndefined };
 
 /**
@@ -147,7 +150,7 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
    */
   prepare({ clusterTimeMs, clusterVersion, refusal }: EntryContext, changes: CborWriter): string | null {
     if (clusterVersion === this.#clusterVersion && this.#prepared !== undefined) return this.#prepared;
-    this.#clusterVersion = this.#recorder.clusterVersion = this.#schedule.clusterVersion = clusterVersion;
+    this.#setClusterVersion(clusterVersion);
     this.#refusal = refusal;
     this.#prepared = undefined;
     const [program, system] = [this.#program, this.system];
@@ -156,7 +159,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     if (requiredVersion(system) < program.version && program.majority !== "present") return program.lacksMajority;
     program.failure = this.#isInitialized ? this.#upgrade(clusterTimeMs, changes) : this.#bootstrap(changes);
     if (program.failure !== null || !this.#hasSystemArea || !this.#isInitialized) {
-      return this.#prepared = program.failure;
+      this.#prepared = program.failure;
+      return program.failure;
     }
     // Otherwise the next call runs the next batch, in an entry of its own.
     if (requiredVersion(system) === program.version) {
@@ -169,9 +173,15 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     return null;
   }
 
+  #setClusterVersion(version: number): void {
+    this.#clusterVersion = version;
+    this.#recorder.clusterVersion = version;
+    this.#schedule.clusterVersion = version;
+  }
+
   /** Runs the next batch of the migration, and returns its error or null. Drop this copy afterwards. */
   tryMigration(nowMs: number): string | null {
-    this.#clusterVersion = this.#recorder.clusterVersion = this.#schedule.clusterVersion = currentVersion;
+    this.#setClusterVersion(currentVersion);
     const from = this.system.number(versionCounter);
     const step = this.#program.stepAfter(from);
     const result = this.#migrate(this.#program.newFields(this, currentVersion), step, nowMs);
@@ -221,7 +231,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
       system.number(migratingCounter),
       system.number(serialCounter),
     ];
-    if (step !== null && begun > 0 && (step.version !== begun || step.code === undefined)) {
+    const continuesBegunStep = step?.version === begun && step.code !== undefined;
+    if (step !== null && begun > 0 && !continuesBegunStep) {
       return { kind: "wrong", message: `the step to version ${begun} is unfinished; keep it in \`migrations\`` };
     }
     let hasMore = false;
@@ -333,7 +344,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #start({ kind, job }: { readonly kind: "claim" | "fire"; readonly job: Job }, nowMs: number): ObjectResult {
     const schedule = this.#schedule;
     // A claimed timer is in the slot of its retry.
-    const isDue = timeOf(job.slot) <= nowMs || (kind === "fire" && job.unfinished > 0);
+    const isClaimedTimer = kind === "fire" && job.unfinished > 0;
+    const isDue = isClaimedTimer || timeOf(job.slot) <= nowMs;
     if (!schedule.has(job) || !isDue) return done;
     if (job.index !== migrationIndex && !this.#program.has(job.name)) {
       schedule.postpone(job, "the leader's program lacks it", nowMs);
@@ -477,13 +489,10 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     }
   }
 
-  /**
-   * Warns when the state becomes nearly full. The warning is repeated only if the state first shrinks to below 90% of
-   * the warning threshold.
-   */
+  /** Warns when the state becomes nearly full. */
   #announceGrowth(): void {
     const { entries } = this.state;
-    if (entries < 0.9 * manyEntries) this.#isNearlyFull = false;
+    if (entries < rewarnShare * manyEntries) this.#isNearlyFull = false;
     if (entries < manyEntries || this.#isNearlyFull) return;
     this.#isNearlyFull = true;
     const largest = this.state.largestField();

@@ -115,7 +115,8 @@ interface Members {
 
 /** Returns the reply for a command or query that was not executed. */
 export function refusalOf(reason: NotDoneReason, leader: NodeId | null, members: Members): Refusal {
-  if (leader === null && (reason === "notLeader" || reason === "notCaughtUp") && members.waiting !== "") {
+  const needsLeader = reason === "notLeader" || reason === "notCaughtUp";
+  if (needsLeader && leader === null && members.waiting !== "") {
     // Pass on the reason why the node is waiting.
     return { kind: "unavailable", message: members.waiting };
   }

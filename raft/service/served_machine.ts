@@ -305,6 +305,12 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   newerDigest?(): number;
   /** See `StateMachine.digestOfResult`. */
   digestOfResult?(result: Result): number;
+  /**
+   * See `StateMachine.stateBytes`.
+   *
+   * @internal
+   */
+  readonly stateBytes?: number;
   /** Statistics about the state, for the node's status. */
   figures?(): Readonly<Record<string, number | string>>;
   /**

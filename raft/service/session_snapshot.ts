@@ -162,7 +162,8 @@ export interface SnapshotHead {
 /** Decodes the first frame. Throws a {@link ShapeError}. */
 export function headFrom(fields: readonly CborValue[]): SnapshotHead {
   const [found, version, sequence, clusterTimeMs, count, tokens, lastId = 0] = fields;
-  if (found !== magic || (version !== formatVersion && version !== tokensVersion && version !== changesFormat)) {
+  const isKnownFormat = version === formatVersion || version === tokensVersion || version === changesFormat;
+  if (found !== magic || !isKnownFormat) {
     throw new ShapeError("this is not a snapshot of a served machine, or it is from another version of Balsa");
   }
   return {

@@ -224,7 +224,8 @@ export class TokenTable {
       const [name, hash, read, write, admin, prefix] = Array.isArray(fields) ? fields : [];
       const hasStrings = typeof name === "string" && typeof hash === "string" && hash.length === hashLimits.most;
       const hasRights = typeof read === "boolean" && typeof write === "boolean" && typeof admin === "boolean";
-      if (!hasStrings || !hasRights || (typeof prefix !== "string" && prefix !== null)) {
+      const hasPrefix = typeof prefix === "string" || prefix === null;
+      if (!hasStrings || !hasRights || !hasPrefix) {
         throw new ShapeError("a token must consist of a name, a hash, rights and a prefix");
       }
       table.#tokens.set(name, { name, hash, read, write, admin, prefix });

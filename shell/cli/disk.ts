@@ -10,6 +10,7 @@ import {
   adoptDataDirectory,
   chooseDirectory,
   type DecidedDirectory,
+  decidesAlone,
   type DirectoryReport,
   findForeignCommands,
   inspectDataDirectory,
@@ -131,7 +132,11 @@ function renderReport(report: DirectoryReport, colors: Palette): string {
   }
   if (state !== null) {
     const { hardState, last, configuration } = state;
-    const learners = configuration.learners.length === 0 ? "" : `, learners ${configuration.learners.join(", ")}`;
+    const { nonVoters = [] } = configuration;
+    const listed = (title: string, ids: readonly string[]): string =>
+      ids.length === 0 ? "" : `, ${title} ${ids.join(", ")}`;
+    const learners = listed("learners", configuration.learners.filter((id) => !nonVoters.includes(id))) +
+      listed("non-voters", nonVoters);
     parts.push(
       `term ${hardState.currentTerm}, vote for ${
         hardState.votedFor ?? "none"
@@ -188,12 +193,13 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
     return exitUsage;
   }
   const dropped = flags.isSet("dropForeign") ? (await findForeignCommands(directory))?.indexes ?? [] : null;
-  const { name, others, lastIndex } = await recoverWithout(directory, dropped ?? []);
+  const decided = await recoverWithout(directory, dropped ?? []);
+  const { name, lastIndex, nonVoters = [] } = decided;
   if (dropped === null) await noteForeignCommands(output, directory);
   else output.result(`Dropped ${counted(dropped.length, "command")} of another kind of server.`);
   output.result(
     `${name} is now a single-node cluster. Everything up to entry ${lastIndex} of its log is kept; anything that other members ` +
-      `committed after that is lost.\n${nextSteps(name, others)}`,
+      `committed after that is lost.\n${lagWarning(name, nonVoters)}${nextSteps(decided)}`,
   );
   return exitOk;
 }
@@ -210,12 +216,14 @@ async function noteForeignCommands(output: Output, directory: string): Promise<v
 
 /** Allows a node to start on a copy of its data directory. Normally a node refuses to start on a copy. */
 async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
-  const { name, others, lastIndex } = await adoptDataDirectory(directory);
+  const decided = await adoptDataDirectory(directory);
+  const { name, others, lastIndex } = decided;
   const kept = `${directory} is now the directory of ${name}, and holds its log up to entry ${lastIndex}.`;
+  const kind = others.length === 0 ? "member" : "voter";
   output.result(
-    others.length > 0
-      ? `${kept} Start ${name} on it, and never use the original directory again.`
-      : `${kept} It lists no other member, so ${name} is now a single-node cluster.\n${nextSteps(name, others)}`,
+    decidesAlone(decided)
+      ? `${kept} It lists no other ${kind}, so ${name} is now a single-node cluster.\n${nextSteps(decided)}`
+      : `${kept} Start ${name} on it, and never use the original directory again.`,
   );
   return exitOk;
 }
@@ -228,7 +236,7 @@ async function describeRecovery(directory: string): Promise<string> {
   const name = nameOf(meta.memberId);
   if (meta.clusterId === "") throw refuse(`${name} has never been in a cluster`);
   if (state === null) throw refuse(`it is damaged; see: balsa disk verify ${directory}`);
-  const { voters, outgoing, learners } = state.configuration;
+  const { voters, outgoing, learners, nonVoters = [] } = state.configuration;
   const others = [...new Set([...voters, ...outgoing, ...learners].map(nameOf))].filter((other) => other !== name)
     .sort();
   const command = `balsa disk recover ${directory} --accept-loss`;
@@ -237,12 +245,19 @@ async function describeRecovery(directory: string): Promise<string> {
     `${
       others.length === 0 ? "Other members" : others.join(", ")
     } would no longer belong to the cluster, and anything they committed ` +
-    `after that entry would be LOST.\n` +
+    `after that entry would be LOST.\n${lagWarning(name, nonVoters.map(nameOf))}` +
     `If a majority of the members can still be started, start them instead. If not: ${command}`;
 }
 
-function nextSteps(name: string, others: DecidedDirectory["others"]): string {
+function lagWarning(name: string, nonVoters: readonly string[]): string {
+  if (!nonVoters.includes(name)) return "";
+  return `No write waited for the non-voter ${name}, so its log may lag by any amount.\n`;
+}
+
+function nextSteps({ name, others, nonVoters = [] }: DecidedDirectory): string {
+  const marked = others.filter((other) => nonVoters.includes(other));
+  const flag = marked.length === 0 ? "" : ` (with --non-voter for ${marked.join(", ")})`;
   const who = others.length === 0 ? "other nodes, if there are any," : others.join(", ");
   return `Next: start ${name} as before. Start ${who} with EMPTY directories, then add each of them with: ` +
-    "balsa member add NAME HOST:PORT";
+    `balsa member add NAME HOST:PORT${flag}`;
 }

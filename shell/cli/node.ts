@@ -46,7 +46,10 @@ export const nodeCommand: Command<Output> = {
     ["--backups <directory:string>", "Save backups of the cluster in this directory; nodes may share a directory"],
     ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
     ["--backup-keep <count:string>", "Number of backups to keep; 14 by default"],
-    ["--max-raft-state <size:string>", "Log size at which a snapshot is taken; 32MiB by default"],
+    [
+      "--max-raft-state <size:string>",
+      "Log size at which a snapshot is taken; by default a quarter of the last snapshot, but at least 32MiB",
+    ],
     ...storeOptionRows,
     checkOption,
   ],

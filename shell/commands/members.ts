@@ -65,11 +65,22 @@ export const memberCommands: readonly ShellCommand[] = [
   {
     name: "member add",
     arguments: "<name> <address>",
-    usage: "<name> <host:port>",
-    description: "Add a node that is already running, and wait until it is a voter",
-    run(context, _flags, [name = "", address = ""]) {
+    usage: "<name> <host:port> [--non-voter]",
+    description: "Add a node that is already running, and wait until it has caught up",
+    options: [["--non-voter", "The member serves reads, but counts for no majority"]],
+    run(context, flags, [name = "", address = ""]) {
       const checked = [readName(name), readAddress("the address", address)] as const;
-      return change(context, (members) => members.add(...checked));
+      const voter = !flags.isSet("nonVoter");
+      return change(context, (members) => members.add(...checked, { voter }));
+    },
+  },
+  {
+    name: "member promote",
+    arguments: "<name>",
+    description: "Give a non-voter a vote, and wait until it is a voter",
+    run(context, _flags, [name = ""]) {
+      const checked = readName(name);
+      return change(context, (members) => members.promote(checked));
     },
   },
   {
@@ -136,7 +147,8 @@ function checkReports(reports: readonly ServerReport[]): void {
 
 /**
  * Fails unless there is a leader, it has heard from every member within the last election timeout, and every member
- * stores the entries that are committed now. This also covers members that are not among the servers.
+ * stores the entries that are committed now. This also covers members that are not among the servers. A silent
+ * non-voter only gets a note, because it is safe to restart another node without it.
  */
 async function checkMembers(context: ShellContext): Promise<MemberList> {
   const named = (members: MemberList["members"]): string =>
@@ -145,10 +157,11 @@ async function checkMembers(context: ShellContext): Promise<MemberList> {
   const { commitIndex } = list;
   const deadlineMs = performance.now() + (context.timeoutMs ?? stalledMs);
   for (;;) {
-    const silent = list.members.filter(({ isHeard }) => !isHeard);
+    const needed = list.members.filter(({ isNonVoter }) => !isNonVoter);
+    const silent = needed.filter(({ isHeard }) => !isHeard);
     if (silent.length > 0) throw new CommandFailed(`The leader gets no response from ${named(silent)}`);
-    const behind = list.members.filter(({ matchIndex }) => matchIndex < commitIndex);
-    if (behind.length === 0) return list;
+    const behind = needed.filter(({ matchIndex }) => matchIndex < commitIndex);
+    if (behind.length === 0) break;
     if (performance.now() >= deadlineMs) {
       throw new CommandFailed(
         `${named(behind)} did not store entry ${commitIndex} in time; check its disk and its link`,
@@ -157,6 +170,10 @@ async function checkMembers(context: ShellContext): Promise<MemberList> {
     await sleep(realClock, pollMs, context.signal);
     list = await listMembers(context);
   }
+  for (const member of list.members.filter(({ isHeard }) => !isHeard)) {
+    context.output.note(`The leader gets no response from the non-voter ${named([member])}`);
+  }
+  return list;
 }
 
 /** Prints the current leader. */
@@ -240,10 +257,10 @@ function readName(name: string): string {
 
 function renderMembers({ members }: MemberList, hasColors: boolean): string {
   const colors = palette(hasColors);
-  const rows = members.map(({ name, address, role, isLeader, isHeard, matchIndex }) => [
+  const rows = members.map(({ name, address, role, isNonVoter, isLeader, isHeard, matchIndex }) => [
     name,
     address,
-    isLeader ? colors.good("leader") : role,
+    isLeader ? colors.good("leader") : isNonVoter ? "non-voter" : role,
     isHeard ? "yes" : colors.bad("no"),
     // A new leader does not know a member's match index until that member has answered.
     isHeard || matchIndex > 0 ? String(matchIndex) : "?",

@@ -38,9 +38,10 @@ export const upgradeCommands: readonly ShellCommand[] = [
 function nextStep({ clusterVersion, members, isManual, remainingMs }: UpgradeStatus): string {
   const uses = `The cluster uses version ${clusterVersion}`;
   const newest = Math.max(clusterVersion, ...members.map(({ version }) => version ?? 0));
-  const steps = members.flatMap(({ name, version }) =>
-    version === null ? `start or remove ${name}` : version < newest ? `upgrade ${name}` : []
-  );
+  const steps = members.flatMap(({ name, version, isNonVoter }) => {
+    const who = isNonVoter ? `the non-voter ${name}` : name;
+    return version === null ? `start or remove ${who}` : version < newest ? `upgrade ${who}` : [];
+  });
   if (newest === clusterVersion) {
     return steps.length === 0 ? `${uses}; no upgrade is pending.` : `${uses}. Next: ${steps.join(", ")}.`;
   }

@@ -227,6 +227,7 @@ function renderRole(report: ReachableServer, colors: Palette): string {
   // A failed node still reports its last role, which would be misleading, so show its lifecycle state, such as
   // "failed".
   if (report.state !== "running") return colors.bad(report.state);
+  if (report.isNonVoter) return "non-voter";
   return report.role === "leader" ? colors.good(report.role) : report.role;
 }
 

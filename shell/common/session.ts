@@ -47,7 +47,7 @@ export interface Store {
 /** The part of a `MembersClient` that commands use. The type is small so that tests can fake it. */
 export type MemberCalls = Pick<
   MembersClient,
-  "list" | "add" | "remove" | "move" | "lead" | "upgradeStatus" | "finishUpgrade"
+  "list" | "add" | "promote" | "remove" | "move" | "lead" | "upgradeStatus" | "finishUpgrade"
 >;
 
 /** Options for one call to a {@link MemberCalls} method: its timeout, abort signal and progress callbacks. */

@@ -39,10 +39,15 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   }
   // A node that is still bootstrapping reports no peers. The cluster has at least as many members as there are nodes
   // that answered.
-  const members = Math.max(up.length, ...up.map((report) => report.peers.length + 1));
+  const voting = up.filter(({ isNonVoter }) => !isNonVoter).length;
+  const sizes = up.map((report) => [report, ...report.peers].filter(({ isNonVoter }) => !isNonVoter).length);
+  const members = Math.max(voting, ...sizes);
+  const hasNonVoters = up.some((report) => [report, ...report.peers].some(({ isNonVoter }) => isNonVoter));
   const majority = Math.floor(members / 2) + 1;
-  const answering = `${up.length} of ${members} nodes ${up.length === 1 ? "answers" : "answer"}`;
-  if (up.length >= majority) {
+  const answering = `${voting} of ${members} ${hasNonVoters ? "voters" : "nodes"} ${
+    voting === 1 ? "answers" : "answer"
+  }`;
+  if (voting >= majority) {
     return { kind: "election", text: `Waiting for a leader: ${answering}, none is leader yet` };
   }
   const missing = down.length === 0 ? "" : `; not reachable: ${down.map((report) => report.address).join(", ")}`;

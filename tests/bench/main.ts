@@ -19,6 +19,7 @@ import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
+import { nonVoters } from "./sections/non_voters.ts";
 import { overload } from "./sections/overload.ts";
 import { paste } from "./sections/paste.ts";
 import { reconnects } from "./sections/reconnects.ts";
@@ -49,6 +50,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "value-sizes": valueSizes,
   "one-key": oneKey,
   "members": memberCount,
+  "non-voters": nonVoters,
   "start": start,
   "idle": idle,
   "catch-up": catchUp,

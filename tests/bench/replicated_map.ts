@@ -7,7 +7,8 @@
  */
 import process from "node:process";
 import { ReplicatedMap } from "../../raft/replicate/state/replicated_map.ts";
-import { PlainState, StateReader } from "../../raft/replicate/state/state.ts";
+import { StateReader } from "../../raft/replicate/state/slices.ts";
+import { PlainState } from "../../raft/replicate/state/state.ts";
 import { reachableBytes } from "../lab/memory/reachable_bytes.ts";
 
 interface Account {

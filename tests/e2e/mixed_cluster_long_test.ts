@@ -9,39 +9,34 @@ import { checkpointEntries } from "../../raft/node/replica_check.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { type Bundle, unpackBundle } from "../releases/bundle.ts";
 import { comparedReleases } from "../releases/releases.ts";
-import { freePorts, portReleased } from "../support/free_ports.ts";
+import { portReleased } from "../support/free_ports.ts";
+import { InProcessCluster } from "../support/in_process_cluster.ts";
 import { until } from "../support/until.ts";
 
 const timeoutMs = 30_000;
 
-class MixedCluster implements AsyncDisposable {
-  readonly directory = Deno.makeTempDirSync({ prefix: "balsa-mixed-" });
-  readonly #peers = Object.fromEntries(freePorts(3).map((port, at) => [`n${at + 1}`, `127.0.0.1:${port}`]));
-  readonly addresses = Object.values(this.#peers);
-  readonly #servers = new Map<string, current.KvServer>();
+/** Three nodes, each of which runs a release of its own. */
+class MixedCluster extends InProcessCluster {
   readonly #failures: string[] = [];
 
+  constructor() {
+    super(3, { onEvent() {} });
+  }
+
   /** Starts a node, or restarts it on its data. */
-  async start(id: string, release: Bundle, { takesSnapshots = false } = {}): Promise<void> {
-    await this.#servers.get(id)?.[Symbol.asyncDispose]();
-    const listen = this.#peers[id] ?? "";
-    await portReleased(listen);
-    const server = await release.KvServer.start({
-      id,
-      peers: this.#peers,
-      listen,
-      dataDir: `${this.directory}/${id}`,
-      maxRaftState: takesSnapshots ? 10_000 : -1,
-      onEvent() {},
-      onStopped: (reason) => void (reason instanceof Error && this.#failures.push(`${id}: ${reason.message}`)),
-    });
-    this.#servers.set(id, server);
+  async deploy(id: string, release: Bundle, { takesSnapshots = false } = {}): Promise<void> {
+    await this.stop(id);
+    await portReleased(this.peers[id] ?? "");
+    const onStopped = (reason: Error | null): void => {
+      if (reason instanceof Error) this.#failures.push(`${id}: ${reason.message}`);
+    };
+    await this.start(id, { maxRaftState: takesSnapshots ? 10_000 : -1, onStopped }, release.KvServer);
   }
 
   /** Returns the status of each node. Throws if one has stopped, as a node does when it diverges. */
   statuses(): current.KvStatus[] {
     assertEquals(this.#failures, []);
-    return [...this.#servers.values()].map((server) => server.status());
+    return [...this.servers.values()].map((server) => server.status());
   }
 
   async lead(id: string): Promise<void> {
@@ -52,11 +47,6 @@ class MixedCluster implements AsyncDisposable {
       await members.lead(id).catch((error) => assert(error instanceof current.MembersError, String(error)));
       return false;
     }, { timeoutMs });
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#servers.values()].map((server) => server[Symbol.asyncDispose]()));
-    await Deno.remove(this.directory, { recursive: true });
   }
 }
 
@@ -125,19 +115,19 @@ for (const { name, clusterVersion } of comparedReleases) {
       assertEquals(cluster.statuses().map((status) => status.clusterVersion), new Array(3).fill(clusterVersion));
     };
 
-    await Promise.all(["n1", "n2", "n3"].map((id) => cluster.start(id, earlier)));
+    await Promise.all(["n1", "n2", "n3"].map((id) => cluster.deploy(id, earlier)));
     await agreeUnder("n1");
-    await cluster.start("n3", current);
+    await cluster.deploy("n3", current);
     await agreeUnder("n1");
     await agreeUnder("n3");
-    await cluster.start("n2", current, { takesSnapshots: true });
+    await cluster.deploy("n2", current, { takesSnapshots: true });
     await agreeUnder("n2");
     assert(cluster.statuses().some(({ id, snapshotIndex }) => id === "n2" && snapshotIndex > 0));
-    await cluster.start("n2", earlier, { takesSnapshots: true });
-    await cluster.start("n3", earlier);
-    await cluster.start("n1", current);
+    await cluster.deploy("n2", earlier, { takesSnapshots: true });
+    await cluster.deploy("n3", earlier);
+    await cluster.deploy("n1", current);
     await agreeUnder("n3");
-    await cluster.start("n2", current);
+    await cluster.deploy("n2", current);
     await agreeUnder("n2");
 
     const refusals = ["notANumber", "outOfRange", "unknownLease", "wrongType"];

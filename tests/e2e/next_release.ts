@@ -11,34 +11,27 @@ import { type Edit, patched } from "../simulation/mutants/mutant.ts";
 const root = new URL("../../", import.meta.url);
 
 /**
- * The source code of a new operation that sets a key to "hello" and returns the previous value. Its operation code
+ * The source code of a new operation that sets a key to "hello" and returns its new version. Its operation code
  * needs a longer CBOR header than the codes of the existing operations.
  */
 const operation = `
-import { maxValueBytes } from "../limits.ts";
-import { type Outcome, valueResult } from "../state/store.ts";
 import { key, type OperationDefinition } from "./operation.ts";
 
 export interface Greet { readonly kind: "greet"; readonly key: string }
 
-export const greet: OperationDefinition<Greet, Outcome> = {
+export const greet: OperationDefinition<Greet> = {
   kind: "greet",
   code: 1000,
   since: ${currentVersion + 1},
   scope: "keys",
-  maxResultBytes: maxValueBytes,
   fields: (io, it) => ({ kind: "greet", key: io.text(it.key, key) }),
-  apply({ store }, it) {
-    const previous = valueResult(store.read(it.key));
-    const outcome = store.put(it.key, "hello");
-    return typeof outcome === "number" ? previous : outcome;
-  },
+  apply: ({ store }, it) => store.put(it.key, "hello"),
 };
 `;
 
 const method = `
-  greet(key: string, options: CallOptions = {}): Promise<ReadResult> {
-    return this.execute({ kind: "greet", key }, options, results.valueOf);
+  greet(key: string, options: CallOptions = {}): Promise<number> {
+    return this.execute({ kind: "greet", key }, options, results.numberOf);
   }
 `;
 

@@ -5,63 +5,26 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ClerkError, ShardClerk, ShardController, shardOf } from "../../kv/mod.ts";
-import { type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
-import { freePorts } from "../support/free_ports.ts";
+import { freeAddress } from "../support/free_ports.ts";
 import { balsa } from "../support/machines.ts";
+import { ShardedProcesses } from "../support/sharded_processes.ts";
 import { until } from "../support/until.ts";
 
 const decoder = new TextDecoder();
 
-interface StoreOptions {
-  readonly groups: readonly number[];
-  /** The number of servers per group. Defaults to 1. */
-  readonly size?: number;
-  readonly maxRaftState?: number;
-  /** The controller's port. Defaults to an unused port. */
-  readonly port?: number;
-}
-
-/** A controller and groups, with one process per server. No group has joined yet. */
-class Store implements AsyncDisposable {
-  readonly controllers: readonly string[];
-  readonly groups: Readonly<Record<number, readonly string[]>>;
-  readonly children = new Map<string, NodeChild>();
-
-  private constructor(directory: string, { groups, size = 1, maxRaftState, port }: StoreOptions) {
-    const start = (prefix: string, group?: number): string[] => {
-      const names = Array.from({ length: group === undefined ? 1 : size }, (_, at) => `${prefix}${at + 1}`);
-      const ports = group === undefined && port !== undefined ? [port] : freePorts(names.length);
-      const peers = Object.fromEntries(names.map((id, at) => [id, `127.0.0.1:${ports[at]}`]));
-      for (const id of names) {
-        const settings = { id, listen: peers[id] ?? "", peers, dataDir: `${directory}/${id}`, isInsecure: false };
-        const shards = group === undefined ? undefined : { group, controllers: this.controllers };
-        this.children.set(id, startNode({ ...settings, clusterName: "shard-controller", maxRaftState, shards }));
-      }
-      return Object.values(peers);
-    };
-    this.controllers = start("c");
-    this.groups = Object.fromEntries(groups.map((group) => [group, start(`g${group}-`, group)]));
-  }
-
-  static async start(directory: string, options: StoreOptions): Promise<Store> {
-    await Deno.mkdir(directory);
-    const store = new Store(directory, options);
-    await Promise.all([...store.children.values()].map((child) => child.listening));
+async function startStore(...args: Parameters<typeof ShardedProcesses.start>): Promise<ShardedProcesses> {
+  const store = ShardedProcesses.start(...args);
+  try {
+    await store.untilListening();
     return store;
-  }
-
-  /** Returns the addresses of these groups in the form that `join` takes. */
-  of(...groups: readonly number[]): Record<number, readonly string[]> {
-    return Object.fromEntries(groups.map((group) => [group, this.groups[group] ?? []]));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.children.values()].map((child) => child.stop()));
+  } catch (error) {
+    await store[Symbol.asyncDispose]();
+    throw error;
   }
 }
 
 /** Starts `balsa shards …`. */
-function start(store: Pick<Store, "controllers">, ...words: readonly string[]): Deno.ChildProcess {
+function start(store: Pick<ShardedProcesses, "controllers">, ...words: readonly string[]): Deno.ChildProcess {
   const [name = "", ...rest] = words;
   const to = rest[0] === "verify" || rest[0] === "export" ? [] : ["--servers", store.controllers.join()];
   return new Deno.Command(Deno.execPath(), {
@@ -74,7 +37,7 @@ function start(store: Pick<Store, "controllers">, ...words: readonly string[]): 
 }
 
 /** Runs `balsa shards …` to completion. */
-async function run(store: Pick<Store, "controllers">, ...words: readonly string[]) {
+async function run(store: Pick<ShardedProcesses, "controllers">, ...words: readonly string[]) {
   const { code, stdout, stderr } = await start(store, ...words).output();
   return { code, out: decoder.decode(stdout).trimEnd(), err: decoder.decode(stderr).trimEnd() };
 }
@@ -90,47 +53,42 @@ async function snapshotBytesIn(directory: string): Promise<number> {
 }
 
 Deno.test("shards: a migrated shard is promptly deleted from the disks of all servers of its old group (TestDeleteBasic5A)", async () => {
-  const directory = await Deno.makeTempDir({ prefix: "balsa-shards-space-" });
   const [cap, shardCount] = [10_000, 12];
-  try {
-    await using store = await Store.start(`${directory}/store`, { groups: [1, 2], size: 3, maxRaftState: cap });
-    await using controller = new ShardController(store.controllers, { shardCount, timeoutMs: 60_000 });
-    await using clerk = new ShardClerk(store.controllers, { timeoutMs: 60_000 });
-    await controller.join(store.of(1));
-    await controller.settled();
-    const keys = Array.from({ length: 60 }, (_, at) => String(at));
-    for (const key of keys) await clerk.put(key, key.padEnd(1_000, "x"));
-    /** Returns the size of the largest snapshot among a group's servers, as `TestDeleteBasic5A` of MIT 6.5840 does. */
-    const largest = async (group: number): Promise<number> => {
-      const report = (await controller.statuses()).find((one) => one.group === group);
-      return Math.max(...report?.servers.map((status) => status?.snapshotBytes ?? Infinity) ?? []);
-    };
-    // The snapshot may predate the last puts, so keep writing until a snapshot contains all the values.
-    while (await largest(1) < 60_000) await clerk.put("0", "0".padEnd(1_000, "x"));
-    const before = await largest(1);
-    await controller.join(store.of(2));
-    await controller.settled();
-    for (let round = 0; round < 5; round++) {
-      for (const key of keys) assertEquals((await clerk.get(key)).length, 1_000);
-    }
-    const [old, young] = [await largest(1), await largest(2)];
-    assert(
-      old + young <= before + cap,
-      `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
-    );
+  await using store = await startStore({ 1: ["a1", "a2", "a3"], 2: ["b1", "b2", "b3"] }, { maxRaftState: cap });
+  await using controller = new ShardController(store.controllers, { shardCount, timeoutMs: 60_000 });
+  await using clerk = new ShardClerk(store.controllers, { timeoutMs: 60_000 });
+  await controller.join(store.of(1));
+  await controller.settled();
+  const keys = Array.from({ length: 60 }, (_, at) => String(at));
+  for (const key of keys) await clerk.put(key, key.padEnd(1_000, "x"));
+  /** Returns the size of the largest snapshot among a group's servers, as `TestDeleteBasic5A` of MIT 6.5840 does. */
+  const largest = async (group: number): Promise<number> => {
+    const report = (await controller.statuses()).find((one) => one.group === group);
+    return Math.max(...report?.servers.map((status) => status?.snapshotBytes ?? Infinity) ?? []);
+  };
+  // The snapshot may predate the last puts, so keep writing until a snapshot contains all the values.
+  while (await largest(1) < 60_000) await clerk.put("0", "0".padEnd(1_000, "x"));
+  const before = await largest(1);
+  await controller.join(store.of(2));
+  await controller.settled();
+  for (let round = 0; round < 5; round++) {
+    for (const key of keys) assertEquals((await clerk.get(key)).length, 1_000);
+  }
+  const [old, young] = [await largest(1), await largest(2)];
+  assert(
+    old + young <= before + cap,
+    `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
+  );
 
-    // The disk holds the two newest snapshots. The older one still contains the migrated shards. It is replaced when
-    // the log reaches an eighth of `maxRaftState`, so write that much.
-    const shards = (await controller.query())?.shards ?? [];
-    const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
-    await clerk.put(small, "x".repeat(cap / 8));
-    for (const server of [1, 2, 3]) {
-      await until("the older snapshot to shrink too", async () => {
-        return await snapshotBytesIn(`${directory}/store/g1-${server}`) < 2 * old + cap;
-      }, { timeoutMs: 10_000 });
-    }
-  } finally {
-    await Deno.remove(directory, { recursive: true });
+  // The disk holds the two newest snapshots. The older one still contains the migrated shards. It is replaced when
+  // the log reaches an eighth of `maxRaftState`, so write that much.
+  const shards = (await controller.query())?.shards ?? [];
+  const small = keys.find((key) => shards[shardOf(key, shardCount)] === 1) ?? "";
+  await clerk.put(small, "x".repeat(cap / 8));
+  for (const server of [1, 2, 3]) {
+    await until("the older snapshot to shrink too", async () => {
+      return await snapshotBytesIn(store.machines.dataDir(`a${server}`)) < 2 * old + cap;
+    }, { timeoutMs: 10_000 });
   }
 });
 
@@ -139,7 +97,7 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
  * that the backup may contain.
  */
 async function saveUnderLoad(
-  store: Store,
+  store: ShardedProcesses,
   file: string,
   keys: readonly string[],
 ): Promise<Map<string, readonly [min: number, max: number]>> {
@@ -174,7 +132,12 @@ async function saveUnderLoad(
  * Exports a backup that holds `keys` and two extra keys. Then deletes one extra key from the running store, and imports
  * it again from the backup.
  */
-async function undoDeletion(store: Store, clerk: ShardClerk, file: string, keys: readonly string[]): Promise<void> {
+async function undoDeletion(
+  store: ShardedProcesses,
+  clerk: ShardClerk,
+  file: string,
+  keys: readonly string[],
+): Promise<void> {
   const all = (await run(store, "snapshot", "export", file)).out.split("\n");
   assertEquals(all.map((line) => JSON.parse(line).key).toSorted(), [...keys, "bytes", "patient"].toSorted());
   assert(all.includes('{"key":"bytes","bytes":"0102"}'));
@@ -192,13 +155,13 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-backup-" });
   const file = `${directory}/backup`;
   const keys = Array.from({ length: 400 }, (_, at) => `key ${at}`);
-  const [port = 0] = freePorts(1);
+  const address = freeAddress();
   // This client outlives the old store, and has a call pending while the new store starts.
-  await using patient = new ShardClerk([`127.0.0.1:${port}`], { timeoutMs: Infinity });
+  await using patient = new ShardClerk([address], { timeoutMs: Infinity });
   let appends = new Map<string, readonly [min: number, max: number]>();
   try {
     {
-      await using store = await Store.start(`${directory}/old`, { groups: [1, 2, 3], port });
+      await using store = await startStore({ 1: ["a"], 2: ["b"], 3: ["d"] }, { controller: address });
       const nothing = await run(store, "snapshot", "save", file);
       assertEquals([nothing.code, nothing.out], [1, ""]);
       assertMatch(nothing.err, /Cannot save .*backup: the store has no group that owns the shards/);
@@ -214,7 +177,7 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
       appends = await saveUnderLoad(store, file, keys);
       await patient.put("later", "lost");
       const one = await new Deno.Command(Deno.execPath(), {
-        args: [...balsa, "snapshot", "save", file, "--servers", `${store.groups[1]}`],
+        args: [...balsa, "snapshot", "save", file, "--servers", `${store.serversOf(1)}`],
       }).output();
       assertMatch(
         decoder.decode(one.stderr),
@@ -223,15 +186,15 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
       const verified = await run(store, "snapshot", "verify", file);
       assertMatch(verified.out, /backup is intact: the 64 shards .*, with 402 keys, 0 leases, 1 lock$/, verified.err);
       await undoDeletion(store, patient, file, keys);
-      const into = await run(store, "snapshot", "restore", file, "--group", `9=${store.groups[3]}`);
+      const into = await run(store, "snapshot", "restore", file, "--group", `9=${store.serversOf(3)}`);
       assertEquals(into.code, 1);
       assertStringIncludes(into.err, "Cannot restore into this sharded store: it is already initialized");
     }
 
     const waiting = patient.append("patient", ", twice");
-    await using store = await Store.start(`${directory}/new`, { groups: [1, 2], port });
-    const groups = [1, 2].flatMap((group) => ["--group", `${group}=${store.groups[group]}`]);
-    groups.push("--listen", `127.0.0.1:${freePorts(1)}`);
+    await using store = await startStore({ 1: ["a"], 2: ["b"] }, { controller: address });
+    const groups = [1, 2].flatMap((group) => ["--group", `${group}=${store.serversOf(group)}`]);
+    groups.push("--listen", freeAddress());
     await using controller = new ShardController(store.controllers, { timeoutMs: 60_000 });
     // Interrupt the restore once it has initialized the new store. After that, a read may time out, but it must not
     // return an empty value for a key that is not restored yet.
@@ -269,12 +232,12 @@ Deno.test("shards snapshot: a backup of three groups, taken during shard moves a
 Deno.test("shards: if the old store runs alongside the restored store, status fails and names the old store", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-shards-beside-" });
   try {
-    await using old = await Store.start(`${directory}/old`, { groups: [1] });
-    await using restored = await Store.start(`${directory}/new`, { groups: [1] });
+    await using old = await startStore({ 1: ["a"] });
+    await using restored = await startStore({ 1: ["a"] });
     const file = `${directory}/backup`;
-    assertEquals((await run(old, "join", "1", old.groups[1]?.join() ?? "", "--shards", "4")).code, 0);
+    assertEquals((await run(old, "join", "1", old.serversOf(1).join(), "--shards", "4")).code, 0);
     assertEquals((await run(old, "snapshot", "save", file)).code, 0);
-    assertEquals((await run(restored, "snapshot", "restore", file, "--group", `1=${restored.groups[1]}`)).code, 0);
+    assertEquals((await run(restored, "snapshot", "restore", file, "--group", `1=${restored.serversOf(1)}`)).code, 0);
     assertEquals((await run(restored, "status")).code, 0);
     const { code, err } = await run({ controllers: [...old.controllers, ...restored.controllers] }, "status");
     assertEquals(code, 1);

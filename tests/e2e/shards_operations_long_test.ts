@@ -3,99 +3,43 @@
  * or the command reports why some keys are not readable.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { ShardClerk, type ShardConfiguration } from "../../kv/mod.ts";
 import { freePorts } from "../support/free_ports.ts";
-import { type CommandOutcome, Machines } from "../support/machines.ts";
+import { ShardedProcesses } from "../support/sharded_processes.ts";
 import { until } from "../support/until.ts";
 
 const keys = Array.from({ length: 60 }, (_, at) => `key ${at}`);
 
-/** A sharded store whose controller runs on one machine and whose groups run on other machines. */
-class Store implements AsyncDisposable {
-  readonly machines: Machines;
+async function writeKeys(store: ShardedProcesses): Promise<void> {
+  await using clerk = store.clerk();
+  await Promise.all(keys.map((key) => clerk.put(key, key)));
+}
 
-  private constructor(machines: Machines) {
-    this.machines = machines;
-  }
-
-  /** Starts the controller `c` and the groups. `groups` maps each group's number to the names of its servers. */
-  static start(groups: Readonly<Record<number, readonly string[]>>): Store {
-    const store = new Store(new Machines("c", ...Object.values(groups).flat()));
-    store.startController();
-    for (const [group, names] of Object.entries(groups)) {
-      for (const name of names) store.startServer(Number(group), name, store.machines.peersFlag(names));
-    }
-    return store;
-  }
-
-  startController(): void {
-    this.machines.start("c", { flags: [...this.machines.peersFlag(["c"]), "--cluster", "shard-controller"] });
-  }
-
-  startServer(group: number, name: string, flags: readonly string[]): void {
-    const controllers = this.machines.peers.c ?? "";
-    const command = ["shards", "node", "--group", String(group), "--controllers", controllers];
-    this.machines.start(name, { command, flags });
-  }
-
-  /** Runs `balsa shards …`. */
-  async run(...words: readonly string[]): Promise<CommandOutcome> {
-    return await this.machines.balsa("shards", ...words, ...this.machines.serversFlag("c"));
-  }
-
-  /** Like {@link run}, but asserts that the command succeeds. */
-  async runOk(...words: readonly string[]): Promise<string> {
-    return await this.machines.balsaOk("shards", ...words, ...this.machines.serversFlag("c"));
-  }
-
-  async join(group: number, ...names: readonly string[]): Promise<void> {
-    await this.runOk("join", String(group), names.map((name) => this.machines.peers[name]).join());
-  }
-
-  async configuration(): Promise<ShardConfiguration> {
-    return JSON.parse((await this.run("status", "--json")).out).configuration;
-  }
-
-  clerk(): ShardClerk {
-    return new ShardClerk([this.machines.peers.c ?? ""], { timeoutMs: 30_000 });
-  }
-
-  async write(): Promise<void> {
-    await using clerk = this.clerk();
-    await Promise.all(keys.map((key) => clerk.put(key, key)));
-  }
-
-  /** Asserts that a new client can read all keys. */
-  async check(): Promise<void> {
-    await using clerk = this.clerk();
-    assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.machines[Symbol.asyncDispose]();
-  }
+/** Asserts that a new client can read all keys. */
+async function checkKeys(store: ShardedProcesses): Promise<void> {
+  await using clerk = store.clerk();
+  assertEquals(await Promise.all(keys.map((key) => clerk.get(key))), keys);
 }
 
 Deno.test("shards leave: the last group cannot leave, and any other group can be stopped and wiped once the command returns", async () => {
-  await using store = Store.start({ 1: ["a"], 2: ["b"] });
+  await using store = ShardedProcesses.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
-  await store.write();
+  await writeKeys(store);
   const refused = await store.run("leave", "1");
   assertEquals(refused.code, 1);
   assertStringIncludes(refused.err, "it is the last one, and only its servers have the data");
-  await store.check();
+  await checkKeys(store);
   await store.join(2, "b");
   await store.runOk("leave", "1");
   await store.machines.lose("a");
-  await store.check();
+  await checkKeys(store);
   assertEquals((await store.run("status")).code, 0);
 });
 
 Deno.test("shards: a controller restored from an older backup catches up with its groups, and then accepts changes", async () => {
-  await using store = Store.start({ 1: ["a"], 2: ["b"], 3: ["d"] });
+  await using store = ShardedProcesses.start({ 1: ["a"], 2: ["b"], 3: ["d"] });
   const { machines } = store;
   await store.join(1, "a");
-  await store.write();
+  await writeKeys(store);
   await using old = store.clerk();
   await old.get("key 1");
   const backup = `${machines.directory}/backup`;
@@ -107,6 +51,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   const restore = ["--id", "c", ...peers, "--data", machines.dataDir("c"), "--cluster", "shard-controller"];
   await machines.balsaOk("snapshot", "restore", backup, ...restore);
   store.startController();
+  await store.untilListening("c");
   // The restored controller must first learn the newest shard configuration from the groups. Group 2 may be the only
   // group that has it, so the controller accepts no change while group 2 is down.
   const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
@@ -115,7 +60,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   assertEquals((await store.run("status")).code, 1);
   store.startServer(2, "b", machines.peersFlag(["b"]));
   await store.join(3, "d");
-  await store.check();
+  await checkKeys(store);
   assertEquals(await Promise.all(keys.map((key) => old.get(key))), keys);
   const { number, groups } = await store.configuration();
   assertEquals([number, Object.keys(groups)], [3, ["1", "2", "3"]]);
@@ -123,25 +68,26 @@ Deno.test("shards: a controller restored from an older backup catches up with it
 });
 
 Deno.test("shards recover: a controller that has lost its disks recovers its state from the groups, without a backup", async () => {
-  await using store = Store.start({ 1: ["a"], 2: ["b"] });
+  await using store = ShardedProcesses.start({ 1: ["a"], 2: ["b"] });
   await store.join(1, "a");
-  await store.write();
+  await writeKeys(store);
   await store.join(2, "b");
   await store.machines.lose("c");
   store.startController();
+  await store.untilListening("c");
   await until("the controller", async () => (await store.run("status")).err.includes("no sharded store yet"));
   assertStringIncludes(await store.runOk("recover"), "recovered configuration 2 with 2 groups");
-  await store.check();
+  await checkKeys(store);
   await store.runOk("leave", "1");
   await store.machines.lose("a");
-  await store.check();
+  await checkKeys(store);
 });
 
 Deno.test("shards: a group's servers can be added, replaced, moved and made leader as in any cluster, and clients and other groups can still reach them", async () => {
-  await using store = Store.start({ 1: ["a", "b", "d"], 2: ["e"] });
+  await using store = ShardedProcesses.start({ 1: ["a", "b", "d"], 2: ["e"] });
   const { machines } = store;
   await store.join(1, "a", "b", "d");
-  await store.write();
+  await writeKeys(store);
   await using old = store.clerk();
   await old.get("key 1");
   const [first = 0, second = 0, third = 0] = freePorts(3);
@@ -165,11 +111,11 @@ Deno.test("shards: a group's servers can be added, replaced, moved and made lead
     const { groups } = await store.configuration();
     return groups[1]?.toSorted().join() === expected.join();
   });
-  await store.check();
+  await checkKeys(store);
   assertEquals(await Promise.all(keys.map((key) => old.get(key))), keys);
   // Check that another group also finds the new addresses.
   await store.join(2, "e");
   await store.runOk("leave", "1");
   await machines.lose("b", "d", "f");
-  await store.check();
+  await checkKeys(store);
 });

@@ -103,7 +103,7 @@ Deno.test("during a rolling upgrade with one rollback, no call fails, and a new 
   for (const id of ["n2", "n3"]) await replace(id);
   const [older, newer] = [currentVersion, currentVersion + 1];
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, older]));
-  assertEquals(await greet("greeted"), JSON.stringify({ value: "", version: 0 }));
+  assertMatch(await greet("greeted"), /^\d+$/);
   assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, newer]));
 
   // It is now too late to roll back. Node n3 stops serving, and the other nodes continue without it.

@@ -137,8 +137,6 @@ const outcomeTable: Table<Outcome> = [
   [0, 0],
   [-largest, -largest],
   [largest, largest],
-  [{ kind: "value", value: "", version: 0 }, [9, "", 0]],
-  [{ kind: "value", value: bytes, version: largest }, [9, bytes, largest]],
 ];
 
 const queryTable: Table<KvQuery> = [

@@ -9,13 +9,13 @@ import { gunzipSync } from "node:zlib";
 import { breakingChanges } from "./api/compare.ts";
 import { readCheckout, readModules } from "./api/read.ts";
 import type { Api } from "./api/types.ts";
-import { comparedReleases } from "./releases.ts";
+import { archiveOf, comparedReleases } from "./releases.ts";
 
 const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
 
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
   Deno.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
-    const packed = await Deno.readFile(new URL(`${name}_api.json.gz`, import.meta.url));
+    const packed = await Deno.readFile(archiveOf(name, "api.json.gz"));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");
     const changes = breakingChanges(released, current);

@@ -8,12 +8,13 @@ import { extract } from "npm:tar@^8.2.0";
 import { type NodeEvent, replicate, ReplicatedMap } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { adoptDataDirectory } from "../../raft/mod.ts";
-import { countingProgram } from "./program.ts";
+import { countingProgram } from "./data/program.ts";
+import { archiveOf } from "./releases.ts";
 
 async function unpack(kind: string) {
   const directory = await Deno.makeTempDir({ prefix: "balsa-release-" });
   try {
-    const archive = fileURLToPath(new URL("13b5482_duplicates.tgz", import.meta.url));
+    const archive = fileURLToPath(archiveOf("13b5482", "duplicates.tgz"));
     await extract({ file: archive, cwd: directory, strict: true });
     const files = new Map<string, Uint8Array>();
     for await (const { name } of Deno.readDir(`${directory}/${kind}/data`)) {

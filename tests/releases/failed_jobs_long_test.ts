@@ -3,10 +3,10 @@ import { assertEquals } from "@std/assert";
 import * as balsa from "../../mod.ts";
 import * as raft from "../../raft/mod.ts";
 import { until } from "../support/until.ts";
-import { failedJobsProgram, writeFailedJobs } from "./failed_jobs_program.ts";
+import { failedJobsProgram, writeFailedJobs } from "./data/failed_jobs_program.ts";
 import { releases } from "./releases.ts";
-import { soleNode, stages } from "./stages.ts";
-import { StoredData } from "./stored_data.ts";
+import { soleNode, stages } from "./data/stages.ts";
+import { StoredData } from "./data/stored_data.ts";
 
 async function assertResumes(node: raft.NodeOptions): Promise<void> {
   await using app = await balsa.replicate({ ...node, ...failedJobsProgram(1, true) });

@@ -7,11 +7,11 @@ import { ReplicatedStateMachine } from "../../raft/mod.ts";
 import { readMeta } from "../../raft/storage/meta.ts";
 import { Journal } from "../raft/node/support/journal.ts";
 import { until } from "../support/until.ts";
-import { readAdapterData } from "./adapter_data.ts";
-import { incrementOnce, movingKeys, movingServers } from "./moving_shards.ts";
+import { readAdapterData } from "./data/adapter_data.ts";
+import { incrementOnce, movingKeys, movingServers } from "./data/moving_shards.ts";
 import { releases } from "./releases.ts";
-import { address } from "./stages.ts";
-import { StoredData } from "./stored_data.ts";
+import { address } from "./data/stages.ts";
+import { StoredData } from "./data/stored_data.ts";
 
 const directoriesByKind = {
   store: "store/n1",

@@ -15,7 +15,7 @@
  *
  * @module
  */
-import { releases } from "./releases.ts";
+import { archiveOf, releases } from "./releases.ts";
 import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../../", import.meta.url);
@@ -209,10 +209,13 @@ export function missingNames(listed: readonly string[], current: readonly string
   return listed.filter((line) => !byName.get(nameIn(line))?.some((found) => isCompatible(found, line)));
 }
 
-/** Returns the lines of the file `LIST.txt` in this directory, or an empty array if the file does not exist. */
-export async function listedNames(list: string): Promise<string[]> {
+const unreleasedNames = new URL("next.txt", import.meta.url);
+
+/** Returns the names that a release added, or the unreleased ones for "next". A missing list counts as empty. */
+export async function listedNames(release: string): Promise<string[]> {
+  const list = release === "next" ? unreleasedNames : archiveOf(release, "names.txt");
   try {
-    return (await Deno.readTextFile(new URL(`${list}.txt`, import.meta.url))).trim().split("\n");
+    return (await Deno.readTextFile(list)).trim().split("\n");
   } catch (error) {
     if (error instanceof Deno.errors.NotFound) return [];
     throw error;
@@ -226,8 +229,7 @@ if (import.meta.main) {
   }
   const released = new Set((await Promise.all(releases.map(({ name }) => listedNames(name)))).flat());
   const names = (await currentNames()).filter((name) => !released.has(name));
-  const list = new URL("next.txt", import.meta.url);
-  await Deno.writeTextFile(list, names.map((name) => `${name}\n`).join(""));
-  if (names.length === 0) await Deno.remove(list);
+  await Deno.writeTextFile(unreleasedNames, names.map((name) => `${name}\n`).join(""));
+  if (names.length === 0) await Deno.remove(unreleasedNames);
   console.log(`tests/releases/next.txt lists ${names.length} unreleased names`);
 }

@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { encodeHex } from "@std/encoding/hex";
 import { currentNames, listedNames, missingNames } from "./names.ts";
-import { releases } from "./releases.ts";
+import { archiveOf, releases } from "./releases.ts";
 
 const current = await currentNames();
 
@@ -22,12 +22,14 @@ for (const { name: release, namesHash } of releases) {
   });
 
   Deno.test(`names of ${release}: the list is unchanged since the release`, async () => {
-    const list = await Deno.readFile(new URL(`${release}.txt`, import.meta.url));
+    const list = await Deno.readFile(archiveOf(release, "names.txt"));
     const hash = encodeHex(await crypto.subtle.digest("SHA-256", list));
     assertEquals(
       hash,
       namesHash,
-      `${release}.txt must never change: restore it from Git, and restore any missing names in the source`,
+      `${
+        archiveOf(release, "names.txt")
+      } must never change: restore it from Git, and restore any missing names in the source`,
     );
   });
 }

@@ -1,31 +1,34 @@
 /**
- * The releases that later releases must stay compatible with. For a new release, make a checkout of it, add a row to
- * each of the two tables below, and create its files. Tests use only these files, so they need no history.
+ * The releases that later releases must stay compatible with. Each has a folder of archives, named by its version.
+ * Tests use only these files, so they need no history.
+ *
+ * For a new release, add a row to each of the three tables below, and create its files from a checkout. RELEASE is the
+ * hash of its commit.
  *
  * ```sh
- * mkdir CHECKOUT && git archive RELEASE | tar -x -C CHECKOUT
+ * mkdir tests/releases/VERSION CHECKOUT && git archive RELEASE | tar -x -C CHECKOUT
  *
- * # Stored data and names, if the release has new ones: RELEASE.tgz and RELEASE.txt
- * deno run -A tests/releases/write.ts CHECKOUT DIRECTORY
- * tar czf tests/releases/RELEASE.tgz --owner=0 --group=0 --numeric-owner -C DIRECTORY .
+ * # Stored data and names, if the release has new ones: data.tgz and names.txt
+ * deno run -A tests/releases/data/write.ts CHECKOUT DIRECTORY
+ * tar czf tests/releases/VERSION/data.tgz --owner=0 --group=0 --numeric-owner -C DIRECTORY .
  * deno run -A tests/releases/names.ts --write
- * git mv tests/releases/next.txt tests/releases/RELEASE.txt
+ * git mv tests/releases/next.txt tests/releases/VERSION/names.txt
  *
- * # Results, digests and snapshots of the seeded logs: RELEASE_replay.json
+ * # Results, digests and snapshots of the seeded logs: replay.json
  * deno run -A tests/releases/replay/main.ts record RELEASE CHECKOUT
  *
- * # The types of the public API: RELEASE_api.json.gz
+ * # The types of the public API: api.json.gz
  * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
  *
- * # Once work on the next release begins, its tests replace those in `suite_long_test.ts`: RELEASE_tests.tgz
+ * # Once work on the next release begins, its tests replace those in `suite_long_test.ts`: tests.tgz
  * deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT
  *
  * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
  * deno task test:ordinary --record --checkout CHECKOUT
  *
- * # Nodes and clients, for `tests/e2e/rolling_upgrade.ts` and `tests/e2e/mixed_cluster_long_test.ts`: RELEASE.js.gz
- * echo 'export * from "CHECKOUT/mod.ts";' > RELEASE.ts
- * deno bundle --minify --no-config --output RELEASE.js RELEASE.ts && gzip -9n RELEASE.js
+ * # Nodes and clients, for `tests/e2e/rolling_upgrade.ts` and `tests/e2e/mixed_cluster_long_test.ts`: bundle.js.gz
+ * echo 'export * from "CHECKOUT/mod.ts";' > DIRECTORY/entry.ts
+ * deno bundle --minify --no-config DIRECTORY/entry.ts | gzip -9n > tests/releases/VERSION/bundle.js.gz
  * ```
  *
  * Then pin its gates in `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add
@@ -37,7 +40,44 @@
  * @module
  */
 
-/** A release. Its data is in `NAME.tgz`, and the names that it added are in `NAME.txt`. */
+/**
+ * The folder of each archived commit. A version has two commits if its data and names were recorded when its storage
+ * format began, and its code later.
+ */
+const folders: Readonly<Record<string, string>> = {
+  "88bbc65": "0.1.0-early",
+  "d314ab5": "0.1.0-late",
+  "13b5482": "0.1.0-late",
+  "38b9880": "0.2.0",
+  "bc2362f2": "0.2.0",
+  "70b3e3f3": "0.3.0",
+  "642aa849": "0.4.0",
+};
+
+/** The files in a release's folder. Only the late 0.1.0 has the last two. */
+export type Archive =
+  | "data.tgz"
+  | "names.txt"
+  | "replay.json"
+  | "api.json.gz"
+  | "tests.tgz"
+  | "bundle.js.gz"
+  | "duplicates.tgz"
+  | "replicate.js.gz";
+
+/** Returns a file of a release, which is named by its commit. */
+export function archiveOf(release: string, file: Archive): URL {
+  const folder = folders[release];
+  if (folder === undefined) {
+    const known = Object.keys(folders).join(", ");
+    throw new Error(
+      `Cannot find ${file} of ${release}: the releases are ${known}. Add it to tests/releases/releases.ts`,
+    );
+  }
+  return new URL(`${folder}/${file}`, import.meta.url);
+}
+
+/** A release. Its data is in `data.tgz`, and the names that it added are in `names.txt`. */
 export interface Release {
   /** The release's commit hash. */
   readonly name: string;
@@ -64,9 +104,9 @@ export const releases: readonly Release[] = [
   },
 ];
 
-/** A release that this code is compared with. It has the files `NAME_replay.json` and `NAME.js.gz`. */
+/** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
 export interface ComparedRelease extends Pick<Release, "name" | "clusterVersion"> {
-  /** Whether `NAME_api.json.gz` holds its types. */
+  /** Whether `api.json.gz` holds its types. */
   readonly hasApi: boolean;
 }
 

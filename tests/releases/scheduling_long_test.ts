@@ -3,11 +3,11 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { CommandError, replicate, ReplicatedMap } from "../../mod.ts";
 import type { EffectContext } from "../../raft/mod.ts";
 import { until } from "../support/until.ts";
-import { dayMs } from "./expiring_keys.ts";
+import { dayMs } from "./data/expiring_keys.ts";
 import { releases } from "./releases.ts";
-import { type EffectIds, lettersOf, schedulingProgram } from "./scheduling_program.ts";
-import { type Stage, stages } from "./stages.ts";
-import { StoredData, type StoredNode } from "./stored_data.ts";
+import { type EffectIds, lettersOf, schedulingProgram } from "./data/scheduling_program.ts";
+import { type Stage, stages } from "./data/stages.ts";
+import { StoredData, type StoredNode } from "./data/stored_data.ts";
 
 const sources = ["data directory", "backup"] as const;
 

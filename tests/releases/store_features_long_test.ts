@@ -4,14 +4,14 @@ import { entriesOf, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
 import { Clerk, KvServer, ShardClerk, ShardController, ShardServer, type SnapshotEntry } from "../../mod.ts";
 import { openBackup } from "../../raft/mod.ts";
 import { until } from "../support/until.ts";
-import { dayMs, ttlDays } from "./expiring_keys.ts";
-import { keyedWrites } from "./keyed_writes.ts";
-import { execute, leaseMs, type LockFacts, type QueuedLock } from "./lock_queues.ts";
-import { incrementOnce, movingKeys, movingServers, withoutGroup1 } from "./moving_shards.ts";
-import type { PolledLock } from "./polled_locks.ts";
+import { dayMs, ttlDays } from "./data/expiring_keys.ts";
+import { keyedWrites } from "./data/keyed_writes.ts";
+import { execute, leaseMs, type LockFacts, type QueuedLock } from "./data/lock_queues.ts";
+import { incrementOnce, movingKeys, movingServers, withoutGroup1 } from "./data/moving_shards.ts";
+import type { PolledLock } from "./data/polled_locks.ts";
 import { releases } from "./releases.ts";
-import { address, stages } from "./stages.ts";
-import { StoredData } from "./stored_data.ts";
+import { address, stages } from "./data/stages.ts";
+import { StoredData } from "./data/stored_data.ts";
 
 /** The Clerks of a store and of a sharded store. */
 interface Stores extends AsyncDisposable {

@@ -111,8 +111,12 @@ export class FakeMembers implements MemberCalls {
     });
   }
 
-  add(name: string, address: string): Promise<void> {
-    return this.#record(`add ${name} ${address}`);
+  add(name: string, address: string, { voter = true }: { voter?: boolean | undefined } = {}): Promise<void> {
+    return this.#record(`add ${name} ${address}${voter ? "" : " as a non-voter"}`);
+  }
+
+  promote(name: string): Promise<void> {
+    return this.#record(`promote ${name}`);
   }
 
   remove(name: string): Promise<void> {

@@ -47,7 +47,7 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
     [...nodeWords, "--id", "n1", "--listen", "127.0.0.1:1", "--peers", "n1=a:1", "--join", "a:1"],
     "with both --peers and --join",
   ],
-  [["member"], "use member list, add, remove or move"],
+  [["member"], "use member list, add, promote, remove or move"],
   [["member", "lst"], 'Unknown command "lst"', "See: balsa member --help"],
   [["member", "add", "n4", "--servers", "a:1"], "Missing argument: address"],
   [["member", "add", "n4", "a", "--servers", "a:1"], '"a" has no port'],

@@ -19,7 +19,7 @@ export interface SimulationArguments extends SwarmSettings {
 /** The help text. */
 export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers W] [--json] [--stop-on-first]
              [--only CHECK,…] [--chaos MILLISECONDS] [--focus NAME] [--shards]
-             [--film FILE]
+             [--non-voters] [--film FILE]
 
   --seeds N         run N seeds (default 100, or 1 with --seed)
   --seed S          start at seed S (default 1); without --seeds, run only that seed
@@ -30,6 +30,7 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
   --stop-on-first   stop at the first failing seed
   --only CHECK,…    count only violations of these checks
   --shards          instead of a single cluster, simulate a sharded store with shard migrations
+  --non-voters      give every seed non-voters; of the scenarios, run only crossings
   --chaos MS        average duration of the fault phase, in virtual milliseconds
   --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")};
                     with --shards: ${shardFocusNames.join(", ")}
@@ -39,7 +40,7 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
 export function parseArguments(args: readonly string[]): SimulationArguments {
   const line = new CommandLine(args, {
     options: ["seeds", "seed", "workers", "only", "chaos", "focus", "film"],
-    switches: ["trace", "json", "stop-on-first", "shards"],
+    switches: ["trace", "json", "stop-on-first", "shards", "non-voters"],
   });
   const focusName = line.string("focus");
   const choices: readonly FocusName[] = line.has("shards") ? shardFocusNames : focusNames;
@@ -66,5 +67,6 @@ export function parseArguments(args: readonly string[]): SimulationArguments {
     chaosMs: line.integer("chaos", 1) ?? null,
     focus,
     shards: line.has("shards"),
+    hasNonVoters: line.has("non-voters"),
   };
 }

@@ -16,7 +16,7 @@ import { metaName } from "../../raft/storage/meta.ts";
 import type { DirectoryImage, SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import { believedConfigurations } from "./believed_configurations.ts";
 import type { SwarmCluster } from "./cluster.ts";
-import type { Counters } from "./counters.ts";
+import type { CounterName, Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
 import { OperatorConsole } from "./operator_console.ts";
 import { type NodeFlags, Outsiders } from "./outsiders.ts";
@@ -37,6 +37,13 @@ const killShare = 0.3;
 const eventsOfStep = 10;
 
 const emptyDirectory: DirectoryImage = new Map();
+
+const counterOfAction: Readonly<Partial<Record<MemberAction, CounterName>>> = {
+  add: "member added",
+  addNonVoter: "non-voter added",
+  remove: "member removed",
+  move: "member moved",
+};
 
 /** The operator's dependencies. */
 export interface OperatorContext {
@@ -133,7 +140,8 @@ export class ClumsyOperator {
         }
         continue;
       }
-      answers.push(await this.#ask({ action, name: who, address }));
+      const isNonVoter = action === "add" && cluster.joiners.includes(who);
+      answers.push(await this.#ask({ action: isNonVoter ? "addNonVoter" : action, name: who, address }));
     }
     return answers;
   }
@@ -144,9 +152,8 @@ export class ClumsyOperator {
 
   async #ask(change: MemberChange): Promise<string> {
     const answer = await this.#console.ask(change);
-    const counted = { add: "member added", remove: "member removed", move: "member moved", lead: null } as const;
-    const name = counted[change.action];
-    if (answer === "done" && name !== null) this.#context.counters.add(name);
+    const name = counterOfAction[change.action];
+    if (answer === "done" && name !== undefined) this.#context.counters.add(name);
     return `${change.action} ${change.name} ${change.address}: ${answer}`;
   }
 
@@ -155,8 +162,8 @@ export class ClumsyOperator {
     const { cluster } = this.#context;
     const configurations: readonly Configuration[] = believedConfigurations(this.#context);
     if (configurations.length === 0) {
-      const lost = new Set([...this.#lostEarly, name]);
-      return 2 * lost.size < cluster.ids.length;
+      const lost = cluster.founders.filter((id) => id === name || this.#lostEarly.has(id));
+      return 2 * lost.length < cluster.founders.length;
     }
     return configurations.every((one) =>
       hasQuorum(one, (member) => nameOf(member) !== name && cluster.memberOf(nameOf(member)) === member)
@@ -226,9 +233,9 @@ export class ClumsyOperator {
     const { cluster, counters } = this.#context;
     const name = this.#random.pick(this.#names);
     counters.add("second process under one name");
-    const peers = Object.fromEntries(cluster.ids.map((id) => [id, cluster.addressOf(id)]));
+    const { peers, founders } = cluster;
     // If the second process were the only entry in its --peers, it would legitimately bootstrap a separate cluster.
-    const isJoining = cluster.ids.length === 1 || this.#random.chance(0.3);
+    const isJoining = founders.length === 1 || !founders.includes(name) || this.#random.chance(0.3);
     const flagsAt = (address: string): NodeFlags =>
       isJoining ? { join: cluster.addresses.slice() } : { peers: { ...peers, [name]: address } };
     const hasCopy = cluster.memberOf(name) !== null && this.#random.chance(0.4);
@@ -238,8 +245,8 @@ export class ClumsyOperator {
   /** Makes one address in `--peers` wrong: it points to another node, another cluster, the node itself, or nothing. */
   #useWrongAddress(recovery: Recovery): void {
     const { cluster, counters } = this.#context;
-    const [name, mistaken] = [this.#random.pick(this.#names), this.#random.pick(this.#names)];
-    const peers = Object.fromEntries(cluster.ids.map((id) => [id, cluster.addressOf(id)]));
+    const { peers, founders } = cluster;
+    const [name, mistaken] = [this.#random.pick(founders), this.#random.pick(founders)];
     const wrong = this.#random.pick([
       () => this.#outsiders.neighbour(mistaken),
       () => this.#outsiders.neighbour(mistaken),

@@ -43,6 +43,9 @@ export type Crash =
 export class SwarmCluster {
   /** Names of all nodes. */
   readonly ids: readonly NodeId[];
+  /** The nodes that bootstrap the cluster, and those that join it as non-voters. Either kind may change its role. */
+  readonly founders: readonly NodeId[];
+  readonly joiners: readonly NodeId[];
   /** The nodes' addresses, in the same order. An entry changes when its node moves. */
   readonly addresses: string[];
   /** Called when a node refuses to start. Returns whether the refusal was justified. */
@@ -52,7 +55,7 @@ export class SwarmCluster {
   readonly #counters: Counters;
   readonly #monitor: Monitor;
   readonly #onViolation: (violation: Violation) => void;
-  /** Flags that override {@link flags}, by node name. */
+  /** Flags that override {@link flagsOf}, by node name. */
   readonly #wrongFlags = new Map<string, NodeFlags>();
   /**
    * The highest cluster version that each node will support from its next start, keyed by node name. A node that keeps
@@ -85,7 +88,9 @@ export class SwarmCluster {
     this.#monitor = monitor;
     this.#onViolation = onViolation;
     this.#restarts = simulation.random.stream("restarts");
-    this.ids = Array.from({ length: plan.nodes }, (_, position) => `n${position + 1}`);
+    this.ids = Array.from({ length: plan.nodes + plan.nonVoters }, (_, position) => `n${position + 1}`);
+    this.founders = this.ids.slice(0, plan.nodes);
+    this.joiners = this.ids.slice(plan.nodes);
     this.addresses = this.ids.map((_, position) => `127.0.0.1:${7001 + position}`);
     for (const id of this.ids) this.process(id).disk.faults.onHit = (fault) => counters.add(nameOfFault(fault));
   }
@@ -122,9 +127,15 @@ export class SwarmCluster {
     return new TextDecoder().decode(disk.bytes(dataDir, metaName)).includes(view.id) ? view.id : null;
   }
 
-  /** The correct start flags, with the current address of every node. */
-  get flags(): NodeFlags {
-    return { peers: Object.fromEntries(this.ids.map((id, position) => [id, this.addresses[position] ?? ""])) };
+  /** The current address of every founder. */
+  get peers(): Record<string, string> {
+    return Object.fromEntries(this.founders.map((id) => [id, this.addressOf(id)]));
+  }
+
+  /** Returns the correct start flags of a node. */
+  flagsOf(name: string): NodeFlags {
+    if (this.founders.includes(name)) return { peers: this.peers };
+    return { join: this.ids.filter((id) => id !== name).map((id) => this.addressOf(id)) };
   }
 
   /** Overrides a node's flags from its next start. Null restores the correct flags. */
@@ -219,9 +230,9 @@ export class SwarmCluster {
       listen: this.addressOf(id),
       dataDir,
       timing,
-      maxRaftState,
+      maxRaftState: this.#plan.hasProportionalSnapshots ? undefined : maxRaftState,
       platform,
-      ...(this.#wrongFlags.get(id) ?? this.flags),
+      ...(this.#wrongFlags.get(id) ?? this.flagsOf(id)),
       timeoutMs: this.#plan.serverTimeoutMs,
       upgradeAfterMs,
       onStopped: (reason) => {

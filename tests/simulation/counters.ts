@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { nonVoterEvents } from "./non_voters/operator.ts";
 
 /** Faults, as named in reports. */
 export const faultNames = [
@@ -57,6 +58,7 @@ export const faultNames = [
   "member added",
   "member removed",
   "member moved",
+  ...nonVoterEvents,
   "node started at another address",
   "bootstrap disturbed",
   "node upgraded",
@@ -72,6 +74,7 @@ export const faultNames = [
   "two clusters that cannot reach each other",
   "outdated copy recovered",
   "outdated copy adopted",
+  "non-voter's copy recovered",
   "quota filled",
   "idempotency records filled",
   "snapshot loaded slowly",
@@ -137,6 +140,8 @@ export const rareNames = [
   "restart of the whole cluster",
   "cluster replaced under its clients",
   "write after healing with a minority down",
+  "write without any non-voter",
+  "watch and reads served by a non-voter",
   "backlogs drained under load",
   "follower caught up under load",
   "run between distant nodes",

@@ -112,8 +112,13 @@ const otherTime = (1 - focused.share * focused.time) / (1 - focused.share);
  */
 export function drawRun(random: SeededRandom, meanChaosMs: number, focus: PlannedFocus | null = null): SwarmPlan {
   const isFocused = focus !== null || random.chance(focused.share);
-  if (!isFocused) return drawPlan(random, meanChaosMs * otherTime);
-  return focusedPlan(random, meanChaosMs * focused.time, focus ?? drawFocus(random));
+  const plan = isFocused
+    ? focusedPlan(random, meanChaosMs * focused.time, focus ?? drawFocus(random))
+    : drawPlan(random, meanChaosMs * otherTime);
+  const isProportional = plan.maxRaftState > 0 && random.stream("proportional snapshots").chance(1 / 3);
+  if (!isProportional) return plan;
+  const thresholds = { ...plan.thresholds, "snapshot.defaultLogBytes": plan.maxRaftState };
+  return { ...plan, hasProportionalSnapshots: true, thresholds };
 }
 
 function drawFocus(random: SeededRandom): PlannedFocus {

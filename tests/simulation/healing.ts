@@ -3,6 +3,7 @@
  *
  * - Within ten election timeouts a quorum serves writes again, even if a minority is still down.
  * - Leadership is stable, even while some links stay cut.
+ * - Non-voters serve, and the voters serve without them.
  * - All replicas converge and hold every acknowledged write.
  * - Finally one replica is corrupted on purpose, and the cluster must detect the divergence.
  *
@@ -10,12 +11,13 @@
  */
 import { Clerk } from "../../kv/client/clerk.ts";
 import { emptyConfiguration } from "../../raft/core/configuration.ts";
-import type { Configuration, NodeId } from "../../raft/core/types.ts";
+import { type Configuration, nameOf, type NodeId } from "../../raft/core/types.ts";
 import { believedConfigurations } from "./believed_configurations.ts";
 import { checkDivergence } from "./divergence.ts";
 import { checkFlaps } from "./flaps.ts";
 import { describe, type HealingContext, probe, settlesWithin } from "./healing_context.ts";
 import { maxStallMs } from "./nemesis_context.ts";
+import { checkNonVoters } from "./non_voters/single_cluster.ts";
 import { drawMinority } from "./operator.ts";
 import { checkLastingCuts, checkStability } from "./stability.ts";
 import { Violation } from "./violation.ts";
@@ -41,7 +43,11 @@ export async function healAndCheck(context: HealingContext): Promise<Healing> {
   workload.stop();
   context.features.stop();
   nemesis.heal(new Set());
-  await rejoinAllNodes(context);
+  await rejoin(context, context.cluster.founders);
+  if (context.nonVoters !== null) {
+    await checkNonVoters(context, context.nonVoters);
+    await rejoin(context, context.cluster.ids);
+  }
   await checkLastingCuts(context);
   await checkFlaps(context);
   await converge(context);
@@ -88,10 +94,10 @@ function drawDown(context: HealingContext): Set<NodeId> {
 }
 
 /**
- * Makes all nodes voters again. A node that is not in the configuration reports in its status which command would add
+ * Makes the nodes in `names` voters again. A node that is not in the configuration reports in its status which command would add
  * it, and the simulated operator runs that command.
  */
-async function rejoinAllNodes(context: HealingContext): Promise<void> {
+async function rejoin(context: HealingContext, names: readonly string[]): Promise<void> {
   const { simulation, cluster, monitor, operator } = context;
   const configuration = (): Configuration | undefined => {
     const leader = cluster.leader();
@@ -101,7 +107,8 @@ async function rejoinAllNodes(context: HealingContext): Promise<void> {
   const isDone = (): boolean => {
     const { voters, outgoing } = configuration() ?? emptyConfiguration;
     const isVoter = (name: string): boolean => voters.includes(cluster.memberOf(name) ?? "");
-    return voters.length === cluster.ids.length && cluster.ids.every(isVoter) && outgoing.length === 0;
+    const hasFormerSelf = voters.some((id) => cluster.memberOf(nameOf(id)) !== id);
+    return names.every(isVoter) && !hasFormerSelf && outgoing.length === 0;
   };
   const deadlineMs = simulation.nowMs + convergenceMs;
   while (!isDone()) {

@@ -14,6 +14,7 @@ import type { Features } from "./features/features.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Nemesis } from "./nemesis.ts";
 import { maxRecoveryTimeouts } from "./nemesis_context.ts";
+import type { NonVoterOperator } from "./non_voters/operator.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import type { NewestCalls } from "./upgrades.ts";
 import { Violation } from "./violation.ts";
@@ -38,6 +39,8 @@ export interface HealingContext {
   readonly newestCalls: Pick<NewestCalls, "audit"> | null;
   readonly nemesis: Nemesis;
   readonly operator: ClumsyOperator;
+  /** The operator of the non-voters, or null if this run has none. */
+  readonly nonVoters: NonVoterOperator | null;
   readonly counters: Counters;
 }
 
@@ -106,8 +109,8 @@ export function describe({ cluster, monitor }: HealingContext): string {
     const state = monitor.viewOf(id)?.state;
     if (state === undefined) return `${id} has never run`;
     const { log, role, currentTerm, leader } = state;
-    const { voters, outgoing, learners } = log.configuration;
-    const members = [voters, outgoing, learners].map((names) => names.join(",")).join("|");
+    const { voters, outgoing, learners, nonVoters = [] } = log.configuration;
+    const members = [voters, outgoing, learners, nonVoters].map((names) => names.join(",")).join("|");
     return `${id} ${cluster.process(id).state} ${role} of term ${currentTerm} (leader ${
       leader ?? "unknown"
     }), log to ` +

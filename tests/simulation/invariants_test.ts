@@ -8,7 +8,8 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { Operation } from "../../kv/operations/mod.ts";
 import { simpleConfiguration } from "../../raft/core/configuration.ts";
 import type { Message } from "../../raft/core/message.ts";
-import type { Entry } from "../../raft/core/types.ts";
+import type { Configuration, Entry } from "../../raft/core/types.ts";
+import { nonVotersSince } from "../../raft/core/version.ts";
 import { TestCluster } from "../raft/core/cluster.ts";
 import { appendFrom } from "../raft/core/single.ts";
 import { CommittedLog } from "./committed_log.ts";
@@ -42,6 +43,7 @@ function scene(): Scene {
   const invariants = allInvariants({
     committed,
     viewOf: (id) => view(id),
+    isRequested: (_action, name) => name === "requested",
     onRepeat: () => {},
     maxRaftState: 1,
     holdsLease: (node) => leaseHolders.includes(node),
@@ -237,12 +239,36 @@ Deno.test("configuration-matches-log: reports a configuration that is not in the
   Object.defineProperty(node.state.log, "configuration", { value: joint });
   assertMatch(
     logChanged?.(node, [{ index: 3, term: 1 }], []) ?? "",
-    /a#1 uses members a,b\|a,b,c\|, but the latest .* a,b,c/,
+    /a#1 uses members a,b\|a,b,c\|\|, but the latest .* a,b,c/,
   );
   committed.add({ index: 3, term: 1 }, 1);
   const snapshot = { ...node.state.log.snapshot, last: { index: 3, term: 1 } };
   Object.defineProperty(node.state.log, "snapshot", { value: snapshot });
   assertMatch(stepped?.(node, before) ?? "", /a#1 has a snapshot at 3 with members a,b,c/);
+});
+
+Deno.test("non-voters: reports a mark that is misplaced, or that changes without a request", () => {
+  const { view, check } = scene();
+  const node = view("a");
+  const withLearner = (learner: string, nonVoters: readonly string[]): Configuration => (
+    { ...simpleConfiguration(["a", "b"], [learner]), nonVoters, version: nonVotersSince }
+  );
+  const problemOf = (before: Configuration, configuration: Configuration): string => {
+    node.state.log.configurationAt = () => before;
+    const added: Entry = { kind: "configuration", index: 3, term: 1, clusterTimeMs: 0, configuration };
+    return check("non-voters").logChanged?.(node, [], [added]) ?? "";
+  };
+  const none = simpleConfiguration(["a", "b"]);
+  const marked = withLearner("d#1", ["d#1"]);
+  assertEquals(problemOf(none, withLearner("requested", ["requested"])), "");
+  assertEquals(problemOf(marked, withLearner("d#2", ["d#2"])), "");
+  assertMatch(problemOf(none, marked), /d becomes a non-voter without a request/);
+  assertMatch(problemOf(marked, withLearner("d#2", [])), /without a request to promote it/);
+  assertMatch(problemOf(marked, none), /without a request to remove it/);
+  assertMatch(problemOf(withLearner("requested", []), withLearner("requested", ["requested"])), /is demoted/);
+  assertMatch(problemOf(none, withLearner("d", ["b"])), /b is not a learner/);
+  assertMatch(problemOf(none, withLearner("b#2", ["b#2"])), /b is a non-voter, and also votes/);
+  assertMatch(problemOf(marked, { ...marked, version: nonVotersSince - 1 }), /at cluster version 9/);
 });
 
 Deno.test("candidate-is-voter: reports a non-member that campaigns", () => {

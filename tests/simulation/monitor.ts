@@ -14,6 +14,7 @@ import { leaseIndex } from "../../raft/core/lease.ts";
 import type { Message } from "../../raft/core/message.ts";
 import type { Raft } from "../../raft/core/raft.ts";
 import { nameOf, type NodeId } from "../../raft/core/types.ts";
+import type { MemberChange } from "../../raft/members/protocol.ts";
 import type { ApplyContext } from "../../raft/node/state_machine.ts";
 import type { CommandContext } from "../../raft/service/served_machine.ts";
 import type { FileStorage } from "../../raft/storage/file_storage.ts";
@@ -100,6 +101,8 @@ export class Monitor implements Observer {
   readonly #machineOf = new Map<NodeId, KvReplica>();
   /** Machines and nodes that were corrupted on purpose, and that the checks therefore ignore. */
   readonly #disregarded = new Set<KvReplica | NodeId>();
+  /** The requests for a change of members that nodes are handling. */
+  readonly #requests = new Set<MemberChange>();
   /** The id of the bootstrapped cluster. Null until one of its nodes has written something. */
   #clusterId: string | null = null;
   /** The label of the node incarnation that is currently executing. */
@@ -122,6 +125,7 @@ export class Monitor implements Observer {
       viewOf: (id) => this.#views.get(id),
       holdsLease: (view) => options.hasLeases && this.#holdsLease(view),
       leaseHolders: () => [...this.#latest.values()].filter((view) => options.hasLeases && this.#holdsLease(view)),
+      isRequested: (action, name) => [...this.#requests].some((one) => one.action === action && one.name === name),
       onRepeat: () => counters.add("repeated write answered from the session table"),
     });
     this.#stepped = this.#invariants.filter((one) => one.stepped !== undefined);
@@ -215,6 +219,12 @@ export class Monitor implements Observer {
       const problem = invariant.readByLease?.(view) ?? null;
       if (problem !== null) this.#violated(invariant, problem);
     }
+  }
+
+  /** See {@link Observer.requested}. */
+  requested(change: MemberChange): () => void {
+    this.#requests.add(change);
+    return () => void this.#requests.delete(change);
   }
 
   /** See {@link Observer.sent}. */

@@ -15,6 +15,8 @@ import type { Message, ProposalOutcome, RaftEvent } from "../../raft/core/messag
 import type { Membership } from "../../raft/core/configuration.ts";
 import { Raft } from "../../raft/core/raft.ts";
 import type { NodeId } from "../../raft/core/types.ts";
+import { MembershipManager } from "../../raft/members/membership_manager.ts";
+import type { MemberChange, MemberReply } from "../../raft/members/protocol.ts";
 import { RaftNode } from "../../raft/node/node.ts";
 import type { ReadIndexCallback } from "../../raft/node/reads.ts";
 import type { ApplyContext } from "../../raft/node/state_machine.ts";
@@ -51,6 +53,8 @@ export interface Observer {
    * quorum first.
    */
   readByLease(id: NodeId, isAnswered: boolean): void;
+  /** A node starts to handle a request for a change of members. It calls the result when it has replied. */
+  requested(change: MemberChange): () => void;
   /** A message is handed to the transport. */
   sent(message: Message): void;
   /** A batch of log writes has become durable. The node that requested the write has not been notified yet. */
@@ -70,6 +74,7 @@ type Time = [clusterTimeMs: number, elapsedMs?: number];
 export function observe(observer: Observer): Disposable {
   const { step, propose, changeConfiguration, hasReady } = Raft.prototype;
   const { readLease } = RaftNode.prototype;
+  const { change: changeMembers } = MembershipManager.prototype;
   const { send } = TcpTransport.prototype;
   const { write } = FileStorage.prototype;
   const { apply, restore } = Sessions.prototype as KvReplica;
@@ -102,6 +107,12 @@ export function observe(observer: Observer): Disposable {
     }, timeoutMs);
     observer.readByLease(this.id, isAnswered);
   };
+  MembershipManager.prototype.change = function (change: MemberChange, requester: NodeId): Promise<MemberReply> {
+    const onReplied = observer.requested(change);
+    const reply = changeMembers.call(this, change, requester);
+    reply.then(onReplied, onReplied);
+    return reply;
+  };
   TcpTransport.prototype.send = function (message: Message): void {
     observer.sent(message);
     send.call(this, message);
@@ -132,6 +143,7 @@ export function observe(observer: Observer): Disposable {
     [Symbol.dispose]() {
       Object.assign(Raft.prototype, { step, propose, changeConfiguration, hasReady });
       RaftNode.prototype.readLease = readLease;
+      MembershipManager.prototype.change = changeMembers;
       TcpTransport.prototype.send = send;
       FileStorage.prototype.write = write;
       KvMachine.prototype.apply = operate;

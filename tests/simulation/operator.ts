@@ -8,6 +8,7 @@ import { type Configuration, nameOf, type NodeId } from "../../raft/core/types.t
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
 import type { SwarmCluster } from "./cluster.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
+import { markedNames } from "./non_voters/marks.ts";
 import type { Recovery } from "./recovery.ts";
 
 /** Asks the leader to hand over to a random node. */
@@ -35,7 +36,7 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
   const log = leader === undefined ? undefined : monitor.viewOf(leader)?.state.log;
   if (leader === undefined || log === undefined) return undefined;
   const share = random.pick([0.5, 0.8, 1]);
-  const ids = cluster.ids.flatMap((name) => cluster.memberOf(name) ?? []);
+  const ids = withoutNonVoters(log.configuration, cluster.ids.flatMap((name) => cluster.memberOf(name) ?? []));
   const others = ids.filter((id) => !log.configuration.voters.includes(id));
   // Occasionally replace all voters.
   const voters = random.chance(0.2) && others.length > 0 ? others : ids.filter(() => random.chance(share));
@@ -46,19 +47,25 @@ function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | u
   return leader;
 }
 
+function withoutNonVoters(configuration: Configuration, ids: readonly NodeId[]): NodeId[] {
+  return ids.filter((id) => !markedNames(configuration).includes(nameOf(id)));
+}
+
 /**
  * Builds a membership. Existing members keep their addresses from the current configuration. New members get the
- * addresses at which they are running.
+ * addresses at which they are running. The non-voters stay as they are, because only a command may change them.
  */
 export function membershipOf(
   cluster: SwarmCluster,
   current: Configuration,
   voters: readonly NodeId[],
-  learners: readonly NodeId[] = [],
+  candidates: readonly NodeId[] = [],
 ): Membership {
+  const { nonVoters = [], formerAddresses } = current;
+  const learners = [...candidates, ...nonVoters];
   const addressOf = (id: NodeId): string => current.addresses.get(id) ?? cluster.addressOf(nameOf(id));
   const addresses = new Map([...voters, ...learners].sort().map((id) => [id, addressOf(id)]));
-  return { voters, learners, addresses, formerAddresses: current.formerAddresses };
+  return { voters, learners, nonVoters, addresses, formerAddresses };
 }
 
 /**
@@ -83,7 +90,8 @@ export function changeMembersInMinority(context: NemesisContext, recovery: Recov
   const ask = (): void => {
     const current = monitor.viewOf(leader)?.state.log.configuration;
     if (current === undefined) return;
-    cluster.server(leader)?.service.node.changeConfiguration(membershipOf(cluster, current, members), () => {});
+    const membership = membershipOf(cluster, current, withoutNonVoters(current, members));
+    if (membership.voters.length > 0) cluster.server(leader)?.service.node.changeConfiguration(membership, () => {});
   };
   const timeoutMs = electionTimeoutMs(plan.timing);
   ask();

@@ -19,6 +19,9 @@ import { healAndCheck, type Healing, healTemporarily } from "./healing.ts";
 import { runLocks } from "./locks/locks.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
+import { drawNonVotersOfRun } from "./non_voters/draw.ts";
+import type { NonVoterOperator } from "./non_voters/operator.ts";
+import { operatorOf, withNonVoters } from "./non_voters/single_cluster.ts";
 import { observe } from "./observation.ts";
 import { runOperations } from "./operations/operations.ts";
 import { Readers } from "./readers.ts";
@@ -50,6 +53,7 @@ class Run {
   readonly readers: Readers;
   readonly features: Features;
   readonly operator: ClumsyOperator;
+  readonly nonVoters: NonVoterOperator | null;
   readonly nemesis: Nemesis;
   /** Null if all nodes run the same release. */
   readonly newestCalls: NewestCalls | null;
@@ -59,7 +63,9 @@ class Run {
 
   constructor(seed: number, options: PlannedOptions) {
     this.#only = options.only;
-    this.plan = drawRun(new SeededRandom(seed).stream("plan"), options.chaosMs ?? defaultChaosMs, options.focus);
+    const random = new SeededRandom(seed).stream("plan");
+    const drawn = drawRun(random, options.chaosMs ?? defaultChaosMs, options.focus);
+    this.plan = withNonVoters(drawn, drawNonVotersOfRun(random, options));
     const { latency, bytesPerSecond } = this.plan;
     const network = { bytesPerSecond, ...latency === null ? {} : { latency } };
     this.simulation = new Simulation({ seed, record: options.record === true, network });
@@ -79,7 +85,9 @@ class Run {
     this.readers = new Readers({ simulation, plan, cluster, workload });
     this.features = new Features({ simulation, plan, monitor, addresses: cluster.addresses, counters, onViolation });
     this.newestCalls = plan.faults.upgrades > 0 ? new NewestCalls(simulation, cluster.addresses, counters) : null;
-    this.operator = new ClumsyOperator({ simulation, plan, cluster, monitor, counters, onViolation });
+    const operatorContext = { simulation, plan, cluster, monitor, counters, onViolation };
+    this.operator = new ClumsyOperator(operatorContext);
+    this.nonVoters = plan.nonVoters > 0 ? operatorOf(operatorContext) : null;
     this.nemesis = new Nemesis({
       simulation,
       plan,
@@ -113,8 +121,10 @@ class Run {
     this.newestCalls?.run().catch((error) => this.violated(error));
     for (let interimHeals = plan.interimHeals;; interimHeals--) {
       nemesis.start();
+      this.nonVoters?.start({ promotes: true });
       await simulation.sleep(plan.chaosMs / (1 + plan.interimHeals));
       nemesis.stop();
+      this.nonVoters?.stop();
       if (interimHeals === 0) break;
       await healTemporarily(this);
     }
@@ -165,7 +175,8 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
     return await runUnderFaults(seed, { ...others, focus });
   }
   let report = await runUnderFaults(seed, others);
-  for (const name of options.skipScenarios ? [] : scenarioNames) {
+  const names = options.hasNonVoters ? ["crossings"] as const : scenarioNames;
+  for (const name of options.skipScenarios ? [] : names) {
     if (report.violation === null) report = combined(report, await scenarios[name](seed, others));
   }
   return report;
@@ -195,7 +206,7 @@ async function runUnderFaults(seed: number, options: PlannedOptions): Promise<Se
     seed,
     violation: violation === null ? null : { check: violation.check, message: violation.message },
     traceHash: simulation.trace.hash,
-    nodes: run.plan.nodes,
+    nodes: run.cluster.ids.length,
     simulatedMs: simulation.nowMs,
     realMs: performance.now() - startedMs,
     events: simulation.scheduler.eventsRun,

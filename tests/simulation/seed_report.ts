@@ -19,6 +19,8 @@ export interface RunOptions {
    * `shards/shard_focuses.ts`). By default, the seed decides whether the run of a single cluster has a focus.
    */
   readonly focus?: FocusName;
+  /** Whether every run has non-voters. The scenarios that cannot have any are then skipped. */
+  readonly hasNonVoters?: boolean;
   /** The checks whose violations count. All by default. */
   readonly only?: ReadonlySet<string>;
   /** Observes the run from its start until the returned value is disposed of. `names` are the node names. */

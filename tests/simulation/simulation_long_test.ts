@@ -10,7 +10,9 @@ import { parseArguments } from "./arguments.ts";
 import { type CounterName, Counters } from "./counters.ts";
 import { drawRun, focusNames, narrowNames } from "./focused_plans.ts";
 import { Ledger } from "./ledger.ts";
+import { nonVoterEvents } from "./non_voters/operator.ts";
 import { runSeed } from "./run_seed.ts";
+import { runShardSeed } from "./shards/run_shard_seed.ts";
 import { steadyCases } from "./steady/cases.ts";
 import { StormGuard } from "./storm_guard.ts";
 import { SwarmSummary } from "./summary.ts";
@@ -103,6 +105,19 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
       if (narrowNames.some((name) => name === focus) && counters.of(expected[focus]) > 0) break;
     }
     assert(counters.of(expected[focus]) > 0, `never happened: ${expected[focus]}`);
+  }
+});
+
+Deno.test("with non-voters, runs of a single cluster and of shards pass, and change the non-voters", async () => {
+  for (const run of [runSeed, runShardSeed]) {
+    const counters = new Counters();
+    for (let seed = 1; seed <= 2; seed++) {
+      const { violation, counts } = await run(seed, { chaosMs: 20_000, hasNonVoters: true });
+      const flags = `--non-voters --chaos 20000${run === runShardSeed ? " --shards" : ""}`;
+      assertEquals(violation, null, `replay: deno task sim --seed ${seed} --trace ${flags}`);
+      counters.addAll(counts);
+    }
+    for (const name of nonVoterEvents) assert(counters.of(name) > 0, `never happened: ${name}`);
   }
 });
 
@@ -210,6 +225,7 @@ Deno.test("the command line is parsed, and invalid arguments are rejected with a
     seed: 12,
     only: ["liveness", "log-matching"],
   });
+  assertEquals(parseArguments(["--non-voters"]).hasNonVoters, true);
   assertEquals(parseArguments(["--focus", "disks"]).focus, "disks");
   assertThrows(
     () => parseArguments(["--focus", "discs"]),

@@ -167,12 +167,16 @@ export type PartitionKind = "isolate" | "groups" | "oneWay" | "partial" | "isola
 
 /** One run. */
 export interface SwarmPlan {
-  /** Cluster size. */
+  /** Number of nodes that bootstrap the cluster. */
   readonly nodes: number;
+  /** Number of further nodes, which join as non-voters; see `non_voters/`. */
+  readonly nonVoters: number;
   /** The nodes' tick and timeout settings. */
   readonly timing: Timing;
   /** See `MachineOptions`. */
   readonly maxRaftState: number;
+  /** Whether the nodes get no `maxRaftState`, and its value replaces the minimum of the default threshold instead. */
+  readonly hasProportionalSnapshots?: boolean;
   /** How long a server waits for a command to be committed and applied, in milliseconds. */
   readonly serverTimeoutMs: number;
   /** Duration of the fault phase, in milliseconds. */
@@ -237,6 +241,7 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
   };
   return {
     nodes,
+    nonVoters: 0,
     timing: {
       tickMs,
       heartbeatTicks,

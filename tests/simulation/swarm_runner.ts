@@ -35,6 +35,8 @@ export interface SwarmSettings {
   readonly focus: FocusName | null;
   /** Whether a seed without a focus runs only its main fault-injection run and skips the scenarios. */
   readonly skipScenarios?: boolean;
+  /** See `RunOptions.hasNonVoters`. */
+  readonly hasNonVoters?: boolean;
   /** Whether to simulate the sharded store. */
   readonly shards: boolean;
 }
@@ -52,10 +54,12 @@ const twiceAt = 5;
 const progressMs = 10_000;
 
 /** Returns the options for each seed of a swarm. */
-export function runOptions({ only, chaosMs, focus, skipScenarios = false }: SwarmSettings): RunOptions {
+export function runOptions(settings: SwarmSettings): RunOptions {
+  const { only, chaosMs, focus, skipScenarios = false, hasNonVoters = false } = settings;
   return {
     record: false,
     skipScenarios,
+    hasNonVoters,
     ...(only === null ? {} : { only: new Set(only) }),
     ...(chaosMs === null ? {} : { chaosMs }),
     ...(focus === null ? {} : { focus }),
@@ -118,13 +122,14 @@ function printFailure(failure: FailedSeed, traceHash: string, given: SwarmSettin
   if (given.json) return console.log(JSON.stringify(failure));
   const chaos = given.chaosMs === null ? "" : ` --chaos ${given.chaosMs}`;
   const focus = given.focus === null ? "" : ` --focus ${given.focus}`;
+  const nonVoters = given.hasNonVoters ? " --non-voters" : "";
   const what = failure.check === timedOut ? "TIMEOUT" : `VIOLATION of ${failure.check}`;
   console.log(`seed ${failure.seed}: ${what}: ${failure.message}`);
   console.log(`  trace hash ${traceHash}`);
   const shards = given.shards ? " --shards" : "";
-  console.log(`  replay: deno task sim --seed ${failure.seed} --trace${chaos}${focus}${shards}`);
+  console.log(`  replay: deno task sim --seed ${failure.seed} --trace${chaos}${focus}${nonVoters}${shards}`);
   if (!given.shards) {
-    console.log(`  film: deno task sim --seed ${failure.seed} --film ${failure.seed}.html${chaos}${focus}`);
+    console.log(`  film: deno task sim --seed ${failure.seed} --film ${failure.seed}.html${chaos}${focus}${nonVoters}`);
   }
 }
 
@@ -135,7 +140,7 @@ function verdict(summary: SwarmSummary, given: SwarmSettings): number {
   }
   // Require every fault and rare event to occur only in a large, unrestricted swarm. A few seeds cannot cover them all,
   // and neither can a swarm that is restricted by one of these options.
-  const isWhole = given.only === null && given.focus === null && !given.shards;
+  const isWhole = given.only === null && given.focus === null && !given.shards && !given.hasNonVoters;
   const tooRare = given.seeds >= 100 && isWhole ? summary.tooRare() : [];
   if (tooRare.length > 0) {
     console.log(`No violation, but these events happened too rarely to prove anything: ${tooRare.join(", ")}`);

@@ -4,7 +4,7 @@
  * @module
  */
 import type { Operation } from "../../kv/operations/mod.ts";
-import { setMutationOf } from "../../kv/state/open_kv/table.ts";
+import { setMutationOf } from "../../kv/state/open_kv/snapshot.ts";
 
 /** A write that fills a store. */
 export type FillingWrite = Extract<

@@ -13,10 +13,12 @@ export class InProcessCluster implements AsyncDisposable {
   readonly peers: Readonly<Record<string, string>>;
   /** The running servers, by name. */
   readonly servers = new Map<string, KvServer>();
-  readonly #directory = Deno.makeTempDirSync({ prefix: "balsa-kv-test-" });
+  /** A temporary directory that contains the data directories. */
+  readonly directory = Deno.makeTempDirSync({ prefix: "balsa-kv-test-" });
   readonly #options: Partial<KvServerOptions>;
 
-  private constructor(size: number, options: Partial<KvServerOptions>) {
+  /** Picks ports, but starts no server. */
+  constructor(size: number, options: Partial<KvServerOptions> = {}) {
     this.#options = options;
     this.peers = options.peers ??
       Object.fromEntries(Array.from({ length: size }, (_, at) => [`n${at + 1}`, freeAddress()]));
@@ -33,11 +35,11 @@ export class InProcessCluster implements AsyncDisposable {
     return Object.values(this.peers);
   }
 
-  /** Starts a server that is not running. */
-  async start(id: string): Promise<void> {
+  /** Starts a server that is not running. `Server` can be the `KvServer` of an earlier release. */
+  async start(id: string, overrides: Partial<KvServerOptions> = {}, Server: typeof KvServer = KvServer): Promise<void> {
     const { peers } = this;
-    const dataDir = `${this.#directory}/${id}`;
-    this.servers.set(id, await KvServer.start({ ...this.#options, id, listen: peers[id] ?? "", peers, dataDir }));
+    const node = { id, listen: peers[id] ?? "", peers, dataDir: `${this.directory}/${id}` };
+    this.servers.set(id, await Server.start({ ...this.#options, ...node, ...overrides }));
   }
 
   /** Shuts a server down gracefully, if it is running. */
@@ -59,6 +61,6 @@ export class InProcessCluster implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const id of [...this.servers.keys()]) await this.stop(id);
-    await Deno.remove(this.#directory, { recursive: true });
+    await Deno.remove(this.directory, { recursive: true });
   }
 }

@@ -273,7 +273,7 @@ async function useFrom(origin: string, { page, clerk, api }: World): Promise<unk
 
 async function useFromOtherOrigins(world: World): Promise<void> {
   const { page, listed, foreign, api } = world;
-  page.expectedErrors = /"source":"network"|CORS policy|frame-ancestors|Refused to execute script/;
+  page.expectedErrors = /Failed to load resource|CORS policy|frame-ancestors|Refused to execute script/;
   assertEquals(await useFrom(listed, world), [[true, true, true, "undefined"], ["cross/append", "cross/put"]]);
   assertEquals(await useFrom(foreign, world), [[false, false, false, "undefined"], ["cross/delete"]]);
   // In a frame, a foreign page could trick the user into clicking "Delete".
@@ -382,7 +382,7 @@ async function showSingleNode({ page }: World): Promise<void> {
     node.top > stage.top && node.bottom < stage.bottom
   )(...["#stage", "#stage .node"].map((it) => document.querySelector(it).getBoundingClientRect()))`;
   await untilValue(page, isCentered, true);
-  await click(page, "#browser");
+  await page.leaveBy(`document.querySelector("#browser").click()`);
   await page.untilText("#notice", /^The store has no keys yet/);
   await page.open("about:blank");
 }
@@ -428,7 +428,7 @@ Deno.test({
     for (const [name, body] of Object.entries(steps)) {
       const isPassed = await test.step(name, async () => {
         // Chromium logs every response with an error status, including those that the page handles.
-        page.expectedErrors = /"source":"network"/;
+        page.expectedErrors = /Failed to load resource/;
         await page.resize(1_200, 800);
         await body(world);
         assertEquals(page.errors, []);

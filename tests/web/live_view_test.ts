@@ -34,6 +34,11 @@ const peers = (isConnected: boolean) =>
 const leader = up("n2", { role: "leader", peers: peers(false) });
 const healthy = cluster(up("n1"), leader, up("n3"));
 
+Deno.test("live page: the headline names a silent non-voter as such", () => {
+  const status = { ...cluster(up("n1"), leader, up("n3"), down("r1")), nonVoters: ["r1"] };
+  assertEquals(verdictOf(status).text, "r1 (non-voter) does not answer n1. All voters answer: n2 leads term 4.");
+});
+
 Deno.test("live page: the headline summarizes the cluster's health", () => {
   const headline = (...members: MemberReport[]) => Object.values(verdictOf(cluster(...members)));
   assertEquals(headline(up("n1"), leader, up("n3")), ["All 3 members answer; n2 leads term 4.", "good"]);

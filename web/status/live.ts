@@ -72,7 +72,8 @@ function drawNodes(cluster: ClusterStatus): void {
   byId("nodes", HTMLElement).replaceChildren(...cluster.members.map((member) => {
     const frame = frameOf(member);
     const isOn = frame.power === "on";
-    const role = isOn && frame.term > 0 ? `${describeRole(frame)}, term ${frame.term}` : describeRole(frame);
+    const state = isOn && frame.term > 0 ? `${describeRole(frame)}, term ${frame.term}` : describeRole(frame);
+    const role = cluster.nonVoters?.includes(member.id) ? `non-voter, ${state}` : state;
     const problem = problemOf(member);
     const statistics = member.kind === "up" ? statisticsOf(member.status, cluster) : [];
     return html(

@@ -83,14 +83,15 @@ export function summaryOf({ members }: ClusterStatus): string {
 
 /** Describes the cluster's health in a sentence or two. */
 export function verdictOf(cluster: ClusterStatus): Verdict {
-  const { self, voters, members } = cluster;
+  const { self, voters, nonVoters = [], members } = cluster;
   const own = members.find(({ id }) => id === self);
   if (own?.kind === "up" && own.status.state === "waiting") return { text: own.status.waiting, kind: "bad" };
   const present = members.filter((member) => running(member) !== null);
   const votes = present.filter(({ id }) => voters.includes(id)).length;
   const majority = Math.floor(voters.length / 2) + 1;
-  const silent = members.filter(({ kind }) => kind === "down").map(({ id }) => id);
-  const stopped = members.filter((member) => member.kind === "up" && running(member) === null).map(({ id }) => id);
+  const label = ({ id }: MemberReport): string => nonVoters.includes(id) ? `${id} (non-voter)` : id;
+  const silent = members.filter(({ kind }) => kind === "down").map(label);
+  const stopped = members.filter((member) => member.kind === "up" && running(member) === null).map(label);
   const absent = listed([
     ...(silent.length === 0 ? [] : [`${listed(silent)} ${silent.length === 1 ? "does" : "do"} not answer ${self}`]),
     ...(stopped.length === 0 ? [] : [`${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`]),
@@ -105,6 +106,9 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
     return { text: `${why}The cluster has no leader at the moment; the members are electing one.`, kind: "bad" };
   }
   const leads = `${leader.id} leads term ${leader.term}`;
+  if (absent !== "" && votes === voters.length && nonVoters.length > 0) {
+    return { text: `${absent}. All voters answer: ${leads}.`, kind: "warning" };
+  }
   if (absent !== "") return { text: `${absent}. The others still form a majority: ${leads}.`, kind: "warning" };
   const all = members.length === 1 ? "The only member answers" : `All ${members.length} members answer`;
   return { text: `${all}; ${leads}.`, kind: "good" };

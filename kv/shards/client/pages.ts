@@ -12,6 +12,12 @@ const thresholds = defineThresholds("shardPages", {
   extraEntries: { normal: 8, tiny: 0 },
 });
 
+/** See {@link limitPerShard}. */
+const marginDeviations = 4;
+
+/** A further request to a shard asks for this multiple of the entries that it has returned so far. */
+const growthFactor = 4;
+
 /**
  * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
  * are queried. But keys are distributed randomly, so each shard is asked only for its mean share of a page plus four
@@ -22,7 +28,7 @@ export function limitPerShard(limit: number, shardCount: number): number {
   // Pass an invalid limit on unchanged, so that the shards reject it.
   if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
   const share = limit / shardCount;
-  return Math.min(limit, Math.ceil(share + 4 * Math.sqrt(share)) + thresholds.extraEntries);
+  return Math.min(limit, Math.ceil(share + marginDeviations * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
 /**
@@ -50,8 +56,9 @@ export async function filledPage<Entry extends KeyAndVersion>(
     // round trip for each shard.
     const hasFolders = merged.entries.some(({ version }) => version === 0);
     await Promise.all(pages.map(async ({ entries, cursor, index }, shard) => {
-      if (cursor === null || entries.length !== expected[shard] || (shard !== at && !hasFolders)) return;
-      const count = Math.min(missing, 4 * entries.length, limit - entries.length);
+      if (cursor === null || entries.length !== expected[shard]) return;
+      if (shard !== at && !hasFolders) return;
+      const count = Math.min(missing, growthFactor * entries.length, limit - entries.length);
       if (count === 0) return;
       const more = await readOn(shard, cursor, count);
       // Keep the earlier index: if the next page has the same sum, nothing has changed since either read.
@@ -78,7 +85,8 @@ export function mergedPage<Entry extends KeyAndVersion>(
   // Find the earliest cursor. A page has a cursor if its shard may have more keys.
   let end: string | null = null;
   for (const { cursor } of pages) {
-    if (cursor !== null && (end === null || isBefore(cursor, end))) end = cursor;
+    if (cursor === null) continue;
+    if (end === null || isBefore(cursor, end)) end = cursor;
   }
   const known = pages.flatMap(({ entries }) => entries)
     .filter(({ key }) => end === null || key === end || isBefore(key, end))

@@ -5,17 +5,26 @@
  * @module
  */
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
-import { idempotencyKeysSince } from "../../version.ts";
 import { clusterNameOf, copyAfter, type GroupId, type ShardConfiguration, type ShardRefusal } from "../config.ts";
 import type { Connections } from "../connections.ts";
-import { type GroupReport, reportOf, silenceOf } from "../machine/status.ts";
+import { type GroupReport, reportOf, silenceOf } from "../reports.ts";
 import { isDone } from "../protocol.ts";
+import { isUpgradeManual, missingVersion } from "./legacy_receivers.ts";
 import { arrayFrom } from "../../../raft/encoding/fields.ts";
-import { MembersClient, type MembersClientOptions } from "../../../raft/members/client.ts";
+import type { MembersClientOptions } from "../../../raft/members/client.ts";
 import { statusFromCbor, statusRequest } from "../../../raft/embed/status.ts";
 
-/** The highest cluster version that a group may need to read a shard; see `HostedShard.restoredSince`. */
-const newestShardFormat = idempotencyKeysSince;
+/** A shard's change of owner. */
+interface Move {
+  readonly from: GroupId;
+  readonly to: GroupId;
+}
+
+/** A group's report, with the address and the status of its most current server. */
+interface DetailedReport extends GroupReport {
+  readonly address: string;
+  readonly status: KvStatus | null;
+}
 
 /** Returns why a group cannot take the shards that `next` gives it; null if all can. */
 export async function receiverRefusal(
@@ -24,45 +33,75 @@ export async function receiverRefusal(
   connections: Connections,
   options: MembersClientOptions & { readonly timeoutMs: number },
 ): Promise<ShardRefusal | null> {
-  const { timeoutMs } = options;
-  const moves = next.shards.flatMap((to, shard) => {
-    const from = copyAfter(before, shard)?.group ?? to;
-    // A group that joined with `asksServers: false` has no cluster id, and need not be running.
-    return from === to || !next.known[to]?.clusterId ? [] : [{ from, to }];
-  });
+  const moves = checkedMoves(before, next);
   if (moves.length === 0) return null;
-  const asked = [...new Set([...before.abandoned ?? before.shards, ...moves.map(({ to }) => to)])];
-  const reports = await Promise.all(asked.map(async (group) => {
-    const report = await reportOf(next, group, connections, timeoutMs);
-    const address = next.known[group]?.servers[report.servers.indexOf(report.latest)] ?? "";
-    return { ...report, address, status: report.latest && await statusAt(group, address, connections, timeoutMs) };
-  }));
+  const owners = before.abandoned ?? before.shards;
+  const asked = [...new Set([...owners, ...moves.map(({ to }) => to)])];
+  const reports = await Promise.all(
+    asked.map((group) => detailedReportOf(next, group, connections, options.timeoutMs)),
+  );
   const sizes = sizesOf(reports);
   for (const report of reports) {
-    const { group, latest, address, status } = report;
+    const { group, address, status } = report;
     const formerOwners = new Set(moves.filter(({ to }) => to === group).map(({ from }) => from));
     const sources = reports.filter((other) => formerOwners.has(other.group));
     if (sources.length === 0) continue;
-    // A joining group serves only when it has applied all earlier configurations, which may outlast any timeout.
-    const isCatchingUp = !Object.hasOwn(before.groups, group) && latest?.role === "leader" && latest.problem === "" &&
-      latest.store === before.store;
-    if (status === null || !(latest?.isServing || isCatchingUp)) {
-      const problem = silenceOf(report) || latest?.problem || "it has no leader that is serving requests";
+
+    if (status === null || !canReceive(report, before)) {
+      const problem = silenceOf(report) || report.latest?.problem || "it has no leader that is serving requests";
       return { kind: "silentReceiver", group, problem };
     }
-    const bytesIn = ({ shards }: ShardConfiguration): number =>
-      shards.reduce((sum, owner, shard) => owner === group ? sum + (sizes.get(shard) ?? 0) : sum, 0);
-    const [bytes, { quotaBytes }] = [bytesIn(next), status];
-    if (quotaBytes > 0 && bytes > Math.max(quotaBytes, bytesIn(before))) {
-      return { kind: "fullReceiver", group, bytes, quotaBytes };
+
+    const { quotaBytes } = status;
+    const bytes = bytesOwned(group, next, sizes);
+    const isGrowing = bytes > bytesOwned(group, before, sizes);
+    const exceedsQuota = quotaBytes > 0 && bytes > quotaBytes;
+    if (isGrowing && exceedsQuota) return { kind: "fullReceiver", group, bytes, quotaBytes };
+
+    const version = missingVersion(status, sources.map((source) => source.status));
+    if (version !== null && await isUpgradeManual(address, options)) {
+      return { kind: "outdatedReceiver", group, version };
     }
-    const version = Math.min(newestShardFormat, Math.max(...sources.map((one) => one.status?.clusterVersion ?? 0)));
-    if (status.clusterVersion >= version || status.version < version) continue;
-    // Without an answer, the change proceeds: the group itself never switches against its setting.
-    const upgrade = await new MembersClient([address], options).upgradeStatus().catch(() => null);
-    if (upgrade?.isManual) return { kind: "outdatedReceiver", group, version };
   }
   return null;
+}
+
+/** Returns the moves whose receivers must be checked. */
+function checkedMoves(before: ShardConfiguration, next: ShardConfiguration): Move[] {
+  const moves = next.shards.map((to, shard) => ({ from: copyAfter(before, shard)?.group ?? to, to }));
+  // A group that joined with `asksServers: false` has no cluster id, and need not be running.
+  return moves.filter(({ from, to }) => from !== to && next.known[to]?.clusterId);
+}
+
+async function detailedReportOf(
+  configuration: ShardConfiguration,
+  group: GroupId,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<DetailedReport> {
+  const report = await reportOf(configuration, group, connections, timeoutMs);
+  const address = configuration.known[group]?.servers[report.servers.indexOf(report.latest)] ?? "";
+  const status = report.latest === null ? null : await statusAt(group, address, connections, timeoutMs);
+  return { ...report, address, status };
+}
+
+/** Returns whether a group serves, or will once it has caught up. */
+function canReceive({ group, latest }: GroupReport, before: ShardConfiguration): boolean {
+  if (latest === null) return false;
+  if (latest.isServing) return true;
+  // A joining group serves only when it has applied all earlier configurations, which may outlast any timeout.
+  const isJoining = !Object.hasOwn(before.groups, group);
+  const isFollowingStore = latest.role === "leader" && latest.problem === "" && latest.store === before.store;
+  return isJoining && isFollowingStore;
+}
+
+/** Returns the total size of the shards that a configuration assigns to a group, in bytes. */
+function bytesOwned(group: GroupId, { shards }: ShardConfiguration, sizes: ReadonlyMap<number, number>): number {
+  let bytes = 0;
+  for (const [shard, owner] of shards.entries()) {
+    if (owner === group) bytes += sizes.get(shard) ?? 0;
+  }
+  return bytes;
 }
 
 /** Returns the size of each shard in bytes. Several groups may have a part or a copy of it, and the largest counts. */

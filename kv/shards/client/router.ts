@@ -10,9 +10,9 @@ import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
 import { poll } from "../../client/shared_time.ts";
 import { Connections, expectCluster } from "../connections.ts";
-import type { ConfigurationReader } from "../controller/configurations.ts";
+import type { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { clusterNameOf, type GroupId, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
-import { askStatus } from "../machine/status.ts";
+import { askStatus } from "../reports.ts";
 import { forShard } from "../protocol.ts";
 import { continues, supersedes } from "../store_identity.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
@@ -51,7 +51,8 @@ const staleHintMs = 1_000;
 /** A group counts as down after failing for this many milliseconds, which is longer than most elections. */
 const downMs = 500;
 
-/** The longest pause between two surveys for the shards of a group that is down, in milliseconds. */
+/** The range of the pause between two surveys for the shards of a group that is down, in milliseconds. */
+const minSurveyPauseMs = 1_000;
 const maxSurveyPauseMs = 30_000;
 
 /** How long a former owner is asked for a shard's history, in milliseconds. It keeps that for about half as long. */
@@ -164,7 +165,10 @@ export class ShardRouter {
   /** Records that a group has answered a call for a shard. */
   answered(shard: number, group: GroupId): void {
     const last = this.#answering[shard] ?? group;
-    if (last !== group) (this.#answeredUntilMs[shard] ??= new Map()).set(last, this.settings.clock.monotonicMs());
+    if (last !== group) {
+      this.#answeredUntilMs[shard] ??= new Map();
+      this.#answeredUntilMs[shard].set(last, this.settings.clock.monotonicMs());
+    }
     this.#answering[shard] = group;
     this.#outages.delete(group);
   }
@@ -187,7 +191,7 @@ export class ShardRouter {
     const outage = this.#outages.get(group) ?? {
       sinceMs: nowMs - tookMs,
       surveyDueMs: nowMs - tookMs + downMs,
-      surveyPauses: new Backoff(2 * downMs, maxSurveyPauseMs),
+      surveyPauses: new Backoff(minSurveyPauseMs, maxSurveyPauseMs),
       listeners: new Set(),
     };
     this.#outages.set(group, outage);
@@ -199,6 +203,10 @@ export class ShardRouter {
     void this.refreshIfSuspect();
     if (nowMs < outage.surveyDueMs || group === noGroup) return;
     outage.surveyDueMs = nowMs + outage.surveyPauses.next();
+    this.#surveyAllExcept(group);
+  }
+
+  #surveyAllExcept(group: GroupId): void {
     for (const [other, { servers }] of Object.entries(this.#configuration?.known ?? {})) {
       if (Number(other) !== group) servers.forEach((address) => void this.#survey(Number(other), address));
     }
@@ -269,7 +277,9 @@ export class ShardRouter {
   async refreshIfSuspect(): Promise<void> {
     const { clock } = this.settings;
     if (this.#freshness === "fresh" || clock.monotonicMs() < this.#refreshedMs + refreshPauseMs) return;
-    this.#refreshing ??= this.#refresh().finally(() => this.#refreshing = null);
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = null;
+    });
     // Do not wait on a mere suspicion: calls to unchanged groups must keep working while the controller is down.
     if (this.#freshness === "stale") await this.#refreshing;
   }

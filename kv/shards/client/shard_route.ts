@@ -65,7 +65,8 @@ export class ShardRoute implements Route {
 
   intercept(link: Link, { kind }: Batch, reply: Reply<unknown>): boolean {
     // A server ends the polls of a shard that leaves with "unavailable".
-    const isRefused = reply.kind === "elsewhere" || reply.kind === "unavailable" && kind === "wait";
+    const isEndedPoll = reply.kind === "unavailable" && kind === "wait";
+    const isRefused = reply.kind === "elsewhere" || isEndedPoll;
     if (link.channel !== this.channel || this.#isClosed) return isRefused;
     if (reply.kind === "done") {
       this.#router.answered(this.#shard, this.#group);
@@ -77,7 +78,7 @@ export class ShardRoute implements Route {
       if (kind !== "stale" && kind !== "wait") this.channel.confirm(link, this.#router.settings.clock.monotonicMs(), 0);
       else if (this.#refusedBy === this.#group) this.channel.verify(link);
       if (this.#pause === null) this.#backOff();
-    } else if (reply.kind === "unavailable" || reply.kind === "notLeader" && !this.#isListed(reply.address)) {
+    } else if (this.#isGroupFailure(reply)) {
       this.#failed(0);
     }
     return isRefused;
@@ -88,6 +89,12 @@ export class ShardRoute implements Route {
     this.#pause?.cancel();
     this.channel.users.delete(this.#user);
     return Promise.resolve();
+  }
+
+  /** Whether a reply suggests that the group has no leader at the addresses in the configuration. */
+  #isGroupFailure(reply: Reply<unknown>): boolean {
+    if (reply.kind === "notLeader") return !this.#isListed(reply.address);
+    return reply.kind === "unavailable";
   }
 
   #isListed(address: string | null): boolean {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { StoreCalls, type StoreCallsOptions } from "../../client/clerk.ts";
+import { StoreCalls, type StoreCallsOptions } from "../../client/store_calls.ts";
 import { ClerkError } from "../../client/errors.ts";
 import {
   type CallOptions,
@@ -15,7 +15,7 @@ import {
 } from "../../client/options.ts";
 import { expectAnswer, type ToResult } from "../../client/results.ts";
 import type { WatchSource } from "../../client/watch.ts";
-import type { WatchPlacement } from "../../client/watch_set.ts";
+import type { WatchPlacement } from "../../client/watch_poller.ts";
 import { defaultPageKeys } from "../../limits.ts";
 import type { KvAnswer, RangeEntry, SnapshotEntry } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";

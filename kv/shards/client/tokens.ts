@@ -5,7 +5,8 @@
  */
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
-import { ShardController, type ShardControllerOptions } from "./controller.ts";
+import { ShardController } from "./controller.ts";
+import type { ShardControllerOptions } from "./controller_options.ts";
 import { newToken, type Token, type TokenCommand } from "../../../raft/service/tokens.ts";
 import { quote } from "../../../raft/encoding/truncate.ts";
 

@@ -99,7 +99,8 @@ export class ShardsWatch implements WatchSource {
 
   async #ask(from: WatchPosition, signal: AbortSignal): Promise<WatchReading> {
     if (this.#cursors.length === 0) {
-      const sources = this.#sources = await this.#open(signal);
+      const sources = await this.#open(signal);
+      this.#sources = sources;
       if (from.index > 0 && sources.length > 1) throw severalShardsError();
       const current = await Promise.all(
         sources.map(async (source) => positionOf(await source.ask(fromNow, 0, signal))),
@@ -116,7 +117,11 @@ export class ShardsWatch implements WatchSource {
       if (from.index === 0) return this.#reading([]);
     }
     for (const cursor of this.#cursors) if (!cursor.isBusy) void this.#follow(cursor, signal);
-    while (this.#received.length === 0) await new Promise<void>((resolve) => this.#wake = resolve);
+    while (this.#received.length === 0) {
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    }
     const [received] = this.#received.splice(0, 1) as [Received];
     if (received.kind === "failed") {
       this.#requests.abort();
@@ -134,7 +139,8 @@ export class ShardsWatch implements WatchSource {
 
   async #readAll(signal: AbortSignal): Promise<WatchedState> {
     this.#requests.abort();
-    const sources = this.#sources = await this.#open(signal);
+    const sources = await this.#open(signal);
+    this.#sources = sources;
     const states = await Promise.all(sources.map((source) => source.readAll(signal)));
     this.#start(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
     const entries = states.flatMap((state) => state.entries).sort((left, right) => left.key < right.key ? -1 : 1);

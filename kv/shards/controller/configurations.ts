@@ -3,7 +3,7 @@
  *
  * | key | value |
  * |---|---|
- * | `shards/N` | configuration N in CBOR, see `shards/config.ts`; it never changes |
+ * | `shards/N` | configuration N in CBOR, see `shards/config_codec.ts`; it never changes |
  * | `shards/latest` | the number of the newest configuration, as a string |
  * | `shards/question` | the id of the controller's cluster; ` done` is appended once the controller has finished querying the groups |
  * | `shards/answer/GROUP` | a group's answer, in CBOR |
@@ -13,29 +13,12 @@
  *
  * @module
  */
-import { Clerk } from "../../client/clerk.ts";
-import { ClerkError } from "../../client/errors.ts";
-import {
-  type CallOptions,
-  type ClerkOptions,
-  defaultTimeoutMs,
-  type GetOptions,
-  type Transaction,
-} from "../../client/options.ts";
-import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
+import type { Transaction } from "../../client/options.ts";
 import { frozenAtLayout, isReplacement, shardLayout } from "../commands.ts";
-import {
-  configurationFromCbor,
-  configurationLayout,
-  configurationToCbor,
-  controllerClusterName,
-  type GroupId,
-  groupLayout,
-  ownerLayout,
-  type ShardConfiguration,
-} from "../config.ts";
+import type { GroupId, ShardConfiguration } from "../config.ts";
+import { configurationLayout, configurationToCbor, groupLayout, ownerLayout } from "../config_codec.ts";
 import type { GroupState } from "../machine/state.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { decode, encode, list, nullable, struct, text } from "../../../raft/encoding/layout.ts";
 
 export const prefix = "shards/";
@@ -148,65 +131,4 @@ export interface AnswerWrite {
 /** Decodes an answer; throws a CborError or a {@link ShapeError}. */
 export function answerFrom(value: Uint8Array): GroupAnswer {
   return decode(answerLayout, value);
-}
-
-/** Reads configurations, without a session at the controller. */
-export class ConfigurationReader implements AsyncDisposable {
-  /** The client of the controller's cluster. */
-  protected readonly clerk: Clerk;
-  readonly #timeoutMs: number;
-
-  /** `servers` are the controller's addresses, `HOST:PORT`. */
-  constructor(servers: readonly string[], options: ClerkOptions = {}) {
-    this.clerk = new Clerk(servers, { clusterName: controllerClusterName, ...options, sessions: false });
-    this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
-  }
-
-  /** Returns the newest configuration; null if there is none yet. */
-  async latest(options: CallOptions = {}): Promise<ShardConfiguration | null> {
-    return await newestConfiguration(this.clerk, sharedDeadline(options, this.clerk.clock, this.#timeoutMs));
-  }
-
-  /** Returns the configuration with this number; null if there is none. */
-  async at(number: number, options: GetOptions = {}): Promise<ShardConfiguration | null> {
-    return await configurationAt(this.clerk, number, options);
-  }
-
-  /**
-   * Returns whether the controller was restored and is still querying the groups for configurations that it may lack.
-   */
-  async isAsking(options: GetOptions = {}): Promise<boolean> {
-    return askingIn(await this.clerk.get(questionKey, options)) !== null;
-  }
-
-  /** Cancels all calls. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.clerk.close();
-  }
-}
-
-/** Returns the newest configuration; null if there is none yet. */
-export async function newestConfiguration(
-  clerk: Clerk,
-  limits: SharedDeadline<CallOptions>,
-): Promise<ShardConfiguration | null> {
-  try {
-    const text = await clerk.get(latestKey, limits);
-    return text === "" ? null : await configurationAt(clerk, Number(text), limits);
-  } catch (error) {
-    if (!(error instanceof ClerkError && error.code === "timeout")) throw error;
-    const text =
-      `Cannot find out which groups own the shards: no answer from the controller within ${limits.timeoutMs} ms`;
-    throw new ClerkError("timeout", text, { cause: error });
-  }
-}
-
-/** Returns the configuration with this number; null if there is none. */
-export async function configurationAt(
-  clerk: Clerk,
-  number: number,
-  options: GetOptions,
-): Promise<ShardConfiguration | null> {
-  const { value } = await clerk.getValue(keyOf(number), options);
-  return typeof value === "string" ? null : configurationFromCbor(decodeCbor(value));
 }

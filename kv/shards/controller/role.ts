@@ -4,7 +4,9 @@
  * @module
  */
 import type { RoleContext, ServerRole } from "../../server/server.ts";
-import { ControllerRecovery, controllerRules, ControllerState } from "./state.ts";
+import { ControllerState } from "./state.ts";
+import { ControllerRecovery } from "./recovery.ts";
+import { controllerRules } from "./rules.ts";
 
 /**
  * Returns the controller's role. The controller stores only configurations, and after a restore or a disk loss, it

@@ -1,5 +1,5 @@
 /**
- * The server side of the controller: which requests it accepts, and how it recovers missing configurations.
+ * The state of the controller, and how it recovers missing configurations.
  *
  * **A controller that was restored or recovered may lack the newest configurations**, although groups have already
  * applied them. If the controller accepted a change, two different configurations would have the same number. So it
@@ -28,92 +28,24 @@
  */
 import { transactionOf } from "../../client/transaction.ts";
 import type { Store } from "../../state/store.ts";
-import { type Operation, operations } from "../../operations/mod.ts";
-import type { KvQuery } from "../../operations/queries.ts";
-import { endOfPrefix, type Value, valuesEqual } from "../../values.ts";
-import { hashTagsSince } from "../../version.ts";
+import type { Operation } from "../../operations/mod.ts";
+import { endOfPrefix, type Value } from "../../values.ts";
 import {
   answerFrom,
-  answerOf,
   answerPrefix,
   type AnswerWrite,
   doneText,
   type GroupAnswer,
   keyOf,
   latestKey,
-  prefix,
   questionKey,
-  recoveryOf,
-  type UnfinishedMove,
-  writeOf,
 } from "./configurations.ts";
-import {
-  configurationFromCbor,
-  configurationToCbor,
-  firstConfiguration,
-  type GroupId,
-  type Groups,
-  groupsOf,
-  isGivenUp,
-  type KnownGroup,
-  noGroup,
-  type ShardConfiguration,
-  successorProblem,
-  tokensElsewhere,
-} from "../config.ts";
-import { CborError, decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import type { Clock, Timer } from "../../../raft/ports/clock.ts";
+import { firstConfiguration, type GroupId, groupsOf, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
+import { configurationFromCbor, configurationToCbor } from "../config_codec.ts";
+import { configurationsBetween } from "./reconstruction.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
-import type { ServiceRequest } from "../../../raft/service/protocol.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";
-import type { ServiceRules } from "../../../raft/service/server/server.ts";
-import { TokenTable } from "../../../raft/service/tokens.ts";
-
-/**
- * Reconstructs the configurations between `below` and `above`, and returns the first `limit` of them. Each of the
- * unfinished `moves` is placed at the configuration number that the groups have recorded for it.
- *
- * All other moves are either complete, or have been applied by neither the old nor the new owner. Their original
- * configuration numbers are unknown, so they are placed as early as possible. If a completed move were placed too late,
- * the new owner could be at a configuration that still lists the old owner.
- */
-export function configurationsBetween(
-  below: ShardConfiguration,
-  above: ShardConfiguration,
-  moves: readonly UnfinishedMove[],
-  limit = Infinity,
-): ShardConfiguration[] {
-  const count = Math.min(limit, above.number - below.number - 1);
-  const rows = Array.from({ length: count }, () => [...above.abandoned ?? above.shards]);
-  const isBetween = ({ at }: UnfinishedMove): boolean => below.number < at && at <= above.number;
-  const byShard = Map.groupBy(moves.filter(isBetween), ({ shard }) => shard);
-  for (const [shard, own] of byShard) {
-    let from = 0;
-    for (const move of own.sort((left, right) => left.at - right.at)) {
-      const position = move.at - below.number - 1;
-      for (const row of rows.slice(from, position)) row[shard] = move.from;
-      const row = rows[position];
-      if (row !== undefined && move.to !== noGroup) row[shard] = move.to;
-      from = Math.max(from, move.to === noGroup ? position : position + 1);
-    }
-  }
-  return rows.map((shards, position) => configurationOf(below.number + 1 + position, shards, above));
-}
-
-/** Returns a configuration with these owners; all other fields come from a later configuration. */
-function configurationOf(number: number, shards: readonly GroupId[], later: ShardConfiguration): ShardConfiguration {
-  const known: Record<GroupId, KnownGroup> = {};
-  for (const [group, one] of Object.entries(later.known)) {
-    known[Number(group)] = one.givenUpAt > number ? { ...one, givenUpAt: 0 } : one;
-  }
-  const groups: Record<GroupId, readonly string[]> = {};
-  for (const group of [...groupsOf(later), ...shards]) {
-    if (group !== noGroup) groups[group] = known[group]?.servers ?? [];
-  }
-  return { ...later, number, shards, groups: groups as Groups, known, abandoned: null };
-}
 
 interface ControllerStateOptions {
   /** Returns the store of this server. */
@@ -164,22 +96,26 @@ export class ControllerState {
   get isAsking(): boolean {
     const question = String(this.#read(questionKey));
     const { id, isContinuation } = this.#options.cluster();
-    return question !== `${id}${doneText}` && (question !== "" || isContinuation);
+    if (question === `${id}${doneText}`) return false;
+    return question !== "" || isContinuation;
   }
 
   /** The reason why changes must wait, or null if changes are accepted. */
   get refusal(): Refusal | null {
     if (!this.isAsking) return null;
-    const silent = this.#silentGroups(this.#answers());
-    const next = !this.#knowsGroups
-      ? "it knows of no group yet. Start the groups' servers; if no group has ever joined, start the controller on empty directories"
-      : silent.length > 0
-      ? `waiting for group ${silent.join(", ")}. Start its servers, or give it up if its disks are lost`
-      : "this takes a few seconds";
     const message =
       "this controller was restored or recovered, and may lack configurations. It accepts changes once its groups " +
-      `have reported their configurations: ${next}`;
+      `have reported their configurations: ${this.#whyStillAsking()}`;
     return { kind: "unavailable", message };
+  }
+
+  #whyStillAsking(): string {
+    if (!this.#knowsGroups) {
+      return "it knows of no group yet. Start the groups' servers; if no group has ever joined, start the controller on empty directories";
+    }
+    const silent = this.#silentGroups(this.#answers());
+    if (silent.length === 0) return "this takes a few seconds";
+    return `waiting for group ${silent.join(", ")}. Start its servers, or give it up if its disks are lost`;
   }
 
   /**
@@ -256,7 +192,9 @@ export class ControllerState {
         return configuration !== null && configuration.number < latest.number;
       };
       const all = Object.keys(latest.known).map(Number);
-      if (all.some(isBehind)) { for (const group of all) required.add(group); }
+      if (all.some(isBehind)) {
+        for (const group of all) required.add(group);
+      }
     }
     return [...required].filter((group) => group !== noGroup && !answers.has(group) && !isGivenUp(latest, group));
   }
@@ -308,173 +246,4 @@ function reportedConfigurations(answers: ReadonlyMap<GroupId, GroupAnswer>): Sha
 
 function putOf(configuration: ShardConfiguration): AnswerWrite {
   return { kind: "put", key: keyOf(configuration.number), value: encodeCbor(configurationToCbor(configuration)) };
-}
-
-/** Interval between two polls of a {@link ControllerRecovery}, in milliseconds. */
-const pollMs = 100;
-
-interface ControllerRecoveryOptions {
-  readonly state: ControllerState;
-  /** Whether this server leads the controller. */
-  readonly isLeader: () => boolean;
-  /** Proposes an operation. */
-  readonly propose: (operation: Operation, onEnded: () => void) => void;
-  readonly clock: Clock;
-}
-
-/** Drives the recovery of the controller while this server is its leader. */
-export class ControllerRecovery {
-  readonly #options: ControllerRecoveryOptions;
-  #timer: Timer;
-  #isProposing = false;
-  /** When this server started querying the groups, in monotonic milliseconds; null while it is not querying. */
-  #askingSinceMs: number | null = null;
-
-  /** Starts polling immediately. */
-  constructor(options: ControllerRecoveryOptions) {
-    this.#options = options;
-    this.#timer = options.clock.after(pollMs, () => this.#poll());
-  }
-
-  /** Stops polling. */
-  close(): void {
-    this.#timer.cancel();
-  }
-
-  #poll(): void {
-    const { clock, isLeader, state, propose } = this.#options;
-    this.#timer = clock.after(pollMs, () => this.#poll());
-    const nowMs = clock.monotonicMs();
-    this.#askingSinceMs = isLeader() && state.isAsking ? this.#askingSinceMs ?? nowMs : null;
-    if (this.#askingSinceMs === null || this.#isProposing) return;
-    const step = state.nextStep(nowMs - this.#askingSinceMs);
-    if (step === null) return;
-    this.#isProposing = true;
-    // The outcome does not matter, because the next poll computes the next step from the state. Repeating a step is
-    // safe: each step is either idempotent or conditional on the newest configuration number.
-    propose(step, () => {
-      this.#isProposing = false;
-    });
-  }
-}
-
-// The controller's servers accept only two kinds of writes: the next configuration, and the keys used for recovery. Any
-// other write could corrupt a configuration, so that no group could read it.
-
-const advice =
-  "this cluster is the controller of a sharded store and holds only configurations; for the store's keys use " +
-  "balsa shards get, put and so on, balsa shards shell, or a ShardClerk";
-
-/**
- * Returns the rules of the controller's servers. Any client may read configurations. To write the next configuration, a
- * client needs an access token with the `admin` right. The newest configuration lists the valid tokens.
- */
-export function controllerRules(
-  state: ControllerState,
-  clusterVersion: () => number,
-): ServiceRules<Operation, KvQuery> {
-  let cached = { latestNumber: "", tokens: new TokenTable(), hashTags: false };
-  const settings = (): typeof cached => {
-    const { latestNumber } = state;
-    if (latestNumber === cached.latestNumber) return cached;
-    const { tokens = [], hashTags = false } = state.latest ?? {};
-    return cached = { latestNumber, tokens: new TokenTable(tokens), hashTags };
-  };
-  return {
-    objection: (request, clientVersion = hashTagsSince) => {
-      if (clientVersion < hashTagsSince && request.kind === "read" && settings().hashTags) {
-        return "this sharded store uses hash tags, which this program's release of Balsa lacks; upgrade it to 0.2 or later";
-      }
-      const problem = validateControllerRequest(request);
-      if (problem !== null) return { kind: "badRequest", message: problem };
-      const written = configurationsIn(request);
-      if (written.length === 0) return null;
-      if (written.some(({ hashTags }) => hashTags) && clusterVersion() < hashTagsSince) {
-        return `hash tags need cluster version ${hashTagsSince}, and the controller uses ${clusterVersion()}`;
-      }
-      const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
-      return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
-    },
-    auditOf: (operation) => {
-      const next = nextConfigurationIn(operation);
-      return next && { action: auditAction(next), describe: (outcome) => outcome === 1 ? "done" : "not done" };
-    },
-    rights: { queries: null, commands: "admin" },
-    tokens: () => settings().tokens,
-  };
-}
-
-function auditAction({ number, shards, tokens }: ShardConfiguration): string {
-  const owners = [...Map.groupBy(shards, (group) => group)].map(([group, { length }]) => `${length} in group ${group}`);
-  const names = tokens.map(({ name }) => name).join(", ") || "none";
-  return `write configuration ${number} (shards: ${owners.join(", ")}; tokens: ${names})`;
-}
-
-/** Returns why a request is invalid for the controller regardless of its state; null if it is valid. */
-export function validateControllerRequest(request: ServiceRequest<Operation, KvQuery>): string | null {
-  const isOwn = (query: KvQuery): boolean => query.kind === "get" && query.key.startsWith(prefix);
-  switch (request.kind) {
-    case "execute": {
-      const { command } = request;
-      if (command.kind === "open") return null;
-      if (command.kind === "tokens") return tokensElsewhere;
-      return command.commands.every((one) => one === null || isOwnWrite(one)) ? null : advice;
-    }
-    case "read":
-      return request.queries.every(isOwn) ? null : advice;
-    case "wait":
-      return advice;
-    case "view":
-      return request.query === undefined ? null : advice;
-    default:
-      return null;
-  }
-}
-
-function isOwnWrite(operation: Operation): boolean {
-  return nextConfigurationIn(operation) !== null || isAnswer(operation) ||
-    areEqual(operation, transactionOf(recoveryOf()));
-}
-
-/** Returns the configurations that a request would write. */
-function configurationsIn(request: ServiceRequest<Operation, KvQuery>): ShardConfiguration[] {
-  if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return [];
-  return request.command.commands.flatMap((one) => (one && nextConfigurationIn(one)) ?? []);
-}
-
-/**
- * Returns the configuration that an operation writes, if the operation is exactly what {@link writeOf} produces.
- * Otherwise returns null.
- */
-function nextConfigurationIn(operation: Operation): ShardConfiguration | null {
-  const [first] = operation.kind === "transaction" ? operation.then : [];
-  if (first?.kind !== "put" || typeof first.value === "string") return null;
-  const configuration = decoded(first.value, (value) => configurationFromCbor(decodeCbor(value)));
-  return configuration !== null && areEqual(operation, transactionOf(writeOf(configuration))) ? configuration : null;
-}
-
-function isAnswer(operation: Operation): boolean {
-  if (operation.kind !== "put" || typeof operation.value === "string") return false;
-  const answer = decoded(operation.value, answerFrom);
-  const group = Number(operation.key.slice(answerPrefix.length));
-  return answer !== null && Number.isInteger(group) && areEqual(operation, answerOf(group, answer));
-}
-
-function decoded<Decoded>(value: Uint8Array, decode: (value: Uint8Array) => Decoded): Decoded | null {
-  try {
-    return decode(value);
-  } catch (error) {
-    if (error instanceof CborError || error instanceof ShapeError) return null;
-    throw error;
-  }
-}
-
-function areEqual(left: Operation, right: Operation): boolean {
-  return valuesEqual(bytesOf(left), bytesOf(right));
-}
-
-function bytesOf(operation: Operation): Uint8Array {
-  const writer = new CborWriter();
-  operations.write(writer, operation);
-  return writer.finish();
 }

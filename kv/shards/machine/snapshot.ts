@@ -26,28 +26,25 @@
  */
 import type { KvMachineOptions } from "../../machine/machine.ts";
 import { type CopyName, frozenAtLayout, shardLayout, sourceLayout } from "../commands.ts";
-import {
-  configurationFromCbor,
-  configurationToCbor,
-  type GroupId,
-  ownerLayout,
-  type ShardConfiguration,
-} from "../config.ts";
-import { copyKey, emptyGroupState, GainingShard, type GroupState, HostedShard, type OwnerChange } from "./state.ts";
+import type { GroupId, ShardConfiguration } from "../config.ts";
+import { configurationFromCbor, configurationToCbor, ownerLayout } from "../config_codec.ts";
+import { copyKey, emptyGroupState, type GroupState } from "./state.ts";
+import { GainingShard, type OwnerChange } from "./gaining_shard.ts";
+import { HostedShard } from "./hosted_shard.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
 import { boolean, fromValue, nullable, optional, struct, toValue, unsigned } from "../../../raft/encoding/layout.ts";
 import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
 
-const magic = "balsa-shards";
-const formatVersion = 4;
-const servingFrame = 1;
+export const magic = "balsa-shards";
+export const formatVersion = 4;
+export const servingFrame = 1;
 const lostFrame = 2;
 const gainingFrame = 3;
-const contentFrame = 4;
+export const contentFrame = 4;
 const obligationFrame = 5;
-const lastFrame = 6;
+export const lastFrame = 6;
 const countsMemoryFrame = 7;
 const leavingFrame = 8;
 
@@ -142,7 +139,7 @@ function changeFromCbor(cbor: CborValue): OwnerChange {
     : { kind: "reassigned", ...fromValue(reassignmentLayout, cbor) };
 }
 
-function headerFrom(items: readonly CborValue[]): {
+export function headerFrom(items: readonly CborValue[]): {
   readonly group: CborValue | undefined;
   readonly configuration: ShardConfiguration | null;
   readonly openTerm: CborValue | undefined;
@@ -289,108 +286,4 @@ export class GroupSnapshotReader {
     }
     this.#content(bytes);
   }
-}
-
-// A backup contains the snapshot of an imaginary group that serves all shards. That snapshot is merged from the
-// snapshots of the real groups. When the backup is restored, its shards are read one at a time, because together they
-// may exceed the memory of one host.
-
-/** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
-export class MergedSnapshot {
-  /** The shards added so far. */
-  readonly shards: Set<number> = new Set<number>();
-  readonly #writer = new CborWriter(64 * 1024);
-  #frames = 0;
-
-  /** Returns the header frame. */
-  begin(group: GroupId, configuration: ShardConfiguration): Uint8Array {
-    return this.#frame([magic, formatVersion, group, configurationToCbor(configuration), 0, 0]);
-  }
-
-  /** Reads a group's snapshot, and yields the frames of each served shard that has not been added yet. */
-  async *add(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
-    const ready: Uint8Array[] = [];
-    let isWanted = false;
-    let isFirst = true;
-    const frames = new FrameReader((item) => {
-      const items = arrayFrom(item, "a snapshot frame");
-      if (isFirst) headerFrom(items);
-      isFirst = false;
-      if (items[0] === servingFrame) {
-        const shard = fromValue(shardLayout, items[1]);
-        isWanted = !this.shards.has(shard);
-        this.shards.add(shard);
-      } else if (items[0] !== contentFrame) isWanted = false;
-      if (isWanted) ready.push(this.#frame(item));
-    });
-    for await (const chunk of chunks) {
-      frames.push(chunk);
-      yield* ready.splice(0);
-    }
-    if (!frames.hasEnded) throw new ShapeError("the snapshot is cut short");
-  }
-
-  /** Returns the closing frames. */
-  end(): Uint8Array[] {
-    return [this.#frame([lastFrame, this.#frames]), endFrame];
-  }
-
-  #frame(item: CborValue): Uint8Array {
-    this.#frames++;
-    return frameOf(this.#writer, () => this.#writer.value(item));
-  }
-}
-
-/** Where the shards are in a merged snapshot. */
-export interface SnapshotIndex {
-  /** A configuration from the time of the snapshot. */
-  readonly configuration: ShardConfiguration;
-  /** The offset of each shard's content. */
-  readonly offsets: ReadonlyMap<number, number>;
-}
-
-/**
- * Finds the shards in a merged snapshot. Throws {@link ShapeError} or a CborError if it is invalid, or lacks a shard.
- */
-export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotIndex> {
-  let configuration: ShardConfiguration | null = null;
-  let [count, expected] = [0, -1];
-  const offsets = new Map<number, number>();
-  const frames = new FrameReader((item) => {
-    const items = arrayFrom(item, "a snapshot frame");
-    if (count === 0) ({ configuration } = headerFrom(items));
-    else if (items[0] === servingFrame) offsets.set(fromValue(shardLayout, items[1]), frames.end);
-    else if (items[0] === lastFrame) expected = counterFrom(items[1], 0, "the number of frames");
-    else if (items[0] !== contentFrame) {
-      throw new ShapeError(`a frame of kind ${formatValue(items[0])} is not expected here`);
-    }
-    if (expected < 0) count++;
-  });
-  for await (const chunk of chunks) frames.push(chunk);
-  // The callback assigns `configuration`, but the compiler's control flow analysis does not see that.
-  const found = configuration as ShardConfiguration | null;
-  if (found === null || !frames.hasEnded || count !== expected) throw new ShapeError("the snapshot is cut short");
-  const missing = found.shards.findIndex((_, shard) => !offsets.has(shard));
-  if (missing >= 0) throw new ShapeError(`the snapshot lacks shard ${missing}`);
-  return { configuration: found, offsets };
-}
-
-/** Restores one shard of a merged snapshot. `chunks` must start at the shard's offset in the {@link SnapshotIndex}. */
-export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
-  const hosted = new HostedShard({});
-  const restoring = hosted.restoring();
-  let [hasContent, isPastContent] = [false, false];
-  const frames = new FrameReader((item) => {
-    const [kind, bytes] = arrayFrom(item, "a snapshot frame");
-    isPastContent ||= kind !== contentFrame;
-    if (isPastContent || !(bytes instanceof Uint8Array)) return;
-    hasContent = true;
-    restoring.push(bytes);
-  });
-  for await (const chunk of chunks) {
-    frames.push(chunk);
-    if (isPastContent) break;
-  }
-  if (hasContent) restoring.end();
-  return hosted;
 }

@@ -1,7 +1,7 @@
 /**
  * Keeps a group's addresses up to date in the sharded store's configuration. The group's leader updates them when
- * members are added or removed, or move to another address. In this file, "the configuration" always means the sharded
- * store's configuration, never the Raft membership.
+ * members are added or removed, or move to another address. It adds no non-voter. In this file, "the configuration"
+ * always means the sharded store's configuration, never the Raft membership.
  *
  * The group's log has the addresses at which the members reach each other. The configuration has the addresses that
  * clients and other groups use. The two may differ, for example if clients connect through a proxy. An address is
@@ -17,10 +17,10 @@
 import { ClerkError } from "../../client/errors.ts";
 import { relocate } from "./addresses.ts";
 import type { WatchOptions } from "./configuration_watch.ts";
-import { askStatus } from "../machine/status.ts";
-import { Pause } from "./mover.ts";
+import { askStatus } from "../reports.ts";
+import { Pause } from "./pause.ts";
 import type { ShardConfiguration } from "../config.ts";
-import { nameOf } from "../../../raft/core/types.ts";
+import { type Configuration, nameOf } from "../../../raft/core/types.ts";
 
 /** A member of a group, as the group's leader sees it. */
 export interface GroupMember {
@@ -64,14 +64,20 @@ export function addressesOf(
   const separate = new Map([...found].filter(([address]) => !isLogged(address) && !former.includes(address)));
   const answers = new Set(separate.values());
   const missing = members.filter(({ name, address }) => !found.has(address) && !answers.has(name));
-  const added = missing.filter(({ address, isNew, isHeard }) =>
-    address !== "" && (!answers.has(null) || (isNew && isHeard))
-  );
+  const isEverySeparateKnown = !answers.has(null);
+  const shouldAdd = ({ address, isNew, isHeard }: GroupMember): boolean => {
+    if (address === "") return false;
+    if (isEverySeparateKnown) return true;
+    return isNew && isHeard;
+  };
+  const added = missing.filter(shouldAdd);
   const isComplete = added.length === missing.length;
-  const kept = [...found].filter(([address, name]) =>
-    !isComplete || isLogged(address) ||
-    (name === null ? separate.has(address) && !hasChanged : members.some((member) => member.name === name))
-  );
+  const shouldKeep = (address: string, name: string | null): boolean => {
+    if (!isComplete || isLogged(address)) return true;
+    if (name === null) return separate.has(address) && !hasChanged;
+    return members.some((member) => member.name === name);
+  };
+  const kept = [...found].filter(([address, name]) => shouldKeep(address, name));
   const servers = new Set([...kept.map(([address]) => address), ...added.map(({ address }) => address)]);
   return { servers: [...servers], isComplete };
 }
@@ -118,7 +124,8 @@ export class AddressWatch {
     const { machine, leader } = this.#options;
     while (!leader.stopped.aborted) {
       this.wake();
-      const [{ configuration }, baseline] = [machine.state, this.#baseline];
+      const { configuration } = machine.state;
+      const baseline = this.#baseline;
       if (configuration !== null && baseline !== null && leader.leads && machine.isOpenIn(leader.term)) {
         await this.#compare(configuration, baseline);
       }
@@ -138,13 +145,15 @@ export class AddressWatch {
   }
 
   async #compare(configuration: ShardConfiguration, baseline: ReadonlySet<string>): Promise<void> {
-    const { machine: { group }, members: cluster, controller, askTimeoutMs } = this.#options;
+    const { machine: { group }, members: cluster, controller, controllerTimeoutMs } = this.#options;
     const before = configuration.known[group]?.servers ?? [];
     const logged = cluster.configuration;
-    const members = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
-    const present = new Set(members.map(keyOf));
+    const voting = this.#members().map((member) => ({ ...member, isNew: !baseline.has(keyOf(member)) }));
+    const members = [...voting, ...listedNonVoters(logged, before)];
+    const present = new Set(voting.map(keyOf));
     const hasChanged = present.size !== baseline.size || members.some(({ isNew }) => isNew);
-    if (before.length === 0 || (!hasChanged && before.join() === this.#verified)) return;
+    const isVerified = !hasChanged && before.join() === this.#verified;
+    if (before.length === 0 || isVerified) return;
     const former = logged.formerAddresses;
     const unlisted = before.filter((address) => !members.some((member) => member.address === address));
     const probes = hasChanged || unlisted.some((address) => former.includes(address)) ? maxProbes : 1;
@@ -153,7 +162,10 @@ export class AddressWatch {
     const found = new Map(before.map((address) => [address, names.get(address) ?? null]));
     const { servers, isComplete } = addressesOf({ members, former, hasChanged, found });
     if (servers.join() === before.join()) {
-      if (isComplete) [this.#baseline, this.#verified] = [present, before.join()];
+      if (isComplete) {
+        this.#baseline = present;
+        this.#verified = before.join();
+      }
       return;
     }
     try {
@@ -162,7 +174,7 @@ export class AddressWatch {
           latest.store === configuration.store
             ? relocate(latest, group, before, servers)
             : { kind: "unknownGroup", group },
-        { timeoutMs: 4 * askTimeoutMs },
+        { timeoutMs: controllerTimeoutMs },
       );
     } catch (error) {
       // The next poll retries.
@@ -183,13 +195,24 @@ export class AddressWatch {
     return names;
   }
 
-  #members({ addresses } = this.#options.members.configuration): Omit<GroupMember, "isNew">[] {
+  /** Returns the members, except the non-voters. */
+  #members({ addresses, nonVoters = [] } = this.#options.members.configuration): Omit<GroupMember, "isNew">[] {
     const { id: own, members } = this.#options;
     const heard = [own, ...members.peers().filter(({ connected }) => connected).map(({ id }) => id)];
-    return [...addresses].map(([id, address]) => (
+    return [...addresses].filter(([id]) => !nonVoters.includes(id)).map(([id, address]) => (
       { name: nameOf(id), address, isHeard: heard.includes(nameOf(id)) }
     ));
   }
+}
+
+/**
+ * Returns the non-voters that an operator has put among the group's `servers`. The others are not added, because every
+ * client dials all servers, and a dead one would delay its calls.
+ */
+function listedNonVoters({ nonVoters = [], addresses }: Configuration, servers: readonly string[]): GroupMember[] {
+  return nonVoters
+    .map((id) => ({ name: nameOf(id), address: addresses.get(id) ?? "", isHeard: false, isNew: false }))
+    .filter(({ address }) => servers.includes(address));
 }
 
 /**

@@ -10,11 +10,11 @@ import {
   clusterNameOf,
   type GroupId,
   maxServersPerGroup,
-  next,
   type ShardChange,
   type ShardConfiguration,
   type ShardRefusal,
 } from "../config.ts";
+import { next } from "../config_changes.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../protocol.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import type { ServerCluster } from "../../../raft/service/client/cluster_scope.ts";

@@ -62,7 +62,10 @@ export class Attempts {
     const inFlight = this.#inFlight.get(group) ?? new Map<string, number>();
     if (inFlight.has(name) || (this.#retryAtMs.get(name) ?? 0) > nowMs) return false;
     const silentUntilMs = this.#silent.get(group);
-    if (silentUntilMs !== undefined && (inFlight.size > 0 || silentUntilMs > nowMs)) return false;
+    if (silentUntilMs !== undefined) {
+      if (silentUntilMs > nowMs) return false;
+      if (inFlight.size > 0) return false;
+    }
     if (inFlight.size >= this.#limitOf(group)) return false;
     this.#inFlight.set(group, inFlight.set(name, nowMs));
     return true;

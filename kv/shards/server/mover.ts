@@ -17,12 +17,11 @@
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
-import { keepVersionsSince, keyTtlsSince } from "../../version.ts";
+import { keyTtlsSince } from "../../version.ts";
 import type { Connections, RequestFor } from "../connections.ts";
-import type { ConfigurationReader } from "../controller/configurations.ts";
+import type { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { type CopyChunk, type CopySource, type GroupCommand, isReplacement } from "../commands.ts";
 import { Attempts, type StepOutcome } from "./attempts.ts";
-import type { GroupReplica } from "./service.ts";
 import {
   backupGroup,
   clusterNameOf,
@@ -32,16 +31,11 @@ import {
   ownsSame,
   type ShardConfiguration,
 } from "../config.ts";
-import {
-  copyKey,
-  type FrozenCopy,
-  type GainingShard,
-  keepsVersionsIn,
-  type Obligation,
-  replacementFor,
-} from "../machine/state.ts";
-import type { GroupResult, ShardGroupMachine } from "../machine/machine.ts";
-import { waitFor, waitText } from "../machine/status.ts";
+import { copyKey, type FrozenCopy, type Obligation } from "../machine/state.ts";
+import type { GainingShard } from "../machine/gaining_shard.ts";
+import { replacementFor } from "../former_owners.ts";
+import type { ShardGroupMachine } from "../machine/machine.ts";
+import { waitFor, waitText } from "../reports.ts";
 import {
   chunkFromReply,
   dropToCbor,
@@ -50,12 +44,13 @@ import {
   groupStatusRequest,
   isDone,
 } from "../protocol.ts";
+import { Pause } from "./pause.ts";
+import { GroupLeader } from "./group_leader.ts";
+import { prepareKeyVersions } from "./legacy_key_versions.ts";
 import type { OpenedRaft } from "../../../raft/embed/open.ts";
 import type { CborValue } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
-import type { VersionObstacle } from "../../../raft/node/members_port.ts";
-import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/ports/clock.ts";
 
 interface MoverOptions {
   readonly machine: ShardGroupMachine;
@@ -69,6 +64,8 @@ interface MoverOptions {
   readonly pollMs: number;
   /** Timeout of a request to another group's server, in milliseconds. */
   readonly askTimeoutMs: number;
+  /** Timeout of a call to the controller, in milliseconds. */
+  readonly controllerTimeoutMs: number;
   readonly members: Pick<OpenedRaft["members"], "isContinuation">;
   readonly tell: OpenedRaft["tell"];
   /** Called on an error that no retry can solve: the node must stop. */
@@ -222,21 +219,23 @@ export class Mover {
       let isUnclear = false;
       const answer = await this.#askAll(source.group, (version) => fetchToCbor(wanted, version), (reply) => {
         const found = chunkFromReply(shard, reply);
-        isUnclear ||= found === null;
+        if (found === null) isUnclear = true;
         // A former owner that is itself still fetching the shard reports its own blockage.
         if (found === "coming") this.#failedFetches.delete(source.group);
         if (typeof found !== "string") return found;
         // The server has refused to send the copy. If the copy is not a replacement, it exists or will exist, so keep
         // retrying. For a replacement, `#stepAfter` handles two refusals: "gone" (the copy was dropped already) and
         // "givenUp" (the request must name a newer configuration).
-        return isReplacement(source) && (found === "gone" || found === "givenUp") ? found : null;
+        if (!isReplacement(source)) return null;
+        return found === "gone" || found === "givenUp" ? found : null;
       });
-      this.#recordFetch(source.group, answer === "later" || answer === "silent");
+      const hasFailed = answer === "later" || answer === "silent";
+      this.#recordFetch(source.group, hasFailed);
       // A server that gave no reason may have frozen the shard. Going on with other shards could freeze them all.
-      if (answer === "later" || answer === "silent") return isUnclear ? "silent" : answer;
+      if (hasFailed) return isUnclear ? "silent" : answer;
       const isComplete = typeof answer !== "string" && answer.isLast;
       if (isComplete && isReplacement(source) && !await this.#isConfirmed()) return "later";
-      if (isComplete && !await this.#prepareVersions(incoming, answer)) return "later";
+      if (isComplete && !await prepareKeyVersions(machine, leader, incoming, answer)) return "later";
       if (!isWanted()) break;
       const step = this.#stepAfter(answer, shard, incoming);
       // A chunk may take any time to reach the followers.
@@ -255,19 +254,6 @@ export class Mover {
     if (!hasFailed) return void this.#failedFetches.delete(group);
     const lastMs = this.#options.clock.monotonicMs();
     this.#failedFetches.set(group, { firstMs: this.#failedFetches.get(group)?.firstMs ?? lastMs, lastMs });
-  }
-
-  /**
-   * Enables monotonic key versions in this group if the arriving shard uses them. The group must enable them before it
-   * installs the last chunk, or the shard loses that setting. If a member is down or runs an older release, the setting
-   * cannot be enabled, and the move proceeds anyway. Returns false if the step should be retried later.
-   */
-  async #prepareVersions(incoming: GainingShard, last: CopyChunk): Promise<boolean> {
-    const { machine, leader } = this.#options;
-    if (machine.state.keepsVersions || !keepsVersionsIn([...incoming.chunks, last.bytes])) return true;
-    const reason = await leader.raiseVersion(keepVersionsSince);
-    if (reason !== null) return reason === "notUnderstood";
-    return await leader.submit({ kind: "versions", above: machine.versionToKeep ?? 0 });
   }
 
   /** Returns the command to submit after a fetch request has received `answer`. */
@@ -295,9 +281,9 @@ export class Mover {
    * cannot get two owners. See rule 8 of `shards/machine/machine.ts`.
    */
   async #isConfirmed(): Promise<boolean> {
-    const { machine: { group, state: { configuration } }, configurations, askTimeoutMs } = this.#options;
+    const { machine: { group, state: { configuration } }, configurations, controllerTimeoutMs } = this.#options;
     if (configuration === null) return false;
-    const limits = { timeoutMs: 4 * askTimeoutMs };
+    const limits = { timeoutMs: controllerTimeoutMs };
     try {
       const found = await configurations.at(configuration.number, limits);
       const newest = await configurations.latest(limits);
@@ -311,9 +297,9 @@ export class Mover {
 
   /** Finds the replacement for a copy whose holder was given up, and records it as the copy to fetch. */
   async #replace(shard: number, { source }: GainingShard, newest: ShardConfiguration): Promise<StepOutcome> {
-    const { leader, configurations, askTimeoutMs } = this.#options;
+    const { leader, configurations, controllerTimeoutMs } = this.#options;
     const at = async (number: number): Promise<ShardConfiguration> => {
-      const found = await configurations.at(number, { timeoutMs: 4 * askTimeoutMs });
+      const found = await configurations.at(number, { timeoutMs: controllerTimeoutMs });
       if (found?.store !== newest.store) {
         throw new ClerkError("invalid", `the controller has no configuration ${number}`);
       }
@@ -395,103 +381,5 @@ export class Mover {
       }
     }
     return end;
-  }
-}
-
-/** Timeout for the group's internal commands, in milliseconds. */
-const submitTimeoutMs = 5_000;
-
-/** Submits the group's internal commands while this server is the leader. */
-export class GroupLeader {
-  readonly #replica: GroupReplica;
-  readonly #isUpgradeManual: boolean;
-  readonly #stop = new AbortController();
-
-  /** `replica` is the group's replicated machine. See `ShardServerOptions` for `upgradeAfterMs`. */
-  constructor(replica: GroupReplica, upgradeAfterMs?: number) {
-    this.#isUpgradeManual = upgradeAfterMs === Infinity;
-    this.#replica = replica;
-  }
-
-  /** Aborted when this server stops. */
-  get stopped(): AbortSignal {
-    return this.#stop.signal;
-  }
-
-  /** Whether this server leads the group and is not stopping. */
-  get leads(): boolean {
-    return !this.stopped.aborted && this.#replica.leader === this.#replica.id;
-  }
-
-  /** The current term. */
-  get term(): number {
-    return this.#replica.node.readableState.currentTerm;
-  }
-
-  /** The cluster version of the group. */
-  get clusterVersion(): number {
-    return this.#replica.node.clusterVersion;
-  }
-
-  /** Raises the cluster version without a delay, unless only the operator may do that. */
-  raiseVersion(version: number): Promise<VersionObstacle | null> {
-    return this.#replica.raiseVersion(version, this.#isUpgradeManual ? Infinity : 0);
-  }
-
-  /** Aborts {@link stopped}. Call this when the server stops. */
-  stop(): void {
-    this.#stop.abort(new Error("the server has stopped"));
-  }
-
-  /** Returns whether this server is the leader and has applied all entries committed before its term. */
-  async isCurrent(): Promise<boolean> {
-    try {
-      await this.#replica.read({ shard: 0, queries: [] }, { timeoutMs: submitTimeoutMs, signal: this.stopped });
-      return this.leads;
-    } catch (error) {
-      if (error instanceof NotDoneError) return false;
-      throw error;
-    }
-  }
-
-  /**
-   * Submits a command and returns whether it was accepted. Also returns false if the outcome is unknown; the group's
-   * state shows later whether it took effect.
-   */
-  async submit(command: GroupCommand): Promise<boolean> {
-    return (await this.execute(command, submitTimeoutMs))?.kind === "accepted";
-  }
-
-  /** Like {@link submit}, but returns the result; null if there is none. */
-  async execute(command: GroupCommand, timeoutMs: number): Promise<GroupResult | null> {
-    try {
-      return await this.#replica.submit(command, { timeoutMs, signal: this.stopped });
-    } catch (error) {
-      if (error instanceof NotDoneError || error instanceof UnknownOutcomeError) return null;
-      throw error;
-    }
-  }
-}
-
-/** A pause that can be cut short. */
-export class Pause {
-  readonly #clock: Clock;
-  #wake: (() => void) | null = null;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Resolves after `pauseMs`, or earlier if {@link wake} is called. */
-  async wait(pauseMs: number): Promise<void> {
-    const woken = new AbortController();
-    this.#wake = () => woken.abort();
-    await sleep(this.#clock, pauseMs, woken.signal).catch(() => {});
-    this.#wake = null;
-  }
-
-  /** Ends the current wait, if any. */
-  wake(): void {
-    this.#wake?.();
   }
 }

@@ -18,7 +18,7 @@ import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
 import { LongPolls } from "../../service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
-import type { FrozenState } from "../state/state.ts";
+import type { FrozenState } from "../state/slices.ts";
 import { Transfers } from "./transfers.ts";
 
 const thresholds = defineThresholds("feed", {
@@ -79,7 +79,8 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   publish(id: number, changes: Uint8Array | null): void {
     if (changes === null || id === 0) {
       this.#history = [];
-      this.#historyBytes = this.#dropped = 0;
+      this.#historyBytes = 0;
+      this.#dropped = 0;
       this.#positions.clear();
       this.#baseId = id;
     } else {

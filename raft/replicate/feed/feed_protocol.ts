@@ -17,7 +17,7 @@
  * A state's id is the id of the log entry that last changed the state (`raft/service/server/changes_entry.ts`). The id
  * is random, so it identifies one state across all nodes of all clusters. The exception is id 0, which means "no id". A
  * state has id 0 if it was last changed by a command from before cluster version 4, which every node ran itself (see
- * `old_commands.ts`).
+ * `legacy_commands.ts`).
  *
  * Nodes of release 13b5482 differ in two ways. They send no checksum: the last chunk carries the transfer number, which
  * counts from 1. And they answer a query for an unknown id with the first chunk of a transfer. Clients of that release

@@ -58,7 +58,8 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
     }
     this.#viewers = viewers;
     this.#onStale = onStale;
-    const viewer = this.#viewer = new Viewer(selector);
+    const viewer = new Viewer(selector);
+    this.#viewer = viewer;
     const end = (): void => viewers.end(viewer);
     signal?.addEventListener("abort", end);
     viewer.ended.signal.addEventListener("abort", () => signal?.removeEventListener("abort", end));

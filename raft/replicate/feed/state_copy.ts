@@ -29,7 +29,8 @@ import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "..
 import { ContactMonitor } from "./contact_monitor.ts";
 import { withPrototypes } from "../state/copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";
-import { PlainState, StateReader } from "../state/state.ts";
+import { StateReader } from "../state/slices.ts";
+import { PlainState } from "../state/state.ts";
 
 const thresholds = defineThresholds("stateCopy", {
   /** Long-poll timeout for changes, in milliseconds. The actual value is capped at a quarter of `timeoutMs`. */
@@ -251,7 +252,8 @@ export class StateCopy {
     this.#isLoading = true;
     try {
       while (this.#completed === completed) {
-        const load = this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        const load = this.#load;
         const query: FeedQuery = load.last === null
           ? { kind: "since", id: 0 }
           : { kind: "chunk", transfer: load.last.transfer, at: load.last.at + 1 };
@@ -335,7 +337,8 @@ export class StateCopy {
       this.#following = null;
     });
     if (this.#following === null) {
-      const following = this.#following = new AbortController();
+      const following = new AbortController();
+      this.#following = following;
       this.#follow(following).catch((error) => following.signal.aborted || this.#contact.failAll(error));
     }
     return change;

@@ -20,7 +20,7 @@ import { crc32 } from "../../encoding/checksums.ts";
 import type { Clock, Random } from "../../ports/clock.ts";
 import { defineThresholds } from "../../hooks/thresholds.ts";
 import type { StateChunk } from "./feed_protocol.ts";
-import { firstSlice, type FrozenState, type SlicePosition } from "../state/state.ts";
+import { firstSlice, type FrozenState, type SlicePosition } from "../state/slices.ts";
 
 const thresholds = defineThresholds("transfers", {
   /** Target size of a chunk, in bytes. */
@@ -77,7 +77,8 @@ export class Transfers {
    * in memory.
    */
   advance(id: number): void {
-    this.#id = this.#current = id;
+    this.#id = id;
+    this.#current = id;
     for (const [address, { usedMs }] of this.#transfers) {
       if (this.#clock.monotonicMs() - usedMs > thresholds.expiryMs) this.#transfers.delete(address);
     }
@@ -85,7 +86,8 @@ export class Transfers {
 
   /** Returns the first chunk of the current state; null if there is no state, or no capacity for another transfer. */
   start(): StateChunk | null {
-    const address = this.#current ||= 1 + Math.floor(this.#random.next() * 2 ** 52);
+    this.#current ||= 1 + Math.floor(this.#random.next() * 2 ** 52);
+    const address = this.#current;
     let transfer = this.#transfers.get(address);
     if (transfer === undefined) {
       const state = this.#makeSpace() ? this.#freeze() : null;

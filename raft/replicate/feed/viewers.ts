@@ -122,7 +122,8 @@ export class Viewers {
    */
   async catchUp(viewer: Viewer, delayMs: number): Promise<void> {
     if (!this.#activate(viewer)) return;
-    viewer.last = viewer.watch = null;
+    viewer.last = null;
+    viewer.watch = null;
     try {
       if (delayMs > 0) await sleep(this.#followed.clock, delayMs, viewer.ended.signal);
       await this.#followed.catchUp(viewer.ended.signal);
@@ -145,7 +146,8 @@ export class Viewers {
     const group = this.#queue.get(viewer.selector);
     if (group?.delete(viewer) && group.size === 0) this.#queue.delete(viewer.selector);
     viewer.watch?.viewers.delete(viewer);
-    viewer.last = viewer.watch = null;
+    viewer.last = null;
+    viewer.watch = null;
     this.#settle(viewer, { kind: "ended" });
     viewer.ended.abort();
     this.#stopIfUnused();
@@ -182,7 +184,8 @@ export class Viewers {
     for (const [selector, group] of this.#queue) {
       this.#queue.delete(selector);
       let sinceMs = clock.monotonicMs();
-      const watch = this.#watch ??= this.#startWatch();
+      this.#watch ??= this.#startWatch();
+      const watch = this.#watch;
       const evaluation = this.#evaluate(selector);
       for (const viewer of group) {
         group.delete(viewer);

@@ -31,7 +31,8 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     const found: unknown = Reflect.get(this.target, key);
     if (typeof found === "function") {
       const method = this.#method(key, proxy);
-      return method === undefined ? found : this.isOld ? method : boundTo(proxy, method, found as Method);
+      if (method === undefined) return found;
+      return this.isOld ? method : boundTo(proxy, method, found as Method);
     }
     if (key === "__proto__" && !this.isOld) return undefined;
     return typeof found === "object" && typeof key === "string"

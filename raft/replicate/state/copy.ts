@@ -205,12 +205,15 @@ export interface Place {
 export function pathOf({ parent, key }: Place): string {
   if (typeof parent === "string") return parent;
   const isName = typeof key === "string" && /^[\p{L}_$][\p{L}\d_$]*$/u.test(key);
-  return `${pathOf(parent)}${isName ? `.${key}` : `[${typeof key === "string" ? JSON.stringify(key) : String(key)}]`}`;
+  if (isName) return `${pathOf(parent)}.${key}`;
+  const index = typeof key === "string" ? JSON.stringify(key) : String(key);
+  return `${pathOf(parent)}[${index}]`;
 }
 
 /** Whether `value` can be a key of a Map or a member of a Set. */
 export function isScalar(value: unknown): boolean {
-  return value === null || (typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol");
+  if (value === null) return true;
+  return typeof value !== "object" && typeof value !== "function" && typeof value !== "symbol";
 }
 
 /** Validates and returns a key of a Map or a member of a Set. Throws if it is an object. */
@@ -376,7 +379,8 @@ class Copier {
             "keep the data that it needs, and compute it in a function",
         );
       }
-      if ((property === undefined && !keepsUndefined) || deleted?.has(key)) this.entries--;
+      const isOmitted = property === undefined && !keepsUndefined;
+      if (isOmitted || deleted?.has(key)) this.entries--;
       else copy[key] = this.#inner(property, place, key, view);
     }
   }

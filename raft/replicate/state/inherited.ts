@@ -63,7 +63,8 @@ export class InheritedNames {
 
   /** Returns the value of a name that an object lacks; see {@link InheritedNames.has}. */
   lookUp(name: string): unknown {
-    const guesses = this.#guesses ??= new Map<string, boolean>();
+    this.#guesses ??= new Map<string, boolean>();
+    const guesses = this.#guesses;
     if (!guesses.has(name)) guesses.set(name, this.#guess(name));
     if (!guesses.get(name)) return name === "constructor" && isComparing() ? Object : undefined;
     this.#last = name;
@@ -100,9 +101,11 @@ export class InheritedNames {
   correct(error: unknown): boolean {
     if (this.#guesses === null) return false;
     const name = this.#assigned ?? this.#suspectOf(error, this.#guesses);
-    this.#assigned = this.#last = null;
+    this.#assigned = null;
+    this.#last = null;
     if (name === null || this.#corrected?.has(name)) return false;
-    (this.#corrected ??= new Set()).add(name);
+    this.#corrected ??= new Set();
+    this.#corrected.add(name);
     this.#guesses.set(name, !this.#guesses.get(name));
     return true;
   }

@@ -243,12 +243,15 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
 
   get(_target: object, key: string | symbol): unknown {
     if (typeof key === "symbol") {
-      return key === proxyKey ? this : key === Symbol.toPrimitive && !this.isOld ? plainString : undefined;
+      if (key === proxyKey) return this;
+      return key === Symbol.toPrimitive && !this.isOld ? plainString : undefined;
     }
     const value = this.readKey(key);
     if (value !== undefined || !InheritedNames.has(key)) return value;
     const member = this.view.names?.lookUp(key);
-    if (member !== undefined) (this.#inherited ??= new Set()).add(key);
+    if (member === undefined) return undefined;
+    this.#inherited ??= new Set();
+    this.#inherited.add(key);
     return member;
   }
 
@@ -267,7 +270,9 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
     const { view, place } = this;
     if (this.#inherited?.has(key)) view.names?.onAssigned(key);
     if (value === undefined) {
-      if (this.deleteKey(key)) (this.#cleared ??= new Set()).add(key);
+      if (!this.deleteKey(key)) return true;
+      this.#cleared ??= new Set();
+      this.#cleared.add(key);
       return true;
     }
     this.writeKey(key, value);

@@ -355,7 +355,8 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     const value = frozenValue(decoded);
     if (!isLendable || this.#entries.get(text) !== encoded) return value as Value;
     if (this.#loans === null) run.onEnd(() => this.#writeBack(), () => this.#endLoans());
-    (this.#loans ??= new Map()).set(text, { value, encoded });
+    this.#loans ??= new Map();
+    this.#loans.set(text, { value, encoded });
     return value as Value;
   }
 

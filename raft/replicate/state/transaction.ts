@@ -151,7 +151,8 @@ export class Transaction implements View, Run {
   }
 
   onEnd(settle: () => void, close: () => void): void {
-    (this.#endHandlers ??= []).push([settle, close]);
+    this.#endHandlers ??= [];
+    this.#endHandlers.push([settle, close]);
   }
 
   assertOpen(place?: Place): void {
@@ -199,7 +200,8 @@ export class Transaction implements View, Run {
     proxy = this.#createProxy(this, value, place);
     this.#proxies.set(value, proxy);
     if (this.kind === "command" && (value instanceof Map || value instanceof Set)) {
-      (this.#views ??= []).push([proxy, place]);
+      this.#views ??= [];
+      this.#views.push([proxy, place]);
     }
     return proxy;
   }
@@ -208,7 +210,8 @@ export class Transaction implements View, Run {
     const copy = copyOpaque(original);
     if (this.kind === "command") {
       if (copy instanceof LargeCollection) copy.record();
-      (this.#copies ??= new Map()).set(copy, original);
+      this.#copies ??= new Map();
+      this.#copies.set(copy, original);
     }
     return this.#setStandIn(original, { value: copy, place, isCopy: true });
   }
@@ -386,7 +389,8 @@ export class Transaction implements View, Run {
       visit: (source, copy, place, isStored) => {
         if (copy instanceof LargeCollection) {
           const isFromState = isStored || this.#copies?.has(source);
-          (this.#sources ??= new Map()).set(copy, isFromState ? source as LargeCollection : copy);
+          this.#sources ??= new Map();
+          this.#sources.set(copy, isFromState ? source as LargeCollection : copy);
         }
         const proxy = isStored && !this.#detached?.has(source) ? this.#proxies.get(source) : undefined;
         if (proxy !== undefined) finder?.occupy(source, Reflect.get(proxy, proxyKey).place);

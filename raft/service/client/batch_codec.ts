@@ -53,6 +53,7 @@ export class BatchCodec<Command, Result, Query, Answer> {
 
   /** Returns the reader of the reply to a batch. */
   readerOf({ kind }: Batch): BodyReader<BatchReply> {
-    return kind === "commands" ? this.#readResults : kind === "wait" ? this.#readAnswer : this.#readAnswers;
+    if (kind === "commands") return this.#readResults;
+    return kind === "wait" ? this.#readAnswer : this.#readAnswers;
   }
 }

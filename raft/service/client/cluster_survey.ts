@@ -39,7 +39,9 @@ export async function findRival(
     const found = await identify(address, decided.signal).catch(() => null);
     if (found === null || found.clusterId === "") return;
     if (!areRelated(own, found)) rivals.set(found.clusterId, [...rivals.get(found.clusterId) ?? [], address]);
-    else if (2 * ++count > 1 + others.length) decided.abort();
+    else count++;
+    const isMajority = count > (1 + others.length) / 2;
+    if (isMajority) decided.abort();
   }));
   const [largest] = [...rivals].sort(([, a], [, b]) => b.length - a.length);
   if (largest === undefined || largest[1].length < count) return null;

@@ -29,6 +29,8 @@ export class KnownMembers {
   readonly isComplete: boolean;
   /** The members that the cluster has reported. */
   reported: readonly string[] = [];
+  /** The non-voters among them. They never lead, and many of them may be down in a working cluster. */
+  nonVoters: readonly string[] = [];
   /** The cluster's id; empty until it is known. */
   clusterId = "";
   /** Whether a server of that cluster has answered while in contact with a leader. */
@@ -104,7 +106,10 @@ export class ServerList {
 
   /** Returns the next server to try. */
   next(): string {
-    if (this.#untried.length === 0) this.#untried = this.#round(++this.#rounds % fullRoundInterval === 0);
+    if (this.#untried.length === 0) {
+      this.#rounds++;
+      this.#untried = this.#round(this.#rounds % fullRoundInterval === 0);
+    }
     const address = this.#untried.shift() ?? "";
     const at = this.#known.given.indexOf(address);
     if (at >= 0) this.#first = (at + 1) % this.#known.given.length;
@@ -113,11 +118,13 @@ export class ServerList {
 
   /**
    * Returns a server other than the one at `address`, or null if no other server is known. Successive calls cycle
-   * through the servers.
+   * through the servers, and return a non-voter only if there is no other choice.
    */
   nextOther(address: string): string | null {
     const others = this.#known.all.filter((other) => other !== address);
-    return others[this.#otherCount++ % others.length] ?? null;
+    const voters = others.filter((other) => !this.#known.nonVoters.includes(other));
+    const choices = voters.length > 0 ? voters : others;
+    return choices[this.#otherCount++ % choices.length] ?? null;
   }
 
   /** Called when a leader was found. Resets the search. */

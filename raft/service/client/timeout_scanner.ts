@@ -4,6 +4,7 @@
  * @module
  */
 import { type Clock, SharedTimer, type Timer } from "../../ports/clock.ts";
+import type { Call } from "./calls.ts";
 
 /** The interval between periodic scans, in milliseconds. */
 export const timeoutScanMs = 100;
@@ -56,7 +57,8 @@ export class TimeoutScanner {
   stop(): void {
     this.#periodic?.cancel();
     this.#single?.cancel();
-    this.#periodic = this.#single = null;
+    this.#periodic = null;
+    this.#single = null;
     this.#singleMs = Infinity;
   }
 
@@ -65,4 +67,19 @@ export class TimeoutScanner {
     this.stop();
     this.#isClosed = true;
   }
+}
+
+/**
+ * Returns when `calls` need the next scan, and when the oldest call whose reply is due has started. A long-poll query is
+ * not due until its wait time has passed. Either time is Infinity if there is no such call.
+ */
+export function scanTimesOf(calls: readonly Call[], nowMs: number): { nextMs: number; oldestMs: number } {
+  let nextMs = Infinity;
+  let oldestMs = Infinity;
+  for (const { batch, deadlineMs, startedMs } of calls) {
+    const dueMs = batch.isInFlight ? Math.max(nowMs, batch.dueMs) : nowMs;
+    nextMs = Math.min(nextMs, deadlineMs, dueMs + timeoutScanMs);
+    if (dueMs === nowMs) oldestMs = Math.min(oldestMs, startedMs);
+  }
+  return { nextMs, oldestMs };
 }

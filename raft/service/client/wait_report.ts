@@ -31,7 +31,8 @@ export class WaitReport {
    * cluster, or the leader is unreachable, for example because only a follower's port is forwarded to the client.
    */
   setLasting(reason: WaitingReason, server: string, detail: string): void {
-    this.#lasting = this.#latest = { reason, server, detail };
+    this.#latest = { reason, server, detail };
+    this.#lasting = this.#latest;
   }
 
   /** Forgets the lasting cause, unless it concerns another server than the given one. */

@@ -244,7 +244,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
   #denialOf(right: Right, items: readonly (Command | Query | null)[] | null): string | null {
     const tokens = this.#options.tokens();
     const { isNode, presented } = this.#caller;
-    if (tokens.size === 0 || (isNode && presented === null)) return null;
+    if (tokens.size === 0) return null;
+    if (isNode && presented === null) return null;
     if (presented === null) {
       return `this cluster requires a token with the right ${right}, and the client has none`;
     }
@@ -257,7 +258,8 @@ export class Access<Command, Result, Query, Answer> implements Served<Command, R
     const isCovered = (key: string): boolean => key.startsWith(prefix) || key.startsWith(namespace + prefix);
     const isInScope = items.every((item) => {
       const scope = item === null ? noKeys : this.#scopeOf(item);
-      return scope === noKeys || scope.length > 0 && scope.every(isCovered);
+      if (scope === noKeys) return true;
+      return scope.length > 0 && scope.every(isCovered);
     });
     return isInScope ? null : `the token ${token.name} is only for keys that begin with ${JSON.stringify(prefix)}`;
   }

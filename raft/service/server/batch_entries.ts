@@ -7,37 +7,16 @@ import type { SubmitOutcome } from "../../node/errors.ts";
 import { defineThresholds } from "../../hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import type { Refusal } from "../../wire/reply.ts";
-import type { Protocol, ServedMachine } from "../served_machine.ts";
+import type { ServedMachine } from "../served_machine.ts";
 
 const thresholds = defineThresholds("batchEntries", {
   /** Maximum cost of an entry with several commands; see `Preflight.costOf`. It stands for a few milliseconds. */
   cost: { normal: 1_000, tiny: 1 },
 });
 
-type Batch<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
+/** A request with commands for the machine. */
+export type Batch<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
 type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
-
-/** A command with its encoding. */
-interface Encoded<Command> {
-  readonly command: SessionCommand<Command>;
-  readonly entry: Uint8Array;
-}
-
-/** Replaces the commands of an earlier release's client; see `Protocol.commandFor`. */
-export function translated<Command, Result, Query, Answer>(
-  protocol: Protocol<Command, Result, Query, Answer>,
-  request: Encoded<Command>,
-  clientVersion: number,
-  clusterVersion: number,
-): Encoded<Command> {
-  const { command } = request;
-  const { commandFor } = protocol;
-  if (commandFor === undefined || clientVersion >= clusterVersion || !isBatch(command)) return request;
-  const commands = command.commands.map((one) => one && commandFor(one, clientVersion, clusterVersion));
-  if (commands.every((one, at) => one === command.commands[at])) return request;
-  const changed = { ...command, commands } as Batch<Command>;
-  return { command: changed, entry: new ServiceProtocol(protocol).encode(changed) };
-}
 
 /**
  * Submits a command, in several entries if it is a costly batch. A node applies an entry without interruption, but lets
@@ -60,17 +39,7 @@ export function submitInParts<Command, Result, Query, Answer>(
 ): void {
   const { protocol, preflight } = served.machine;
   if (preflight === undefined || !isBatch(command)) return served.submit(command, entry, callback, timeoutMs);
-  const starts = [0];
-  let sum = 0;
-  for (let at = 0; at < command.commands.length; at++) {
-    const one = command.commands[at] ?? null;
-    const cost = one === null ? 0 : preflight.costOf(one);
-    if (cost > 0 && sum > 0 && sum + cost > thresholds.cost) {
-      starts.push(at);
-      sum = 0;
-    }
-    sum += cost;
-  }
+  const starts = partStarts(command.commands, preflight);
   if (starts.length === 1) return served.submit(command, entry, callback, timeoutMs);
   const codec = new ServiceProtocol(protocol);
   const outcomes: Outcome<Result>[] = [];
@@ -83,9 +52,29 @@ export function submitInParts<Command, Result, Query, Answer>(
     } as Batch<Command>;
     served.submit(part, codec.encode(part), (outcome) => {
       outcomes[at] = outcome;
-      if (--inFlight === 0) callback(merged(outcomes));
+      inFlight--;
+      if (inFlight === 0) callback(merged(outcomes));
     }, timeoutMs);
   }
+}
+
+/** Returns the index of the first command of each entry. */
+function partStarts<Command>(
+  commands: readonly (Command | null)[],
+  costs: { costOf(command: Command): number },
+): number[] {
+  const starts = [0];
+  let sum = 0;
+  for (let at = 0; at < commands.length; at++) {
+    const command = commands[at] ?? null;
+    const cost = command === null ? 0 : costs.costOf(command);
+    if (cost > 0 && sum > 0 && sum + cost > thresholds.cost) {
+      starts.push(at);
+      sum = 0;
+    }
+    sum += cost;
+  }
+  return starts;
 }
 
 /** If only some parts were executed, the outcome is unknown. The client then retries, and its session skips those. */
@@ -98,6 +87,7 @@ function merged<Result>(outcomes: readonly Outcome<Result>[]): Outcome<Result> {
   return whole ?? { kind: "done", result: { kind: "unknown", message: "only a part of the batch was executed" } };
 }
 
-function isBatch<Command>(command: SessionCommand<Command>): command is Batch<Command> {
+/** Whether a request has commands for the machine. */
+export function isBatch<Command>(command: SessionCommand<Command>): command is Batch<Command> {
   return command.kind === "batch" || command.kind === "plain";
 }

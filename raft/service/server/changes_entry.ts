@@ -151,7 +151,8 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
     const [fields, code] = [reader.array(), reader.unsigned()];
     if (code === beginCode && fields === 2) return { kind: "begin", ...beginFields.read(reader) };
     const rejectsDuplicates = code === deduplicatedCode;
-    if ((code !== changesCode && !rejectsDuplicates) || fields !== 5) return this.#protocol.decode(input);
+    const isChanges = code === changesCode || rejectsDuplicates;
+    if (!isChanges || fields !== 5) return this.#protocol.decode(input);
     const { id, after, changes, batches } = this.#changesFields.read(reader);
     reader.end();
     return { kind: "changes", id, after, changes, batches, rejectsDuplicates };
@@ -181,7 +182,8 @@ export function isAccepted(
 /** Whether a command has already run, or its client has abandoned it. */
 export function hasRun(sessions: KnownSessions, session: number, serial: number): boolean {
   const found = session === 0 ? undefined : sessions.peek(session);
-  return found !== undefined && (serial < found.lowestSerial || found.find(serial) !== undefined);
+  if (found === undefined) return false;
+  return serial < found.lowestSerial || found.find(serial) !== undefined;
 }
 
 /**
@@ -203,7 +205,8 @@ export function matchesSessions(sessions: KnownSessions, batches: readonly Execu
     lowest.set(session, Math.max(minSerial, lowestSerial));
     return results.every((result, at) => {
       const serial = firstSerial + at;
-      return result === null || (serial >= minSerial && !hasRun(sessions, session, serial));
+      if (result === null) return true;
+      return serial >= minSerial && !hasRun(sessions, session, serial);
     });
   });
 }

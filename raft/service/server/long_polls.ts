@@ -19,12 +19,23 @@ const thresholds = defineThresholds("longPolls", {
  */
 const fewPolls = 128;
 const timeoutStepMs = 200;
+/** Above this many milliseconds, rounding shortens a timeout by less than a tenth. */
+const longTimeoutMs = 10 * timeoutStepMs;
 
 /**
  * If more polls arrive in one step than this rate allows, the timeouts of the rest get jitter. Otherwise they would
  * time out together and return together for ever.
  */
 const burstPollsPerMs = 3;
+/** The bucket that detects bursts holds at most this backlog, so that the jitter ends one step after a burst. */
+const bucketCapacityMs = 2 * timeoutStepMs;
+/** Jitter shortens a timeout by at most this share. */
+const maxJitterShare = 1 / 2;
+/** Steps of this size, modulo 1, spread any number of values evenly. */
+const goldenRatioStep = 0.618;
+
+/** A search for abandoned polls visits all polls, so the next one waits a millisecond for this many of them. */
+const pollsPerSweepMs = 100;
 
 /** A poll that {@link LongPolls} holds. */
 export interface LongPoll {
@@ -63,7 +74,8 @@ export class LongPolls {
   #nextSweepMs = -Infinity;
   /** Detects bursts: when a leaky bucket that drains `burstPollsPerMs` will be empty, in monotonic milliseconds. */
   #bucketEmptyAtMs = -Infinity;
-  /** By how much the last timeout was shortened, from 0 to 1. Steps of the golden ratio spread any number evenly. */
+  #isBurst = false;
+  /** The jitter of the last timeout in a burst, from 0 (none) to 1 (`maxJitterShare`). */
   #jitter = 0;
 
   /** `maxSize` is a function, because the simulator changes thresholds during a run. */
@@ -101,7 +113,8 @@ export class LongPolls {
 
   /** Answers a poll now, if it is still held. Returns the cost. */
   answer(poll: LongPoll, isClosing = false): number {
-    return this.remove(poll) ? poll.answer(isClosing) ?? 1 : 0;
+    if (!this.remove(poll)) return 0;
+    return poll.answer(isClosing) ?? 1;
   }
 
   /** Drops a poll without an answer. Returns whether it was held. */
@@ -109,7 +122,8 @@ export class LongPolls {
     const timeout = this.#held.get(poll);
     if (!this.#held.delete(poll)) return false;
     countWork();
-    if (this.#woken.delete(poll) && this.#woken.size === 0) this.#answerTimer?.cancel();
+    const wasWoken = this.#woken.delete(poll);
+    if (wasWoken && this.#woken.size === 0) this.#answerTimer?.cancel();
     timeout?.polls.delete(poll);
     if (timeout?.polls.size === 0) {
       timeout.timer.cancel();
@@ -126,18 +140,34 @@ export class LongPolls {
 
   #timeoutAfter(waitMs: number): Timeout {
     const nowMs = this.#clock.monotonicMs();
-    const backlogMs = Math.min(Math.max(this.#bucketEmptyAtMs - nowMs, 0) + 1 / burstPollsPerMs, 2 * timeoutStepMs);
-    this.#bucketEmptyAtMs = nowMs + backlogMs;
-    let atMs = nowMs + waitMs;
-    if (backlogMs > timeoutStepMs) atMs -= waitMs / 2 * (this.#jitter = (this.#jitter + 0.618) % 1);
-    if (this.size > fewPolls && waitMs > 10 * timeoutStepMs) atMs -= atMs % timeoutStepMs;
-    let timeout = this.#timeouts.get(atMs);
-    if (timeout === undefined) {
-      const polls = new Set<LongPoll>();
-      const timer = this.#clock.after(atMs - nowMs, () => polls.forEach((poll) => this.answer(poll)));
-      this.#timeouts.set(atMs, timeout = { atMs, timer, polls });
-    }
+    this.#countArrival(nowMs);
+    const atMs = this.#timeoutTime(nowMs, waitMs);
+    const shared = this.#timeouts.get(atMs);
+    if (shared !== undefined) return shared;
+    const polls = new Set<LongPoll>();
+    const timer = this.#clock.after(atMs - nowMs, () => polls.forEach((poll) => this.answer(poll)));
+    const timeout = { atMs, timer, polls };
+    this.#timeouts.set(atMs, timeout);
     return timeout;
+  }
+
+  /** Adds a poll to the leaky bucket, and notes whether polls are arriving in a burst. */
+  #countArrival(nowMs: number): void {
+    const earlierMs = Math.max(this.#bucketEmptyAtMs - nowMs, 0);
+    const backlogMs = Math.min(earlierMs + 1 / burstPollsPerMs, bucketCapacityMs);
+    this.#bucketEmptyAtMs = nowMs + backlogMs;
+    this.#isBurst = backlogMs > timeoutStepMs;
+  }
+
+  /** Returns when a poll that arrives now times out, in monotonic milliseconds. */
+  #timeoutTime(nowMs: number, waitMs: number): number {
+    let atMs = nowMs + waitMs;
+    if (this.#isBurst) {
+      this.#jitter = (this.#jitter + goldenRatioStep) % 1;
+      atMs -= maxJitterShare * waitMs * this.#jitter;
+    }
+    const isRounded = this.size > fewPolls && waitMs > longTimeoutMs;
+    return isRounded ? atMs - atMs % timeoutStepMs : atMs;
   }
 
   #answerWoken(): void {
@@ -152,11 +182,10 @@ export class LongPolls {
     }
   }
 
-  /** A search visits all polls, so the next one waits a millisecond for every hundred. */
   #removeAbandoned(): void {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs < this.#nextSweepMs) return;
-    this.#nextSweepMs = nowMs + Math.floor(this.size / 100);
+    this.#nextSweepMs = nowMs + Math.floor(this.size / pollsPerSweepMs);
     countWork(this.size);
     for (const poll of this.#held.keys()) if (!poll.isWanted()) this.answer(poll, true);
   }

@@ -128,7 +128,8 @@ export class Overruns {
     this.#expire();
     this.#reported = new Map();
     const { clock, electionTimeoutMs, askVoters } = this.#options;
-    const survey = this.#survey = new AbortController();
+    const survey = new AbortController();
+    this.#survey = survey;
     const answers = askVoters(survey.signal);
     const startedMs = clock.monotonicMs();
     let [pending, longestMs] = [answers.length, 0];
@@ -138,7 +139,8 @@ export class Overruns {
       onProgress();
     };
     const update = (): void => {
-      if (pending === 0 || (this.#missingAnswers <= 0 && this.#reported.size === 0)) return this.stop();
+      const majorityReportsNone = this.#missingAnswers <= 0 && this.#reported.size === 0;
+      if (pending === 0 || majorityReportsNone) return this.stop();
       // A voter that has not answered may be blocked by a task that has already overrun on another node. Wait long
       // enough for such a run, which will take about as long as that overrun did.
       const limitMs = Math.min(2 * (electionTimeoutMs + longestMs), maxSurveyMs);
@@ -164,7 +166,8 @@ export class Overruns {
   stop(): void {
     this.#survey?.abort();
     this.#timer?.cancel();
-    this.#survey = this.#timer = null;
+    this.#survey = null;
+    this.#timer = null;
   }
 
   #expire(): void {

@@ -20,7 +20,7 @@ import { doneToCbor, type Refusal, refusalReply } from "../../wire/reply.ts";
 import { type ServiceStatus, statusToCbor } from "../../embed/status.ts";
 import { tokensResult } from "../tokens.ts";
 import { chunkReply, type ViewChunk, type Views } from "../views.ts";
-import { translated } from "./batch_entries.ts";
+import { translated } from "./legacy_clients.ts";
 import { failWith, type Respond, type RpcServerConnection } from "../../wire/rpc_server.ts";
 
 /** The backend that serves requests. It is either a replicated state machine or a part of one, such as a shard. */

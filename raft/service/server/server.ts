@@ -299,19 +299,19 @@ export class Service<Command, Result, Query, Answer> implements AsyncDisposable 
   get unavailableReason(): string {
     const { members } = this.#node.opened;
     if (members.waiting !== "" || this.node.leader !== null) return members.waiting;
-    const silent = members.peers().filter(({ connected }) => !connected).map(({ id }) => id);
+    const silent = members.peers().filter(({ connected, isNonVoter }) => !connected && !isNonVoter).map(({ id }) => id);
     return silent.length === 0
       ? ""
       : `no majority: ${silent.join(", ")} ${silent.length > 1 ? "do" : "does"} not answer`;
   }
 
   /**
-   * Asks all members for their status.
+   * Asks the members for their status, except non-voters: commands may be waiting for the result.
    *
    * @internal
    */
   clusterStatus(signal: AbortSignal): Promise<ClusterStatus> {
-    return this.#node.clusterStatus(signal);
+    return this.#node.clusterStatus(signal, false);
   }
 
   /**

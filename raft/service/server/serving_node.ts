@@ -91,7 +91,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   readonly #admission: Admission;
   #calls = 0;
   /** Adds answered commands or queries to the status. */
-  readonly countCalls = (count: number): void => void (this.#calls += count);
+  readonly countCalls = (count: number): void => {
+    this.#calls += count;
+  };
 
   private constructor(
     options: ServiceOptions,
@@ -143,6 +145,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         whyUnable: () => handler?.leaderChecks.whyUnable() ?? Promise.resolve("it is starting"),
         isStalled: () => handler?.leaderChecks.isStalled() ?? false,
       },
+      featureDelayMs,
       clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
     });
     try {
@@ -156,7 +159,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         },
       });
       node = new ServingNode(options, opened, replica, () => handler?.figures() ?? { sessions: 0, figures: {} });
-      return handler = createHandler(node);
+      const created = createHandler(node);
+      handler = created;
+      return created;
     } catch (error) {
       await opened[Symbol.asyncDispose]();
       throw error;
@@ -169,8 +174,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   }
 
   /** Asks all members for their status. */
-  clusterStatus(signal: AbortSignal): Promise<ClusterStatus> {
-    return askCluster(this.opened, this.status(), signal);
+  clusterStatus(signal: AbortSignal, asksNonVoters = true): Promise<ClusterStatus> {
+    return askCluster(this.opened, this.status(), signal, asksNonVoters);
   }
 
   /** Returns the reply for a command or query that was not executed. */

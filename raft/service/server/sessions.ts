@@ -84,7 +84,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.inner = inner;
     this.#options = options;
     this.#sessions = this.emptyTable();
-    this.protocol = this.commandCodec = new ServiceProtocol(inner.protocol);
+    this.protocol = new ServiceProtocol(inner.protocol);
+    this.commandCodec = this.protocol;
     if (inner.digest !== undefined) this.digest = () => inner.digest?.() ?? 0;
   }
 
@@ -169,6 +170,12 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     this.#clusterTimeMs = toMs;
   }
 
+  /** See `StateMachine.stateBytes`. */
+  get stateBytes(): number | undefined {
+    const { stateBytes } = this.inner;
+    return stateBytes === undefined ? undefined : stateBytes + this.sessionBytes;
+  }
+
   /** The inner machine's statistics and the number of sessions. */
   figures(): StateFigures {
     return {
@@ -187,7 +194,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     const nowMs = this.advanceTime(clusterTimeMs);
     switch (command.kind) {
       case "open":
-        this.#sessions.open(++this.#sequence, nowMs);
+        this.#sequence++;
+        this.#sessions.open(this.#sequence, nowMs);
         return { kind: "opened", session: this.#sequence };
       case "tokens":
         return { kind: "tokens", results: command.commands.map((one) => this.#tokens.apply(one)) };
@@ -377,7 +385,8 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
   }
 
   #execute(command: Command): Result {
-    return this.inner.apply(command, { sequence: ++this.#sequence, clusterTimeMs: this.#clusterTimeMs });
+    this.#sequence++;
+    return this.inner.apply(command, { sequence: this.#sequence, clusterTimeMs: this.#clusterTimeMs });
   }
 
   *#slicesOf(

@@ -7,11 +7,12 @@
  *
  * @module
  */
-import type { CborValue } from "../../encoding/cbor_value.ts";
+import type { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import type { Tell } from "../../monitoring/events.ts";
 import type { ApplyContext } from "../../node/state_machine.ts";
 import {
   type ChangesEntry,
+  type ExecutedBatch,
   findDuplicate,
   type KnownSessions,
   LogCodec,
@@ -21,9 +22,17 @@ import {
 } from "./changes_entry.ts";
 import type { SessionResult } from "../protocol.ts";
 import type { Restoring } from "../served_machine.ts";
-import { repairSessions } from "./session_repair.ts";
+import { repairingReader, repairSessions } from "./legacy_session_repair.ts";
 import type { SessionsReader, SnapshotHead } from "../session_snapshot.ts";
 import { Sessions } from "./sessions.ts";
+
+/** A replica whose state machine is {@link SpeculativeSessions}. */
+export type SpeculativeReplica<Command, Result, Query, Answer> = ReplicatedStateMachine<
+  LogCommand<Command, Result>,
+  SessionResult<Result>,
+  readonly Query[],
+  readonly Answer[]
+>;
 
 /** {@link Sessions} for a machine whose commands run only on the leader. */
 export class SpeculativeSessions<Command, Result, Query, Answer>
@@ -111,16 +120,21 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
     // Request a snapshot that covers the old commands. Without it, a restarted node would execute them again, possibly
     // with another version of the application. The node could then replay this entry's changes on the wrong state.
     this.snapshotDue = this.#ranIndex;
-    return batches.map(({ session: number, firstSerial, lowestSerial, results }) => {
-      const session = number === 0 || results.length === 0 ? null : table.find(number, lowestSerial, nowMs);
-      return results.map((result, at) => {
-        if (session === null) return result;
-        const serial = firstSerial + at;
-        if (serial < session.lowestSerial) return null;
-        if (result === null) return session.find(serial) ?? null;
-        table.keep(session, serial, result);
-        return result;
-      });
+    return batches.map((batch) => this.#storeResults(batch, nowMs));
+  }
+
+  /** Stores a batch's new results in its session. Returns the client's results, with the stored ones for duplicates. */
+  #storeResults(batch: ExecutedBatch<Result>, nowMs: number): (Result | null)[] {
+    const { firstSerial, lowestSerial, results } = batch;
+    const usesSession = batch.session !== 0 && results.length > 0;
+    const session = usesSession ? this.table.find(batch.session, lowestSerial, nowMs) : null;
+    return results.map((result, at) => {
+      if (session === null) return result;
+      const serial = firstSerial + at;
+      if (serial < session.lowestSerial) return null;
+      if (result === null) return session.find(serial) ?? null;
+      this.table.keep(session, serial, result);
+      return result;
     });
   }
 
@@ -129,42 +143,25 @@ export class SpeculativeSessions<Command, Result, Query, Answer>
   }
 
   /**
-   * Returns a reader that repairs damaged sessions with `session_repair.ts`. Only a snapshot taken after a speculative
+   * Returns a reader that repairs damaged sessions with `legacy_session_repair.ts`. Only a snapshot taken after a speculative
    * entry can need the repair.
    */
   protected override sessionsReader(head: SnapshotHead): SessionsReader<Result> {
     const reader = super.sessionsReader(head);
     if (head.lastId === 0) return reader;
-    const kept: CborValue[][] = [];
-    let damage: unknown = null;
-    return {
-      push(fields) {
-        kept.push(fields.map((field) => field instanceof Uint8Array ? field.slice() : field));
-        try {
-          if (damage === null) reader.push(fields);
-        } catch (error) {
-          damage = error;
-        }
-      },
-      finish: () => {
-        try {
-          if (damage === null) return reader.finish();
-        } catch (error) {
-          damage = error;
-        }
-        const table = this.emptyTable();
-        const affected = repairSessions(kept.flat(), head, table, this.inner.protocol.result);
-        if (affected.length === 0) throw damage;
-        for (const session of affected) this.#reportDuplicate(`The snapshot shows that a call of session ${session}`);
-        return table;
-      },
-    };
+    return repairingReader(reader, (fields) => {
+      const table = this.emptyTable();
+      const affected = repairSessions(fields, head, table, this.inner.protocol.result);
+      for (const session of affected) this.#reportDuplicate(`The snapshot shows that a call of session ${session}`);
+      return affected.length === 0 ? null : table;
+    });
   }
 
   protected override finishRestore(inner: Restoring, head: SnapshotHead): void {
     inner.end(head.sequence, head.lastId);
     this.#lastId = head.lastId;
-    this.#ranIndex = this.snapshotDue = 0;
+    this.#ranIndex = 0;
+    this.snapshotDue = 0;
   }
 
   #reportDuplicate(subject: string): void {

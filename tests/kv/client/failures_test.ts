@@ -2,8 +2,8 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { expectAnswer, putIfVersionResult, readResult } from "../../../kv/client/results.ts";
-import { readWatched } from "../../../kv/client/watch.ts";
-import { outcomeShape } from "../../../kv/state/store.ts";
+import { readWatched } from "../../../kv/client/watch_snapshot.ts";
+import { outcomeShape } from "../../../kv/state/outcome_encoding.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { decodeCbor } from "../../../raft/encoding/cbor.ts";
 import { doneToCbor } from "../../../raft/wire/reply.ts";

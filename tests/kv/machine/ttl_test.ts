@@ -5,7 +5,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
-import { setMutationOf } from "../../../kv/state/open_kv/table.ts";
+import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { realClock } from "../../../raft/ports/clock.ts";

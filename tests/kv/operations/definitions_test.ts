@@ -14,7 +14,7 @@ import { kvProtocol } from "../../../kv/protocol.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../../raft/encoding/fields.ts";
+import type { IntegerLimits, TextLimits } from "../../../raft/encoding/fields.ts";
 import { FieldInspector, type Fields } from "../../../raft/encoding/shape.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_items.ts";
@@ -141,20 +141,20 @@ function executeRandom(
   return { machine, outcome, isChanged: machine.state.store.hash() !== hash };
 }
 
-Deno.test("operations: outcomes fit their declared size, failures change nothing, and the state stays restorable", () => {
+Deno.test("operations: outcomes can be encoded, failures change nothing, and the state stays restorable", () => {
   const random = new SeededRandom("definitions");
   const largest = "x".repeat(maxValueBytes);
   for (const definition of operationDefinitions) {
-    const { kind, maxResultBytes } = definition;
-    assert(maxResultBytes <= maxValueBytes, `${kind} may return at most maxValueBytes; return less per operation`);
+    const { kind } = definition;
     for (let round = 0; round < 20; round++) {
       const { machine, outcome, isChanged } = executeRandom(definition, random, round === 0 ? largest : "1");
       const decoded = itemFrom(kvProtocol.result, bytesOf(kvProtocol.result, outcome));
-      assertEquals(Object.keys(outcome).sort(), Object.keys(decoded).sort(), `${kind} must return valueResult(…)`);
-      if (typeof outcome === "object" && outcome.kind === "value") {
-        const bytes = typeof outcome.value === "string" ? utf8Bytes(outcome.value) : outcome.value.length;
-        assert(bytes <= maxResultBytes, `${kind} returned ${bytes} bytes; raise its maxResultBytes`);
-      } else if (typeof outcome === "object" && outcome.kind !== "results") {
+      assertEquals(
+        Object.keys(outcome).sort(),
+        Object.keys(decoded).sort(),
+        `${kind} must return only what it encodes`,
+      );
+      if (typeof outcome === "object" && outcome.kind !== "results") {
         assert(!isChanged, `${kind} changed keys and then failed; check its conditions before the first write`);
       }
       const { store, leases, expiries } = machine.state;

@@ -4,24 +4,18 @@
  */
 import { assertEquals } from "@std/assert";
 import {
-  changeTokens,
-  configurationFromCbor,
-  configurationToCbor,
   copyAfter,
   firstConfiguration,
-  giveUp,
   type GroupId,
   groupsOf,
-  join,
-  leave,
   maxServersPerGroup,
-  move,
   noGroup,
-  rebalance,
   type ShardChange,
   type ShardConfiguration,
   shardOf,
 } from "../../../kv/shards/config.ts";
+import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/config_codec.ts";
+import { changeTokens, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config_changes.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 

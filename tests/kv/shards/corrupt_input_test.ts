@@ -1,9 +1,11 @@
 /** Corrupt configurations, commands, snapshots and backups of a sharded store. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { shardsBackupOf } from "../../../kv/shards/client/backup.ts";
+import { shardsBackupOf } from "../../../kv/shards/backup/file.ts";
 import { groupCommandCodec } from "../../../kv/shards/commands.ts";
-import { backupGroup, clusterNameOf, configurationFromCbor, configurationToCbor } from "../../../kv/shards/config.ts";
-import { GroupSnapshotReader, indexOfSnapshot, MergedSnapshot } from "../../../kv/shards/machine/snapshot.ts";
+import { backupGroup, clusterNameOf } from "../../../kv/shards/config.ts";
+import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/config_codec.ts";
+import { GroupSnapshotReader } from "../../../kv/shards/machine/snapshot.ts";
+import { indexOfSnapshot, MergedSnapshot } from "../../../kv/shards/backup/merged_snapshot.ts";
 import { groupStatusFromReply } from "../../../kv/shards/protocol.ts";
 import { BackupError } from "../../../raft/admin/backup.ts";
 import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";

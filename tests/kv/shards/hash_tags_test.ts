@@ -6,14 +6,9 @@ import { assert, assertEquals, assertNotEquals, assertRejects, assertStringInclu
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardController } from "../../../kv/shards/client/controller.ts";
-import {
-  configurationFromCbor,
-  configurationToCbor,
-  firstConfiguration,
-  shardIn,
-  shardOf,
-  successorProblem,
-} from "../../../kv/shards/config.ts";
+import { firstConfiguration, shardIn, shardOf } from "../../../kv/shards/config.ts";
+import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/config_codec.ts";
+import { successorProblem } from "../../../kv/shards/config_changes.ts";
 import { inWorld, numberOf } from "./in_world.ts";
 import { configuration, Group } from "./some_groups.ts";
 

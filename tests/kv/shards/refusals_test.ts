@@ -1,11 +1,12 @@
 /** Invalid options, changes and requests that the servers and clients of a sharded store refuse. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { restoreShardsBackup } from "../../../kv/shards/client/backup.ts";
+import { restoreShardsBackup } from "../../../kv/shards/backup/restore.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { ShardTokens } from "../../../kv/shards/client/tokens.ts";
-import { clusterNameOf, firstConfiguration, type Groups, join, maxGroupId } from "../../../kv/shards/config.ts";
+import { clusterNameOf, firstConfiguration, type Groups, maxGroupId } from "../../../kv/shards/config.ts";
+import { join } from "../../../kv/shards/config_changes.ts";
 import { Connections } from "../../../kv/shards/connections.ts";
 import { dropToCbor, fetchToCbor } from "../../../kv/shards/protocol.ts";
 import { relocate } from "../../../kv/shards/server/addresses.ts";

@@ -7,7 +7,7 @@ import { assertEquals } from "@std/assert";
 import { type CopyChunk, type GroupCommand, groupCommandCodec } from "../../../kv/shards/commands.ts";
 import { groupSlices } from "../../../kv/shards/machine/snapshot.ts";
 import { firstConfiguration, type GroupId, type ShardConfiguration } from "../../../kv/shards/config.ts";
-import { CopyReaders } from "../../../kv/shards/machine/state.ts";
+import { CopyReaders } from "../../../kv/shards/machine/copy_readers.ts";
 import { type GroupResult, ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 
 /** A group's state machine, which executes commands as if they came from its log. */

@@ -10,12 +10,11 @@ import {
   type GroupId,
   type Groups,
   groupsOf,
-  join,
-  leave,
   noGroup,
   type ShardChange,
   type ShardConfiguration,
 } from "../../../kv/shards/config.ts";
+import { join, leave } from "../../../kv/shards/config_changes.ts";
 import { LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand, type LabWorld } from "../harness/world.ts";

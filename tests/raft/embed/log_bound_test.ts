@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { entryOverheadBytes } from "../../../raft/core/log.ts";
 import { NotDoneError } from "../../../raft/node/errors.ts";
 import { logBoundBytes, LogPace, urgentLogBytes } from "../../../raft/node/log_pace.ts";
+import { thresholdBytes } from "../../../raft/node/snapshot_threshold.ts";
 import type { SnapshotSource } from "../../../raft/node/state_machine.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
@@ -21,17 +22,19 @@ class Bench {
   readonly clock = new ManualClock();
   logBytes = 0;
   readonly snapshots = { isRunning: true, expectedMs: 1_000 };
-  readonly pace = new LogPace({
-    maxRaftStateBytes,
-    clock: this.clock,
-    node: () => ({
+  snapshotBytes = 0;
+  readonly pace: LogPace;
+
+  constructor({ isProportional = false } = {}) {
+    const node = {
       appliedIndex: 1,
-      storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: 0 }),
+      storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: this.snapshotBytes }),
       logBytesThrough: () => 0,
       saveSnapshot: () => Promise.resolve(true),
       fail: () => {},
-    }),
-  }, this.snapshots);
+    };
+    this.pace = new LogPace({ maxRaftStateBytes, isProportional, clock: this.clock, node: () => node }, this.snapshots);
+  }
 
   /**
    * Runs for `forMs`. Every 5 ms, offers `offered` commands of `commandBytes` each, and admits as many as the quota
@@ -63,6 +66,25 @@ Deno.test("commands are not throttled until the log reaches half of its bound", 
   assertEquals(bench.pace.bytes(0), urgentBytes);
   bench.logBytes = 49_000;
   assertEquals(bench.pace.bytes(400), 600);
+});
+
+Deno.test("neither a leader nor a follower holds back writes before the log has twice a proportional threshold", () => {
+  for (const snapshotBytes of [0, 99_999, 100_001, 400_000, 1e9]) {
+    const bench = new Bench({ isProportional: true });
+    bench.snapshotBytes = snapshotBytes;
+    bench.logBytes = thresholdBytes({ maxRaftStateBytes, isProportional: true }, snapshotBytes);
+    assert(bench.pace.bytes(0) >= bench.logBytes, `a snapshot of ${snapshotBytes} bytes`);
+    bench.logBytes *= 2;
+    assertEquals(bench.pace.isExceeded, false);
+  }
+});
+
+Deno.test("followers may pin the size of the snapshot and twice the threshold", () => {
+  for (const [isProportional, pinnedBytes] of [[false, 1_050_000], [true, 1_500_000]] as const) {
+    const bench = new Bench({ isProportional });
+    bench.snapshotBytes = 1_000_000;
+    assertEquals(bench.pace.maxPinnedBytes, pinnedBytes);
+  }
 });
 
 Deno.test("if a snapshot never finishes, the log approaches its bound and exceeds it by at most one command", () => {

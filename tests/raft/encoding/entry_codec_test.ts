@@ -147,6 +147,19 @@ Deno.test("entry codec: each value of a member's votes field decodes to the righ
   assertEquals(written((writer) => writeConfiguration(writer, configuration)), encodeCbor(fields));
 });
 
+Deno.test("entry codec: a non-voter has its own value of the votes field, and no other member changes", () => {
+  const fields: CborValue = [[["a", "", 0], ["b", "", 3], ["c", "", 8]], [], 10];
+  const configuration = readConfigurationOf(fields);
+  assertEquals([configuration.learners, configuration.nonVoters], [["a", "c"], ["c"]]);
+  assertEquals(written((writer) => writeConfiguration(writer, configuration)), encodeCbor(fields));
+  const unmarked: CborValue = [[["a", "", 0], ["b", "", 3], ["c", "", 0]], [], 10];
+  assertEquals(
+    written((writer) => writeConfiguration(writer, { ...configuration, nonVoters: [] })),
+    encodeCbor(unmarked),
+  );
+  assertEquals("nonVoters" in readConfigurationOf(unmarked), false);
+});
+
 Deno.test("entry codec: invalid configurations are refused", () => {
   const row: CborValue = ["n1", "a:1", 1];
   const cases: readonly (readonly [value: CborValue, because: string])[] = [

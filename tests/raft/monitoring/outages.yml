@@ -117,3 +117,36 @@ tests:
           - { labels: '{alertname="BalsaShardMoveBlocked",job="balsa"}', value: 1 }
           - { labels: '{alertname="BalsaStoreAboveQuota",job="balsa"}', value: 1 }
           - { labels: '{alertname="BalsaNoNodeReady",job="balsa-other"}', value: 1 }
+
+  - name: a non-voter lags and its disk hangs, which does not threaten the majority
+    interval: 1m
+    input_series:
+      - {
+          series: 'balsa_member_lag_entries{job="balsa",instance="n1",member="r1",kind="non_voter"}',
+          values: "20000x20",
+        }
+      - { series: 'balsa_member_lag_entries{job="balsa",instance="n1",member="n2"}', values: "20000x20" }
+      - { series: 'balsa_is_non_voter{job="balsa",instance="r1"}', values: "1x20" }
+      - { series: 'balsa_log_write_age_seconds{job="balsa",instance="r1"}', values: "60x20" }
+      - { series: 'balsa_is_non_voter{job="balsa",instance="n2"}', values: "0x20" }
+      - { series: 'balsa_log_write_age_seconds{job="balsa",instance="n2"}', values: "60x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname, instance, member) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="BalsaNonVoterLags",instance="n1",member="r1"}', value: 1 }
+          - { labels: '{alertname="BalsaMemberLags",instance="n1",member="n2"}', value: 1 }
+          - { labels: '{alertname="BalsaDiskHangs",instance="n2"}', value: 1 }
+
+  - name: only a non-voter is ready
+    interval: 1m
+    input_series:
+      - { series: 'balsa_has_leader{job="balsa",instance="n1"}', values: "1x20" }
+      - { series: 'balsa_ready{job="balsa",instance="n1"}', values: "0x20" }
+      - { series: 'balsa_ready{job="balsa",instance="r1"}', values: "1x20" }
+      - { series: 'balsa_is_non_voter{job="balsa",instance="r1"}', values: "1x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (alertname) (ALERTS{alertstate="firing",severity="critical"})
+        exp_samples:
+          - { labels: '{alertname="BalsaNoNodeReady"}', value: 1 }

@@ -28,20 +28,7 @@ class Bench {
   chunkMs = 0;
   chunkCount = 0;
   #saving: ((isSaved: boolean) => void) | null = null;
-  readonly snapshotter = new Snapshotter({
-    maxRaftStateBytes: 1_000,
-    clock: this.clock,
-    node: () => ({
-      appliedIndex: 1,
-      storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: this.snapshotBytes }),
-      logBytesThrough: () => this.freeableBytes,
-      saveSnapshot: async (_snapshot, chunks) => {
-        for await (const _ of chunks) this.times.push(this.clock.monotonicMs());
-        return await new Promise<boolean>((resolve) => this.#saving = resolve);
-      },
-      fail: (error) => this.failures.push(error),
-    }),
-  }, this);
+  readonly snapshotter: Snapshotter;
 
   /**
    * Index of the last entry that must not be replayed after a restart. A snapshot is due until one covers this entry.
@@ -51,6 +38,25 @@ class Bench {
   shrunkAt = 0;
   /** Index of the last entry in the next snapshot. */
   appliedIndex = 1;
+  stateBytes = Infinity;
+
+  constructor({ isProportional = false } = {}) {
+    this.snapshotter = new Snapshotter({
+      maxRaftStateBytes: 1_000,
+      isProportional,
+      clock: this.clock,
+      node: () => ({
+        appliedIndex: this.appliedIndex,
+        storageSizes: () => ({ logBytes: this.logBytes, snapshotBytes: this.snapshotBytes }),
+        logBytesThrough: () => this.freeableBytes,
+        saveSnapshot: async (_snapshot, chunks) => {
+          for await (const _ of chunks) this.times.push(this.clock.monotonicMs());
+          return await new Promise<boolean>((resolve) => this.#saving = resolve);
+        },
+        fail: (error) => this.failures.push(error),
+      }),
+    }, this);
+  }
 
   view(): SnapshotView {
     this.taken += 1;
@@ -107,6 +113,36 @@ Deno.test("a snapshot is due when the log exceeds its limit, and not earlier", a
   assertEquals(bench.taken, 1);
   await bench.end(0);
   assertEquals(bench.released, 1);
+});
+
+Deno.test("a proportional threshold is a quarter of the last snapshot or of a smaller state, but at least maxRaftState", () => {
+  const cases = [
+    { isProportional: true, snapshotBytes: 3_000, stateBytes: Infinity, dueAbove: 1_000 },
+    { isProportional: true, snapshotBytes: 40_000, stateBytes: Infinity, dueAbove: 10_000 },
+    { isProportional: true, snapshotBytes: 40_000, stateBytes: 80_000, dueAbove: 10_000 },
+    { isProportional: true, snapshotBytes: 40_000, stateBytes: 20_000, dueAbove: 5_000 },
+    { isProportional: true, snapshotBytes: 40_000, stateBytes: 0, dueAbove: 1_000 },
+    { isProportional: false, snapshotBytes: 40_000, stateBytes: Infinity, dueAbove: 1_000 },
+  ];
+  for (const { isProportional, dueAbove, ...sizes } of cases) {
+    const bench = Object.assign(new Bench({ isProportional }), sizes);
+    bench.grow(dueAbove);
+    assertEquals(bench.taken, 0, `at ${dueAbove} bytes`);
+    bench.grow(1);
+    assertEquals(bench.taken, 1, `above ${dueAbove} bytes`);
+  }
+});
+
+Deno.test("small entries reach a proportional threshold by their memory, but only in a log beyond maxRaftState", () => {
+  const takenAfter = (entries: number, logBytes: number): number => {
+    const bench = new Bench({ isProportional: true });
+    bench.snapshotBytes = 4 * 100 * 256;
+    bench.snapshotter.restored(5_000);
+    bench.appliedIndex = 5_000 + entries;
+    bench.grow(logBytes);
+    return bench.taken;
+  };
+  assertEquals([takenAfter(100, 5_000), takenAfter(101, 5_000), takenAfter(101, 1_000)], [0, 1, 0]);
 });
 
 Deno.test("no snapshot is taken if it would free less than half of maxRaftState", () => {

@@ -18,6 +18,7 @@ function makeDriver(journal: Journal): StateMachineDriver<string, number, "all" 
     codec: cborCodec<string>(),
     clock,
     maxRaftStateBytes: -1,
+    isProportional: false,
     commands: new Commands<number>(clock),
     node: () => {
       throw new Error("not needed here");

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertInstanceOf, assertThrows } from "@std/assert";
-import { deterministic, randomFrom } from "../../../raft/replicate/old_commands.ts";
+import { deterministic, randomFrom } from "../../../raft/replicate/legacy_determinism.ts";
 import { PlainState } from "../../../raft/replicate/state/state.ts";
 import { StateError } from "../../../raft/replicate/state/copy.ts";
 import { lowerGuard, raiseGuard, RealWorldError } from "../../../raft/testing/simulation.ts";

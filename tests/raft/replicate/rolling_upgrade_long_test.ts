@@ -1,6 +1,6 @@
 /**
- * Rolling upgrades from the code of earlier releases, in the simulator. `tests/releases/13b5482_replicate.js.gz` is a
- * minified `deno bundle` of that release's `replicate` and `connect`.
+ * Rolling upgrades from the code of earlier releases, in the simulator. `tests/releases/0.1.0-late/replicate.js.gz`
+ * is a minified `deno bundle` of that release's `replicate` and `connect`.
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import {
@@ -15,19 +15,20 @@ import {
   ReplicatedMap,
 } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { archiveOf } from "../../releases/releases.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { AppCluster } from "./app_cluster.ts";
 
 type Release = { readonly replicate: typeof replicate; readonly connect: typeof connect };
 
-async function load(bundle: string): Promise<Release> {
-  const packed = await Deno.readFile(new URL(`../../releases/${bundle}.js.gz`, import.meta.url));
+async function load(bundle: URL): Promise<Release> {
+  const packed = await Deno.readFile(bundle);
   const source = await new Response(new Blob([packed]).stream().pipeThrough(new DecompressionStream("gzip"))).bytes();
   return await import(`data:text/javascript;base64,${source.toBase64()}`);
 }
 
-const former = await load("13b5482_replicate");
-const withJobs = await load("bc2362f2");
+const former = await load(archiveOf("13b5482", "replicate.js.gz"));
+const withJobs = await load(archiveOf("bc2362f2", "bundle.js.gz"));
 const current: Release = { replicate, connect };
 
 interface Shop {

@@ -1,7 +1,7 @@
 /** Session snapshots that are truncated or cannot be repaired. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { repairSessions } from "../../../raft/service/server/session_repair.ts";
+import { repairSessions } from "../../../raft/service/server/legacy_session_repair.ts";
 import { headFrame, withSequenceGap } from "../../../raft/service/session_snapshot.ts";
 import { SessionTable } from "../../../raft/service/session_table.ts";
 import { TokenTable } from "../../../raft/service/tokens.ts";

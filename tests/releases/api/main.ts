@@ -1,5 +1,5 @@
 /**
- * Records the API of a release in `RELEASE_api.json.gz`:
+ * Records the API of a release in `VERSION/api.json.gz`:
  *
  * ```sh
  * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
@@ -9,6 +9,7 @@
  */
 import { gzipSync } from "node:zlib";
 import { readCheckout } from "./read.ts";
+import { archiveOf } from "../releases.ts";
 
 const [release, checkout] = Deno.args;
 if (release === undefined || checkout === undefined) {
@@ -16,4 +17,4 @@ if (release === undefined || checkout === undefined) {
   Deno.exit(2);
 }
 const api = await readCheckout(checkout);
-await Deno.writeFile(new URL(`../${release}_api.json.gz`, import.meta.url), gzipSync(JSON.stringify(api)));
+await Deno.writeFile(archiveOf(release, "api.json.gz"), gzipSync(JSON.stringify(api)));

@@ -13,6 +13,7 @@ import { hashOf, type Run, Transcript } from "./replica.ts";
 import { replicateLog } from "./replicate_log.ts";
 import { shardsLog } from "./shards_log.ts";
 import { storeLog } from "./store_log.ts";
+import { archiveOf } from "../releases.ts";
 
 export interface Log {
   readonly name: string;
@@ -56,5 +57,5 @@ export function recordingOf({ lines, outcomes }: Transcript): Recording {
 
 /** Returns the file that holds the recordings of a release, by the name of the log. */
 export function recordingsFile(release: string): URL {
-  return new URL(`../${release}_replay.json`, import.meta.url);
+  return archiveOf(release, "replay.json");
 }

@@ -5,7 +5,8 @@
  */
 import { pathToFileURL } from "node:url";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { changeTokens, firstConfiguration, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config.ts";
+import { firstConfiguration } from "../../../kv/shards/config.ts";
+import { changeTokens, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config_changes.ts";
 import { ShardGroupMachine } from "../../../kv/shards/machine/machine.ts";
 import { CoordinatorMachine } from "../../../mapreduce/coordinator/coordinator.ts";
 import { ObjectMachine } from "../../../raft/replicate/object_machine.ts";

@@ -6,7 +6,7 @@
 import type { BareOperation, Operation } from "../../../kv/operations/mod.ts";
 import type { Step, WriteStep } from "../../../kv/operations/steps.ts";
 import type { Comparison } from "../../../kv/operations/transaction.ts";
-import { encodeV8Number } from "../../../kv/state/open_kv/table.ts";
+import { encodeV8Number } from "../../../kv/state/open_kv/v8_numbers.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Value } from "../../../kv/values.ts";
 import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";

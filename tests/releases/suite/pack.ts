@@ -1,6 +1,6 @@
 /**
  * `deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT` archives the tests of a release that import only
- * published names, as `RELEASE_tests.tgz`.
+ * published names, as `VERSION/tests.tgz`.
  *
  * Their harnesses import internals too, such as `sleep` or the parts of a scripted server. Internals may change, so the
  * archive brings its own. It contains:
@@ -17,6 +17,7 @@ import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { create } from "npm:tar@^8.2.0";
 import { importsOf, resolveImport } from "../../tidy/source.ts";
+import { archiveOf } from "../releases.ts";
 
 /** Tests of the product. The others test the repository, the test tools, or internals through a harness. */
 const productTests =
@@ -86,7 +87,7 @@ for (const path of internals) {
   Deno.mkdirSync(dirname(join(cwd, "bridges", path)), { recursive: true });
   Deno.writeTextFileSync(join(cwd, "bridges", path), await bridgeOf(path));
 }
-const file = fileURLToPath(new URL(`../${release}_tests.tgz`, import.meta.url));
+const file = fileURLToPath(archiveOf(release, "tests.tgz"));
 await create({ file, cwd, gzip: { level: 9 }, portable: true, noMtime: true }, ["tests", "released", "bridges"]);
 Deno.removeSync(cwd, { recursive: true });
 console.log(`Archived ${tests.length} test files`);

@@ -10,6 +10,7 @@ import { stripVTControlCharacters } from "node:util";
 import { extract } from "npm:tar@^8.2.0";
 import { configFlags } from "../../support/deno_config.ts";
 import { shortRunFlags } from "../../support/v8_flags.ts";
+import { archiveOf } from "../releases.ts";
 
 const product = ["mod.ts", "raft", "kv", "mapreduce", "shell", "docs", "examples", "without_jsr", "deno.json"];
 const pathOf = (relative: string) => fileURLToPath(new URL(relative, import.meta.url));
@@ -40,7 +41,7 @@ export async function runSuite(release: string, checkout: string, filter = ""): 
   const cwd = await Deno.realPath(await Deno.makeTempDir({ prefix: "balsa-released-tests-" }));
   await using _removal = { [Symbol.asyncDispose]: () => Deno.remove(cwd, { recursive: true }) };
   for (const path of product) cpSync(join(checkout, path), join(cwd, path), { recursive: true });
-  await extract({ file: pathOf(`../${release}_tests.tgz`), cwd });
+  await extract({ file: fileURLToPath(archiveOf(release, "tests.tgz")), cwd });
   addBridges(cwd, "deno.json", "./");
   addBridges(cwd, "without_jsr/deno.json", "../");
 

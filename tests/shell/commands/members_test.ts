@@ -23,6 +23,14 @@ Deno.test("members: list prints names, addresses, roles, liveness and log positi
   assertEquals(JSON.parse(output.results[1] ?? "").members[1].name, "n2");
 });
 
+Deno.test("members: a non-voter is added with a flag, and promoted by name", async () => {
+  const { context, members } = fakeContext();
+  const runner = new LineRunner(context);
+  assertEquals(await runner.run("member add r1 a:4 --non-voter"), 0);
+  assertEquals(await runner.run("member promote r1"), 0);
+  assertEquals(members.asked, ["add r1 a:4 as a non-voter", "promote r1"]);
+});
+
 Deno.test("members: changes report progress on standard error, and have no timeout", async () => {
   const { context, output, members } = fakeContext();
   const runner = new LineRunner(context);

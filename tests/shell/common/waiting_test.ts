@@ -29,6 +29,16 @@ Deno.test("without a quorum, the notice says how many nodes answer and how many 
   );
 });
 
+Deno.test("the notice does not count non-voters", () => {
+  const { peers, ...rest } = follower("b:2");
+  const nonVoter = { id: "r1", address: "r:1", connected: true, isNonVoter: true } as const;
+  const reports = [
+    { ...rest, peers: [...peers, nonVoter] },
+    { ...rest, isNonVoter: true, peers: [...peers, { id: "n1", address: "b:2", connected: true }] } as const,
+  ];
+  assertEquals(describeWaiting(state, reports).text, "Waiting for a leader: 1 of 3 voters answers, 2 are needed");
+});
+
 Deno.test("the notice counts all members of the cluster, not only the listed servers", () => {
   assertEquals(
     describeWaiting(state, [follower("b:2")]).text,

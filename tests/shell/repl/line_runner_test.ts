@@ -160,7 +160,7 @@ const usageErrors: readonly (readonly [line: string, ...messages: string[]])[] =
   ["time maybe", 'Cannot set time to "maybe"', "time on"],
   ["help frobnicate", 'no command "frobnicate"'],
   ["status --jsno", "--jsno"],
-  ["member", "use member list, add, remove or move", "type help member"],
+  ["member", "use member list, add, promote, remove or move", "type help member"],
   ["member add n4", "Missing argument: address", "usage: member add <name> <host:port>"],
   ["member add n4 4", '"4" has no port'],
   ["leader n2", 'Unknown command "n2"'],
@@ -251,7 +251,7 @@ Deno.test("help lists every command, or describes a single command", async () =>
   await runner.run("put --help");
   assertStringIncludes(output.results.at(-1) ?? "", "put <key> <value>");
   await runner.run("help member");
-  assertEquals(output.results.at(-1)?.split("\n").length, 5);
+  assertEquals(output.results.at(-1)?.split("\n").length, 6);
 });
 
 Deno.test("completion offers commands, recently used keys and settings", () => {
@@ -260,7 +260,7 @@ Deno.test("completion offers commands, recently used keys and settings", () => {
   assertEquals(complete("Ge", []), [["Get "], "Ge"]);
   assertEquals(complete("Get w", ["word", "Wide"]), [["word "], "w"]);
   assertEquals(complete("m", []), [["member ", "mget "], "m"]);
-  assertEquals(complete("member ", []), [["add ", "list ", "move ", "remove "], ""]);
+  assertEquals(complete("member ", []), [["add ", "list ", "move ", "promote ", "remove "], ""]);
   assertEquals(complete("leader t", []), [["transfer "], "t"]);
   assertEquals(complete("token ", []), [["add ", "list ", "remove "], ""]);
   assertEquals(complete("get co", ["color", "count", "name", "co lor"]), [["color ", "count "], "co"]);

@@ -7,6 +7,7 @@
  * | a cluster or group with a majority that could serve does serve | `outages.ts` |
  * | fencing tokens increase across recoveries, and later acknowledged writes take effect once | `writers.ts` |
  * | every watch arrives at the store's state | `watchers.ts` |
+ * | the voters serve whatever the non-voters do, and none gets a vote unasked | `non_voters.ts` |
  * | a handle can be ended at any moment | `handles.ts` |
  * | an idle client sends a bounded number of requests; the replicas are equal | here |
  *
@@ -20,6 +21,7 @@ import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Violation } from "../violation.ts";
 import { continueFrom, copyDirectories } from "./disasters.ts";
 import { useHandle } from "./handles.ts";
+import { NonVoters } from "./non_voters.ts";
 import { Outages } from "./outages.ts";
 import { drawCrossings } from "./plan.ts";
 import { fill, free } from "./quota.ts";
@@ -44,16 +46,18 @@ class Crossings implements Scenario, Disposable {
   readonly #store: Store;
   readonly #random: SeededRandom;
   readonly #outages: Outages;
+  readonly #nonVoters: NonVoters;
   readonly #writers: Writers;
   readonly #watchers: Watchers;
   readonly #clerks = new Map<string, AnyClerk>();
 
-  constructor(seed: number, { record = false }: RunOptions, requiresShards: boolean) {
+  constructor(seed: number, { record = false, hasNonVoters = false }: RunOptions, requiresShards: boolean) {
     this.simulation = new Simulation({ seed: `${requiresShards ? "shard " : ""}crossings ${seed}`, record });
     this.#random = this.simulation.random.stream("rounds");
-    const plan = drawCrossings(this.simulation.random.stream("plan"));
+    const plan = drawCrossings(this.simulation.random.stream("plan"), hasNonVoters);
     this.#store = new Store(this.simulation, { ...plan, isSharded: plan.isSharded || requiresShards });
     this.#outages = new Outages(this.#store);
+    this.#nonVoters = new NonVoters(this.#store);
     this.#writers = new Writers(this.#store);
     this.#watchers = new Watchers(this.#store);
   }
@@ -63,7 +67,7 @@ class Crossings implements Scenario, Disposable {
   }
 
   get names(): readonly string[] {
-    return this.#store.cluster.ids;
+    return this.#store.nodes;
   }
 
   get answered(): number {
@@ -79,10 +83,12 @@ class Crossings implements Scenario, Disposable {
     const { plan } = store;
     store.note(JSON.stringify(plan));
     await store.within("the creation of the store", store.create());
+    this.#nonVoters.watch();
+    await this.#nonVoters.settle();
     await store.within("the start of the watches", this.#watchers.open(this.#clerk(machines[0])));
     if (this.#random.chance(0.3)) await this.#checkIdleClients();
     await this.#check();
-    const outage = (): Promise<void> => this.#round(() => this.#outages.run());
+    const outage = (): Promise<void> => this.#round(() => this.#nonVoters.disturbDuring(() => this.#outages.run()));
     const rounds = [outage, plan.hasDisasters ? () => this.#disaster() : outage];
     for (const round of this.#random.shuffle(rounds)) {
       const isFull = plan.fills !== "nothing" && this.#random.chance(0.6);
@@ -90,6 +96,7 @@ class Crossings implements Scenario, Disposable {
       await round();
       if (isFull) await store.within("freeing space", free(this.#clerk("auditor")));
     }
+    await this.#nonVoters.promote();
     await this.#checkIdleClients();
   }
 
@@ -121,6 +128,7 @@ class Crossings implements Scenario, Disposable {
     if (store.plan.losesController) await this.#finishMoves(moving);
     await this.simulation.sleep(random.between(0, 500));
     await disturb();
+    await this.#nonVoters.settle();
     await this.#finishMoves(moving);
     await this.simulation.sleep(1_500);
     isOver = true;
@@ -137,7 +145,9 @@ class Crossings implements Scenario, Disposable {
       await this.#round(async () => {
         for (const node of this.names) store.cluster.kill(node);
         this.#writers.acceptLoss();
-        await store.within("the recovery", continueFrom(store, random.pick(copies), random));
+        const copy = random.pick(copies);
+        this.#nonVoters.expectRecovery(copy.node);
+        await store.within("the recovery", continueFrom(store, copy, random));
       });
     }
   }

@@ -5,11 +5,14 @@
  * @module
  */
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
+import { drawNonVoters } from "../non_voters/draw.ts";
 
 export interface CrossingsPlan {
   readonly isSharded: boolean;
   /** The number of nodes in the cluster, or in the shard group, that suffers the faults. */
   readonly nodes: number;
+  /** The number of further nodes, which join it as non-voters. */
+  readonly nonVoters: number;
   /** Whether the application's clients have an access token with a prefix. */
   readonly hasTokens: boolean;
   readonly hasIdempotencyKeys: boolean;
@@ -29,11 +32,12 @@ export interface CrossingsPlan {
 }
 
 /** Draws a plan. */
-export function drawCrossings(random: SeededRandom): CrossingsPlan {
+export function drawCrossings(random: SeededRandom, hasNonVoters: boolean): CrossingsPlan {
   const has = (feature: string): boolean => random.stream(feature).chance(0.5);
   return {
     isSharded: has("shards"),
     nodes: random.stream("nodes").pick([1, 3, 3, 3]),
+    nonVoters: drawNonVoters(random, hasNonVoters, 0.5),
     hasTokens: has("tokens"),
     hasIdempotencyKeys: has("idempotency keys"),
     fills: random.stream("fills").pick(["nothing", "nothing", "quota", "records"] as const),

@@ -1,6 +1,7 @@
 /**
  * The store of the crossings scenario, which hides from the clients and the faults whether it is sharded. The nodes n1
- * to n3 are either the whole cluster, or group 1 beside a controller and a second group of one node each.
+ * to n3 are either the whole cluster, or group 1 beside a controller and a second group of one node each. The
+ * non-voters r1 to r4 join n1 to n3.
  *
  * @module
  */
@@ -10,6 +11,7 @@ import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { controllerClusterName, shardOf } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
+import type { Configuration } from "../../../raft/core/types.ts";
 import { MembersClient, type NodeOptions } from "../../../raft/mod.ts";
 import { presentedToken } from "../../../raft/service/tokens.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
@@ -45,12 +47,14 @@ export class Store {
   readonly counters = new Counters();
   /** Runs all servers. Its `ids` are the nodes that suffer the faults. */
   readonly cluster: SimulatedCluster<KvServer | ShardServer, unknown, null, unknown>;
+  readonly nonVoters: readonly string[];
   #adminToken: string | undefined;
   #appToken: string | undefined;
 
   constructor(simulation: Simulation, plan: CrossingsPlan) {
     this.simulation = simulation;
     this.plan = plan;
+    this.nonVoters = Array.from({ length: plan.nonVoters }, (_, at) => `r${at + 1}`);
     const kind = { start: (options: NodeOptions) => this.#startServer(options), connect: () => null };
     this.cluster = new SimulatedCluster(simulation, kind, { size: plan.nodes });
   }
@@ -59,6 +63,17 @@ export class Store {
   get leader(): string | undefined {
     const { ids, servers } = this.cluster;
     return ids.find((id) => servers.get(id)?.status().role === "leader");
+  }
+
+  /** The nodes that suffer the faults, and their non-voters. */
+  get nodes(): string[] {
+    return [...this.cluster.ids, ...this.nonVoters];
+  }
+
+  /** Returns the latest Raft configuration of a running server. */
+  configurationOf(name: string): Configuration {
+    const server = this.cluster.server(name);
+    return (server instanceof KvServer ? server.service : server).node.status().configuration;
   }
 
   /** Starts the servers, assigns the shards, and creates the tokens. */
@@ -80,15 +95,16 @@ export class Store {
   /** Returns a new client of the application, which runs on `machine`. */
   clerk(machine: string): AnyClerk {
     const options = this.#connection(machine, this.#appToken);
-    return this.plan.isSharded
-      ? new ShardClerk(this.#controllers, options)
-      : new Clerk(this.cluster.addresses, options);
+    if (this.plan.isSharded) return new ShardClerk(this.#controllers, options);
+    // A client follows a second recovery from copies of one age only if all its addresses lead to the new cluster. The
+    // address of a non-voter that has moved does not.
+    return new Clerk(this.plan.hasDisasters ? this.cluster.addresses : this.#addresses, options);
   }
 
   /** Returns an operator's client for the nodes that suffer the faults. */
-  members(): MembersClient {
+  members(timeoutMs = 2 * limitMs): MembersClient {
     const { network, clock } = this.cluster.platform("operator");
-    return new MembersClient(this.cluster.addresses, { network, clock, token: this.#adminToken });
+    return new MembersClient(this.#addresses, { network, clock, timeoutMs, token: this.#adminToken });
   }
 
   /** Moves a shard, even to a full group, and waits until it has arrived. */
@@ -124,6 +140,10 @@ export class Store {
   /** Adds a line to the trace. */
   note(text: string): void {
     this.simulation.trace.line(this.simulation.nowMs, `crossings: ${text}`);
+  }
+
+  get #addresses(): string[] {
+    return this.nodes.map((name) => this.cluster.address(name));
   }
 
   get #controllers(): string[] {

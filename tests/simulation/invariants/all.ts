@@ -22,6 +22,7 @@ import { logBound } from "./log_bound.ts";
 import { logMatching } from "./log_matching.ts";
 import { monotonicCommit } from "./monotonic_commit.ts";
 import { nodeState, nodeStep } from "./node_consistency.ts";
+import { type IsRequested, nonVoters } from "./non_voters.ts";
 import { randomTimeouts } from "./random_timeouts.ts";
 import { replicaState } from "./replica_state.ts";
 import { stateMachineSafety } from "./state_machine_safety.ts";
@@ -36,6 +37,7 @@ export interface InvariantContext {
   readonly holdsLease: (node: NodeView) => boolean;
   /** The nodes that currently hold a leader lease. */
   readonly leaseHolders: () => readonly NodeView[];
+  readonly isRequested: IsRequested;
   /** Called when a duplicate write was answered with the original result. */
   readonly onRepeat: () => void;
   /** The nodes' snapshot threshold, in bytes; see `MachineOptions`. */
@@ -64,6 +66,7 @@ export function allInvariants(context: InvariantContext): Invariant[] {
     monotonicCommit(),
     configurationMatchesLog(committed),
     candidateIsVoter(),
+    nonVoters(context.isRequested),
     randomTimeouts(),
     durableVote(),
     durableLog(),

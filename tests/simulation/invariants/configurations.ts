@@ -96,8 +96,8 @@ function activeProblem({ label, state }: NodeView): string | null {
 
 function textOf(configuration: Configuration | undefined): string {
   if (configuration === undefined) return "unknown";
-  const { voters, outgoing, learners, addresses, formerAddresses } = configuration;
-  const members = [voters, outgoing, learners].map((ids) => ids.join(",")).join("|");
+  const { voters, outgoing, learners, nonVoters = [], addresses, formerAddresses } = configuration;
+  const members = [voters, outgoing, learners, nonVoters].map((ids) => ids.join(",")).join("|");
   const places = [...addresses].map(([id, address]) => `${id}=${address}`).sort();
   return places.length === 0 ? members : `${members} at ${places.join(",")}, before ${formerAddresses.join(",")}`;
 }

@@ -54,7 +54,9 @@ function digestOf(entry: Entry): number {
     for (let offset = 0; offset < entry.data.length; offset++) mix(entry.data[offset] ?? 0);
   } else if (entry.kind === "configuration") {
     const { configuration } = entry;
-    const text = JSON.stringify({ ...configuration, addresses: [...configuration.addresses].sort() });
+    // The order of the properties is no part of the contents.
+    const fields = Object.entries({ ...configuration, addresses: [...configuration.addresses].sort() });
+    const text = JSON.stringify(fields.sort(([one], [other]) => one < other ? -1 : 1));
     for (let position = 0; position < text.length; position++) mix(text.charCodeAt(position));
   }
   return digest;

@@ -41,6 +41,7 @@ export const checkNames: readonly string[] = [
   ...allInvariants({
     committed: new CommittedLog(),
     viewOf: () => undefined,
+    isRequested: () => false,
     onRepeat: () => {},
     maxRaftState: -1,
     holdsLease: () => false,

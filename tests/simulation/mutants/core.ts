@@ -75,6 +75,26 @@ export const coreMutants: readonly Mutant[] = [
     whyItMatters: "both halves of an even-sized cluster form a quorum",
   },
   {
+    name: "non-voter-counted-for-a-commit",
+    origin: "thesis 4.2.1: a non-voting member counts towards no majority",
+    file: "raft/core/leader.ts",
+    find: "const reached = quorumMin(\n    log.configuration,",
+    replace: "const reached = quorumMin(\n" +
+      "    { ...log.configuration, voters: [...log.configuration.voters, ...log.configuration.nonVoters ?? []] },",
+    whyItMatters: "an entry is committed on a minority of the voters, and the next leader lacks it",
+    provokes: ["commit-rule"],
+  },
+  {
+    name: "non-voter-mark-lost-with-the-disk",
+    origin: "only an operator promotes a non-voter",
+    file: "raft/core/configuration.ts",
+    find: "const marked = (next.nonVoters ?? current.nonVoters ?? []).map(nameOf);",
+    replace: "const marked = (next.nonVoters ?? current.nonVoters ?? [])" +
+      ".filter((id) => next.learners.includes(id)).map(nameOf);",
+    whyItMatters: "a non-voter with a new disk becomes a voter, and the majority grows unnoticed",
+    provokes: ["non-voters"],
+  },
+  {
     name: "election-timeout-not-random",
     origin: "paper 5.2: randomized election timeouts",
     knownBug: 13,

@@ -24,8 +24,8 @@ export type KeyOperation = Extract<
   { readonly key: string } | { readonly kind: "transaction" | "txn" | "deletePrefix" | "revokeLease" }
 >;
 
-/** The number or value that an operation returns, or the name of its failure. */
-export type Result = number | string | { readonly value: Value };
+/** The number that an operation returns, or the name of its failure. */
+export type Result = number | string;
 
 interface Entry {
   readonly value: Value;

@@ -22,10 +22,10 @@ import type { Branches, Comparison, Transaction } from "../../../kv/operations/t
 import type { Client, Generator } from "./client.ts";
 import { dayMs, expectSame, type KeyOperation, type Result } from "./model.ts";
 
-/** Returns the number or value that an outcome carries, or the name of its failure. */
+/** Returns the number that an outcome carries, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
   if (typeof outcome === "number") return outcome;
-  return outcome.kind === "value" ? { value: outcome.value } : "reason" in outcome ? outcome.reason : outcome.kind;
+  return "reason" in outcome ? outcome.reason : outcome.kind;
 }
 
 /** Executes an operation through the protocol. */

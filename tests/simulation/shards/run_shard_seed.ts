@@ -8,6 +8,9 @@
  */
 import { checkLinearizability, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
 import { runCrossings } from "../crossings/crossings.ts";
+import { drawNonVotersOfRun } from "../non_voters/draw.ts";
+import type { NonVoterOperator } from "../non_voters/operator.ts";
+import { operatorOfGroups } from "../non_voters/sharded.ts";
 import { combined, runScenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
@@ -39,6 +42,9 @@ const defaultShardChaosMs = 40_000;
 /** Last-resort limit for a run, in milliseconds of virtual time. Every wait also has its own timeout. */
 const runLimitMs = 3_600_000;
 
+/** The maximum number of non-voters in each group. More would only slow the run down. */
+const maxNonVoters = 2;
+
 class ShardRun {
   readonly simulation: Simulation;
   readonly plan: ShardPlan;
@@ -47,6 +53,10 @@ class ShardRun {
   readonly operators: ShardOperators;
   readonly nemesis: ShardNemesis;
   readonly surveys: ShardSurveys;
+  /** Counts of what the operator of the non-voters has done. */
+  readonly counts: Record<string, number> = {};
+  /** Null if this run has no non-voters. */
+  readonly #nonVoters: NonVoterOperator | null;
   readonly #hasKeyedClients: boolean;
 
   constructor(seed: number, options: RunOptions) {
@@ -59,8 +69,10 @@ class ShardRun {
     this.plan = focus === undefined ? drawShardPlan(random, chaosMs) : drawFocusedShardPlan(random, chaosMs, focus);
     const { simulation, plan } = this;
     this.#hasKeyedClients = focus === undefined && random.chance(0.5);
+    const nonVoters = Math.min(drawNonVotersOfRun(random, options), maxNonVoters);
     this.world = new ShardedWorld(simulation, {
       ...plan,
+      nonVoters,
       onStopped: (name, reason) => {
         simulation.scheduler.fail(
           new Violation("node-failure", `${name}: ${reason.stack ?? reason}`, { cause: reason }),
@@ -71,6 +83,8 @@ class ShardRun {
     this.operators = new ShardOperators(simulation, this.world, plan, this.clients);
     this.nemesis = new ShardNemesis(simulation, this.world, plan);
     this.surveys = new ShardSurveys(simulation, this.world, this.clients);
+    const count = (event: string): void => void (this.counts[event] = (this.counts[event] ?? 0) + 1);
+    this.#nonVoters = nonVoters > 0 ? operatorOfGroups(simulation, this.world, count) : null;
   }
 
   async live(): Promise<void> {
@@ -94,11 +108,14 @@ class ShardRun {
     const surveying = surveys.run(endSurveys.signal);
     for (const one of [...running, operating, surveying]) one.catch((error) => simulation.scheduler.fail(error));
     nemesis.start();
+    this.#nonVoters?.start({ promotes: true });
     await simulation.sleep(plan.chaosMs);
     isHealed = true;
     endSurveys.abort();
+    this.#nonVoters?.stop();
     nemesis.heal();
     await inOneStep(simulation, "the operators' last change", operating, 2 * plan.changeMs + longestChangeMs);
+    if (this.#nonVoters !== null) await this.#nonVoters.settle();
     const controller = world.controller();
     if (plan.outlivesDeadGroup) await outliveDeadGroup(this, controller);
     if (plan.losesOwner) await loseOwner(this, controller);
@@ -106,6 +123,8 @@ class ShardRun {
     // Use a new client, because a restored controller has lost the old client's session.
     if (plan.givesUpNewOwner) await giveUpNewOwner(this, world.controller());
     if (plan.restoresUnseen) await restoreUnseen(this);
+    // The steps above may have started new groups.
+    if (this.#nonVoters !== null) await this.#nonVoters.settle();
     const configuration = await finalConfiguration(this, controller);
     const { number, shards } = configuration;
     // Wait for the groups that have left too. They still apply new configurations, and they drop their copy of a shard
@@ -173,7 +192,7 @@ export async function runShardSeed(seed: number, options: RunOptions = {}): Prom
   if (isShardScenario(options.focus)) return await scenarios[options.focus](seed, options);
   let report = await runUnderFaults(seed, options);
   if (options.focus !== undefined || options.skipScenarios) return report;
-  for (const name of shardScenarioNames) {
+  for (const name of options.hasNonVoters ? ["crossings"] as const : shardScenarioNames) {
     if (report.violation === null) report = combined(report, await scenarios[name](seed, options));
   }
   return report;
@@ -209,7 +228,7 @@ async function runUnderFaults(seed: number, options: RunOptions): Promise<SeedRe
     events: simulation.scheduler.eventsRun,
     answered: clients.answered,
     recoveryTimeouts: null,
-    counts: { ...operators.counts, ...nemesis.counts, ...surveys.counts },
+    counts: { ...operators.counts, ...nemesis.counts, ...surveys.counts, ...run.counts },
     trace: simulation.trace.lines,
   };
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import type { CrashPolicy, SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { nonVoterEvents } from "../non_voters/operator.ts";
 import type { Counted } from "../summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "./sharded_world.ts";
@@ -17,6 +18,7 @@ export const shardCounted: Counted = {
     "lost groups",
     "restored controllers",
     "lost disks",
+    ...nonVoterEvents,
     "kills",
     "partitions",
     "pauses",

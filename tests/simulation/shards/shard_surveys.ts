@@ -8,7 +8,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { shardOf } from "../../../kv/shards/config.ts";
-import { contentsOfShards, entriesOfShards } from "../../../kv/shards/client/backup.ts";
+import { contentsOfShards, entriesOfShards } from "../../../kv/shards/backup/file.ts";
 import { BackupError } from "../../../raft/admin/backup.ts";
 import { FetchError } from "../../../raft/service/client/view_fetch.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";

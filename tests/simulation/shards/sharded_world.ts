@@ -9,12 +9,9 @@ import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { controllerClusterName, type GroupId, type Groups } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
-import {
-  restoreShardsBackup,
-  type ShardsBackup,
-  shardsBackupOf,
-  stateOfShards,
-} from "../../../kv/shards/client/backup.ts";
+import { type ShardsBackup, shardsBackupOf } from "../../../kv/shards/backup/file.ts";
+import { restoreShardsBackup } from "../../../kv/shards/backup/restore.ts";
+import { stateOfShards } from "../../../kv/shards/backup/save.ts";
 import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
 import type { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
@@ -29,12 +26,14 @@ export interface ShardedWorldOptions {
   readonly groups: readonly GroupId[];
   /** Number of servers in each group and in the controller. Defaults to 3. */
   readonly servers?: number;
+  /** Number of further servers in each group, which wait to be added as non-voters. Defaults to 0. */
+  readonly nonVoters?: number;
   /** Number of shards. Defaults to 12. */
   readonly shardCount?: number;
   /** Whether the store uses hash tags, which place keys with the same `{tag}` in one shard; false by default. */
   readonly hashTags?: boolean;
-  /** Log size that triggers a snapshot, in bytes. */
-  readonly maxRaftState?: number;
+  /** Log size that triggers a snapshot, in bytes. Defaults to 4,000; null leaves the servers' option unset. */
+  readonly maxRaftState?: number | null;
   /** Size of the chunks in which a shard moves, in bytes. */
   readonly pieceBytes?: number;
   /** Distinguishes the machines and ports of several worlds in one simulation. Defaults to 0. */
@@ -70,6 +69,9 @@ export class ShardedWorld {
   #isRestoring = false;
   /** Groups that have been replaced permanently. */
   readonly #retired = new Set<GroupId>();
+  /** The addresses of the non-voters that have moved. */
+  readonly #movedTo = new Map<string, string>();
+  #moves = 0;
   #clients = 0;
 
   /** Creates the store without starting any server. */
@@ -81,9 +83,32 @@ export class ShardedWorld {
     this.controllers = Object.values(this.#controllerPeers);
   }
 
-  /** Names of a group's servers. */
+  /** Names of a group's servers, the non-voters last. */
   namesOf(group: GroupId): readonly string[] {
-    return Array.from({ length: this.#size }, (_, at) => `${this.#prefix}g${group}-${at + 1}`);
+    const length = this.#size + (this.#options.nonVoters ?? 0);
+    return Array.from({ length }, (_, at) => `${this.#prefix}g${group}-${at + 1}`);
+  }
+
+  /** Names of the servers that join a group as non-voters. */
+  nonVotersOf(group: GroupId): readonly string[] {
+    return this.namesOf(group).slice(this.#size);
+  }
+
+  /** The group of a server; undefined for a server of the controller. */
+  groupOf(name: string): GroupId | undefined {
+    return this.#groups.find((group) => this.namesOf(group).includes(name));
+  }
+
+  /** The address of a group's server. */
+  addressOf(name: string): string {
+    const group = this.groupOf(name) ?? 0;
+    const port = this.#firstPort + 100 + 10 * this.#groups.indexOf(group) + this.namesOf(group).indexOf(name);
+    return this.#movedTo.get(name) ?? `127.0.0.1:${port}`;
+  }
+
+  /** Gives a non-voter a new address from its next start. */
+  moveNonVoter(name: string): void {
+    this.#movedTo.set(name, `127.0.0.2:${this.#firstPort + this.#moves++}`);
   }
 
   /** Names of all servers of all groups. */
@@ -109,7 +134,7 @@ export class ShardedWorld {
   /** Starts a server unless it is already running. */
   start(name: string): void {
     const process = this.#simulation.process(name);
-    const group = this.#groups.find((id) => this.namesOf(id).includes(name));
+    const group = this.groupOf(name);
     if (process.isAlive || (group === undefined ? this.#isRestoring : this.#off.has(group))) return;
     const platform = process.start();
     const life = process.lives;
@@ -121,7 +146,7 @@ export class ShardedWorld {
       else this.#options.onStopped(name, error);
     };
     const { maxRaftState = 4_000 } = this.#options;
-    const common = { id: name, dataDir: "data", platform, maxRaftState, onStopped: failed };
+    const common = { id: name, dataDir: "data", platform, maxRaftState: maxRaftState ?? undefined, onStopped: failed };
     if (group === undefined) {
       const peers = this.#controllerPeers;
       KvServer.start({ ...common, listen: peers[name] ?? "", peers, clusterName: controllerClusterName }).then(
@@ -136,8 +161,8 @@ export class ShardedWorld {
     const { pieceBytes, versionOf, upgradeAfterMs } = this.#options;
     ShardServer.start({
       ...common,
-      listen: peers[name] ?? "",
-      peers,
+      listen: this.addressOf(name),
+      ...name in peers ? { peers } : { join: Object.values(peers) },
       group,
       controllers: this.controllers,
       askTimeoutMs: 500,
@@ -208,15 +233,17 @@ export class ShardedWorld {
     this.start(name);
   }
 
-  /** Whether a group can survive the loss of any one disk: all its servers are caught-up voters. */
+  /** Whether a group can survive the loss of any one disk: all its servers are caught-up members. */
   isWhole(group: GroupId): boolean {
     const leader = this.#servers.get(this.leaderOf(group) ?? "");
     if (leader === undefined || this.#size < 3) return false;
-    const { configuration: { voters, outgoing } } = leader.node.status();
+    const { configuration: { voters, outgoing, nonVoters = [] } } = leader.node.status();
     const { commitIndex } = leader.status();
-    return outgoing.length === 0 && voters.length === this.#size && this.namesOf(group).every((name) => {
+    const members = [...voters, ...nonVoters];
+    const names = this.namesOf(group);
+    return outgoing.length === 0 && members.length === names.length && names.every((name) => {
       const server = this.#servers.get(name);
-      return server !== undefined && voters.includes(server.node.id) && server.status().lastApplied >= commitIndex;
+      return server !== undefined && members.includes(server.node.id) && server.status().lastApplied >= commitIndex;
     });
   }
 
@@ -417,9 +444,6 @@ export class ShardedWorld {
   }
 
   #peersOf(group: GroupId): Record<string, string> {
-    const place = this.#groups.indexOf(group);
-    return Object.fromEntries(
-      this.namesOf(group).map((name, at) => [name, `127.0.0.1:${this.#firstPort + 100 + 10 * place + at}`]),
-    );
+    return Object.fromEntries(this.namesOf(group).slice(0, this.#size).map((name) => [name, this.addressOf(name)]));
   }
 }

@@ -4,7 +4,7 @@ import { ClerkError } from "../../../../kv/client/errors.ts";
 import { transactionOf } from "../../../../kv/client/transaction.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { writeOf } from "../../../../kv/shards/controller/configurations.ts";
-import { validateControllerRequest } from "../../../../kv/shards/controller/state.ts";
+import { validateControllerRequest } from "../../../../kv/shards/controller/rules.ts";
 import { identityFrom, type Introduction } from "../../../../kv/shards/server/addresses.ts";
 import { Attempts } from "../../../../kv/shards/server/attempts.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";

@@ -1,6 +1,6 @@
 /** Leases whose keys are in several shards. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { entriesOfShards } from "../../../../kv/shards/client/backup.ts";
+import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { inWorld } from "../in_world.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);

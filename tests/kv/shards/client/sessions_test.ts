@@ -1,7 +1,9 @@
 /** The memory of sessions in a sharded store. */
 import { assert, assertEquals } from "@std/assert";
 import { KvServer, MemoryPlatform, ShardClerk, ShardController, ShardServer } from "../../../../mod.ts";
-import { type GroupState, type HostedShard, sessionAllowanceOf } from "../../../../kv/shards/machine/state.ts";
+import type { GroupState } from "../../../../kv/shards/machine/state.ts";
+import type { HostedShard } from "../../../../kv/shards/machine/hosted_shard.ts";
+import { sessionAllowanceOf } from "../../../../kv/shards/machine/allowances.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld } from "../in_world.ts";

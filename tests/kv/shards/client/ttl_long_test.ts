@@ -1,6 +1,6 @@
 /** Keys with a TTL in a sharded store, in virtual time. */
 import { assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
-import { entriesOfShards } from "../../../../kv/shards/client/backup.ts";
+import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";

@@ -1,7 +1,8 @@
 /** A reassigned shard is served until it is frozen; see rule 10 of `kv/shards/machine/machine.ts`. */
 import { assertEquals } from "@std/assert";
 import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/commands.ts";
-import { configurationToCbor, type ShardConfiguration } from "../../../../kv/shards/config.ts";
+import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
+import { configurationToCbor } from "../../../../kv/shards/config_codec.ts";
 import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
 import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
 import { FrameReader } from "../../../../raft/encoding/snapshot_frames.ts";

@@ -6,8 +6,9 @@
 import { assertEquals } from "@std/assert";
 import { maxStoreBytes } from "../../../../kv/limits.ts";
 import { type CopyChunk } from "../../../../kv/shards/commands.ts";
-import { firstConfiguration, giveUp, join, move, type ShardConfiguration } from "../../../../kv/shards/config.ts";
-import { replacementFor } from "../../../../kv/shards/machine/state.ts";
+import { firstConfiguration, type ShardConfiguration } from "../../../../kv/shards/config.ts";
+import { giveUp, join, move } from "../../../../kv/shards/config_changes.ts";
+import { replacementFor } from "../../../../kv/shards/former_owners.ts";
 import { type GroupResult } from "../../../../kv/shards/machine/machine.ts";
 import {
   chunkFromReply,

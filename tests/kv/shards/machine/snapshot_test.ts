@@ -1,12 +1,7 @@
 /** Tests snapshots of one group, and merged snapshots of several groups. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import {
-  groupSlices,
-  GroupSnapshotReader,
-  indexOfSnapshot,
-  MergedSnapshot,
-  shardFromSnapshot,
-} from "../../../../kv/shards/machine/snapshot.ts";
+import { groupSlices, GroupSnapshotReader } from "../../../../kv/shards/machine/snapshot.ts";
+import { indexOfSnapshot, MergedSnapshot, shardFromSnapshot } from "../../../../kv/shards/backup/merged_snapshot.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { configuration, configureAll, Group, threeGroups, transfer } from "../some_groups.ts";

@@ -2,7 +2,9 @@
 import { assertEquals } from "@std/assert";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { figuresOf } from "../../../../kv/shards/machine/statistics.ts";
-import { groupStatusOf, lossOf, waitsOf, waitText } from "../../../../kv/shards/machine/status.ts";
+import { groupStatusOf } from "../../../../kv/shards/machine/status.ts";
+import { waitsOf, waitText } from "../../../../kv/shards/reports.ts";
+import { lossOf } from "../../../../kv/shards/client/loss.ts";
 import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
 import { configuration, configureAll, type Group, threeGroups, transfer } from "../some_groups.ts";
 

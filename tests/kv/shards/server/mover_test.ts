@@ -1,6 +1,6 @@
 /** The order in which a group fetches its shards. */
 import { assertEquals } from "@std/assert";
-import { CopyReaders } from "../../../../kv/shards/machine/state.ts";
+import { CopyReaders } from "../../../../kv/shards/machine/copy_readers.ts";
 import { inWorld } from "../in_world.ts";
 
 Deno.test("shards: shards that their former owner is still waiting for do not hold up one that it has", async () => {

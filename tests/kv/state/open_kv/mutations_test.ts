@@ -1,5 +1,6 @@
 import { assertEquals } from "@std/assert";
-import { decodeV8Number, encodeV8Number, mutate } from "../../../../kv/state/open_kv/table.ts";
+import { decodeV8Number, encodeV8Number } from "../../../../kv/state/open_kv/v8_numbers.ts";
+import { mutate } from "../../../../kv/state/open_kv/mutations.ts";
 import { deserialize, serialize } from "node:v8";
 import { bytesOf, mutation, u64, v8 } from "../../connect/store.ts";
 

@@ -1,7 +1,7 @@
 /** The size limit of the table for `Deno.openKv`, and corrupt snapshots of it. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { encodings } from "../../../../kv/state/open_kv/messages.ts";
-import { TableReader } from "../../../../kv/state/open_kv/table.ts";
+import { TableReader } from "../../../../kv/state/open_kv/snapshot.ts";
 import type { CborValue } from "../../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";

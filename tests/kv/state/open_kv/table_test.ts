@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { TableReader, tableSlices } from "../../../../kv/state/open_kv/table.ts";
+import { TableReader, tableSlices } from "../../../../kv/state/open_kv/snapshot.ts";
 import { ShapeError } from "../../../../raft/encoding/fields.ts";
 import { bytesOf, LocalTable, mutation, u64, v8 } from "../../connect/store.ts";
 

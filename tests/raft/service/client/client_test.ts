@@ -11,6 +11,7 @@ import { Service } from "../../../../raft/service/server/server.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { RollingReplacement } from "../../../support/rolling_replacement.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
+import { FakeCluster } from "../../../kv/fake_cluster.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
 
 Deno.test("service client: a refused command does not fail the other commands in its batch", async () => {
@@ -182,4 +183,16 @@ Deno.test("service client: the calls and polls of the spare client cause no repo
     await Promise.allSettled([client.execute("call"), client.spare.execute("urgent")]);
     assertEquals(reports, 2);
   });
+});
+
+Deno.test("service client: a command is not sent if the process stalls beyond its deadline", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  await cluster.after(0, clerk.put("k", "in time"));
+  const late = clerk.put("k", "late", { timeoutMs: 100 });
+  // No timer fires during a stall, so the timeout scan has not seen the deadline pass.
+  cluster.clock.stall(100);
+  await assertRejects(() => late, Error, "no answer within 100 ms");
+  await cluster.clock.advance(0);
+  assertEquals(cluster.value("k"), "in time");
 });

@@ -2,7 +2,8 @@ import { assertEquals, assertStrictEquals } from "@std/assert";
 import { KvMachine } from "../../../../kv/machine/machine.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { ServiceProtocol, type SessionCommand } from "../../../../raft/service/protocol.ts";
-import { submitInParts, translated } from "../../../../raft/service/server/batch_entries.ts";
+import { submitInParts } from "../../../../raft/service/server/batch_entries.ts";
+import { translated } from "../../../../raft/service/server/legacy_clients.ts";
 import { Sessions } from "../../../../raft/service/server/sessions.ts";
 import { protocol } from "../line_cluster.ts";
 

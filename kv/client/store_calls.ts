@@ -1,0 +1,319 @@
+/**
+ * The calls to one replicated store, which a `Clerk` and the client of a single shard share.
+ *
+ * @module
+ */
+import { checks } from "./checks.ts";
+import { Election } from "./election.ts";
+import { callFailure, ClerkError } from "./errors.ts";
+import { hasKey, IdempotencyKeys, withoutKey } from "./idempotency.ts";
+import { KeyCalls } from "./key_calls.ts";
+import { type AcquireOptions, type HeldLock, lock, type LockOptions } from "./lock.ts";
+import { done, expectAnswer, numberOf, type ToResult } from "./results.ts";
+import { wholeMs } from "./ttl.ts";
+import {
+  type CallOptions,
+  type ClerkOptions,
+  defaultTtlMs,
+  type GetOptions,
+  type LeaseOptions,
+  type Page,
+  type RangeOptions,
+  type WriteOptions,
+} from "./options.ts";
+import { sendRenewal } from "./renewals.ts";
+import { HeldLease } from "./renewed_lease.ts";
+import { fromNow, type WatchSource } from "./watch.ts";
+import { readWatched } from "./watch_snapshot.ts";
+import { WatchSet } from "./watch_set.ts";
+import { type WatchPlacement, WatchPoller } from "./watch_poller.ts";
+import { maxPageLeases } from "../limits.ts";
+import type { Outcome } from "../state/store.ts";
+import type { WatchSelection } from "../state/watches.ts";
+import type { KvAnswer, LeaseState, RangeEntry } from "../operations/answers.ts";
+import { type Operation, operationText } from "../operations/mod.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import { isRenewal, kvProtocol } from "../protocol.ts";
+import type { Clock, Random } from "../../raft/ports/clock.ts";
+import type { Network } from "../../raft/ports/network.ts";
+import { type Routing, ServiceClient } from "../../raft/service/client/client.ts";
+import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import type { Routes } from "../../raft/service/client/route.ts";
+
+/** The options of a Clerk, with all defaults filled in. */
+export interface StoreCallsOptions
+  extends Pick<ClerkOptions, "connect" | "idempotency" | "onWaiting" | "sessions" | "token"> {
+  /** See {@link ClerkOptions}. */
+  readonly clusterName: string;
+  /** See {@link ClerkOptions}. */
+  readonly timeoutMs: number;
+  /** See {@link ClerkOptions}. */
+  readonly attemptTimeoutMs: number;
+  /** See {@link ClerkOptions}. */
+  readonly network: Network;
+  /** See {@link ClerkOptions}. */
+  readonly clock: Clock;
+  /** See {@link ClerkOptions}. */
+  readonly random: Random;
+  /**
+   * Replaces the addresses; see `ServiceClient`.
+   *
+   * @internal
+   */
+  readonly routes?: Routes | undefined;
+}
+
+/** The operations that a Clerk without sessions may resend. */
+const safeWithoutSession = new Set<Operation["kind"]>(["putIfVersion", "putIfVersionWithTtl", "idempotent"]);
+
+/** The client methods for one replicated store, which is either a whole cluster or a single shard. */
+export class StoreCalls extends KeyCalls {
+  /** This client's clock. */
+  readonly clock: Clock;
+  /** This client's source of random numbers. */
+  readonly random: Random;
+  /** @internal */
+  protected readonly defaultTimeoutMs: number;
+  readonly #idempotency: IdempotencyKeys;
+  readonly #service: ServiceClient<Operation, Outcome, KvQuery, KvAnswer>;
+  readonly #hasSessions: boolean;
+  readonly #watchSet: WatchSet;
+
+  /** `addresses` lists servers of the store. Connects lazily, on the first call. */
+  constructor(addresses: readonly string[], options: StoreCallsOptions) {
+    super();
+    const { clusterName, network, clock, random, timeoutMs, attemptTimeoutMs, connect, onWaiting, token } = options;
+    this.clock = clock;
+    this.random = random;
+    this.defaultTimeoutMs = timeoutMs;
+    this.#idempotency = new IdempotencyKeys(options);
+    let lastSetId = 0;
+    this.#watchSet = new WatchSet({ clock, nextId: () => ++lastSetId, isReassigned: null });
+    this.#hasSessions = options.sessions ?? true;
+    this.#service = new ServiceClient(addresses, kvProtocol, {
+      clusterName,
+      token,
+      network,
+      clock,
+      random,
+      timeoutMs,
+      attemptTimeoutMs,
+      connect,
+      onWaiting,
+      sessions: this.#hasSessions,
+      explain: callFailure,
+      ...{ routes: options.routes } satisfies Routing,
+    });
+  }
+
+  /**
+   * Grants a lease and returns its id. `ttlMs` is the TTL in milliseconds, from 100 to 2,678,400,000. It is measured in
+   * cluster time, the clock that is replicated through the log. When the lease is revoked or expires, its keys are
+   * deleted atomically. The caller must renew the lease with {@link keepLeaseAlive}, or use {@link lease}, which renews
+   * automatically.
+   */
+  grantLease(ttlMs: number, options: WriteOptions = {}): Promise<number> {
+    return checks.keyed.rejection("grantLease()", options) ??
+      this.execute({ kind: "grantLease", ttlMs: wholeMs(ttlMs) }, options, numberOf);
+  }
+
+  /** Renews a lease. Fails with "unknownLease" if it does not exist, has expired or was revoked. */
+  keepLeaseAlive(lease: number, options: WriteOptions = {}): Promise<void> {
+    return checks.keyed.rejection("keepLeaseAlive()", options) ??
+      this.executeRepeatable({ kind: "keepLeaseAlive", lease }, options, done);
+  }
+
+  /**
+   * Revokes a lease, deletes its keys and returns the number of deleted keys. Fails with "unknownLease" if the lease
+   * does not exist, has expired or was revoked.
+   */
+  revokeLease(lease: number, options: WriteOptions = {}): Promise<number> {
+    return checks.keyed.rejection("revokeLease()", options) ??
+      this.execute({ kind: "revokeLease", lease }, options, numberOf);
+  }
+
+  /** Returns the state of a lease; null if it does not exist, has expired or was revoked. */
+  timeToLive(lease: number, options: GetOptions = {}): Promise<LeaseState | null> {
+    return checks.get.rejection("timeToLive()", options) ??
+      this.ask({ kind: "lease", lease }, options, (answer) => expectAnswer("leases", answer).leases[0] ?? null);
+  }
+
+  /** Yields all leases, in the order in which they were granted. */
+  async *leases(options: GetOptions = {}): AsyncIterableIterator<LeaseState> {
+    checks.get.assert("leases()", options);
+    for (let after = 0;;) {
+      const query = { kind: "leases", after, limit: maxPageLeases } as const;
+      const leases = await this.ask(query, options, (answer) => expectAnswer("leases", answer).leases);
+      yield* leases;
+      if (leases.length < maxPageLeases) return;
+      after = leases.at(-1)?.id ?? after;
+    }
+  }
+
+  /**
+   * Returns the number of keys that are attached to a lease.
+   *
+   * @internal
+   */
+  async countLeased(options: CallOptions = {}): Promise<number> {
+    let count = 0;
+    for await (const { keys } of this.leases(options)) count += keys;
+    return count;
+  }
+
+  /**
+   * Grants a lease and renews it in the background until it is released. If the lease expires, is revoked or cannot be
+   * renewed, its `signal` is aborted.
+   *
+   * @example A key that exists as long as this program runs
+   * ```ts
+   * import { Clerk, KvServer } from "@balsa/balsa";
+   *
+   * const dataDir = await Deno.makeTempDir();
+   * const address = "127.0.0.1:0";
+   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using clerk = new Clerk([server.address]);
+   * {
+   *   await using lease = await clerk.lease({ ttlMs: 5000 });
+   *   await clerk.put("members/n1", "here", { lease: lease.id });
+   *   console.log(await clerk.count({ prefix: "members/" })); // 1
+   * } // Released here; if the program dies, the key is deleted within five seconds.
+   * console.log(await clerk.count({ prefix: "members/" })); // 0
+   * ```
+   */
+  async lease(options: LeaseOptions = {}): Promise<HeldLease> {
+    checks.lease.assert("lease()", options);
+    const { ttlMs = defaultTtlMs, ...limits } = options;
+    const sentAtMs = this.clock.monotonicMs();
+    const scope = new ClusterScope();
+    return new HeldLease(this, await this.grantLease(ttlMs, withoutKey({ ...limits, scope })), ttlMs, sentAtMs, scope);
+  }
+
+  /**
+   * Waits until the lock `name` is free, acquires it, and renews it in the background until it is released. Waits
+   * indefinitely unless `timeoutMs` is set. This is short for `new Lock(clerk, name).acquire()`; to try only once, use
+   * `Lock.tryAcquire`.
+   *
+   * @example A write that is executed only while the lock is held
+   * ```ts
+   * import { KvServer } from "@balsa/balsa";
+   *
+   * await using server = await KvServer.inMemory();
+   * await using clerk = server.clerk();
+   *
+   * await using held = await clerk.lock("nightly", { timeoutMs: 5000 });
+   * const compare = [{ lock: held.name, token: held.token }];
+   * console.log(await clerk.transaction({ compare, then: [{ kind: "put", key: "report", value: "done" }] })); // true
+   * ```
+   */
+  lock(name: string, options: AcquireOptions = {}): Promise<HeldLock> {
+    return lock(this, name, options);
+  }
+
+  /** Returns the {@link Election} `name`. This client does not take part until it calls `lead` or `campaign`. */
+  election(name: string, options: LockOptions = {}): Election {
+    return new Election(this, name, options);
+  }
+
+  /** Cancels all calls and closes all connections. Writes in flight fail with "unknown". */
+  async close(): Promise<void> {
+    const leaving = this.lockQueue.close();
+    if (leaving !== null) await leaving;
+    this.#watchSet.disable();
+    await this.#service[Symbol.asyncDispose]();
+  }
+
+  /**
+   * The addresses passed to the constructor, followed by the addresses of other members that the cluster has reported.
+   *
+   * @internal
+   */
+  protected get servers(): readonly string[] {
+    return this.#service.servers;
+  }
+
+  /** @internal */
+  protected override execute<Result>(
+    operation: Operation,
+    options: WriteOptions,
+    toResult: ToResult<Result>,
+  ): Promise<Result> {
+    if (hasKey(options)) return this.#idempotency.execute(operation, options, toResult, this.execute.bind(this));
+    if (!this.#hasSessions && !safeWithoutSession.has(operation.kind)) {
+      const reason = "a Clerk without sessions can only read and call putIfVersion; create a Clerk with sessions";
+      return Promise.reject(new ClerkError("invalid", `Cannot ${operationText(operation)}: ${reason}`));
+    }
+    if (!isRenewal(operation)) return this.#service.execute(operation, options, toResult);
+    return sendRenewal(
+      this.clock,
+      options,
+      (limits) => this.#service.execute(operation, limits),
+      (limits) => this.#service.spare.execute(operation, limits),
+      () => this.#service.hasOtherRequestsInFlight,
+    ).then((outcome) => toResult(outcome, operation, false));
+  }
+
+  /** @internal */
+  protected override ask<Result>(
+    query: KvQuery,
+    options: GetOptions,
+    toResult: (answer: KvAnswer) => Result,
+  ): Promise<Result> {
+    return this.#service.read(query, options, toResult);
+  }
+
+  /** @internal */
+  protected override longPoll(query: KvQuery, options: ServiceWaitOptions): Promise<KvAnswer> {
+    // This query must go to the leader. The long-poll connection of `#service` is unsuitable, because it carries
+    // watches and may be connected to a follower. `spare` is a second client with its own connections.
+    return this.#service.spare.wait(query, options);
+  }
+
+  /** @internal */
+  protected override watchSource(
+    selection: WatchSelection,
+    placement: WatchPlacement = { shard: 0, isPart: false, setOf: () => this.#watchSet },
+  ): WatchSource {
+    const poller = new WatchPoller(selection, placement, (query, options) => this.#service.wait(query, options));
+    let scope = new ClusterScope();
+    let dueMs = Infinity;
+    const timed = <Result>(waitMs: number, request: Promise<Result>): Promise<Result> => {
+      dueMs = this.clock.monotonicMs() + waitMs;
+      return request.finally(() => {
+        dueMs = Infinity;
+      });
+    };
+    const ask: WatchSource["ask"] = (from, waitMs, signal) => timed(waitMs, poller.ask(from, waitMs, signal, scope));
+    const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
+      timed(0, this.range({ ...query, timeoutMs: Infinity, scope }));
+    /**
+     * Returns the result of `read()`. That call fails if the cluster has been replaced by a different one at the same
+     * addresses, because the watch's position is meaningless there. In that case, this function switches to the new
+     * cluster and returns the result of `instead()`.
+     */
+    const inScope = async <Result>(read: () => Promise<Result>, instead: () => Promise<Result>): Promise<Result> => {
+      try {
+        return await read();
+      } catch (error) {
+        if (!scope.isReplaced) throw error;
+        scope = new ClusterScope();
+        return await instead();
+      }
+    };
+    const source: WatchSource = {
+      ask: (from, waitMs, signal) =>
+        inScope(() => ask(from, waitMs, signal), async () => {
+          const now = await ask(fromNow, 0, signal);
+          return {
+            kind: "compacted",
+            firstIndex: now.kind === "changes" ? now.index : now.firstIndex,
+            isReplaced: true,
+          };
+        }),
+      readAll: (signal) => inScope(() => readWatched(ask, range, selection, signal), () => source.readAll(signal)),
+      progress: () => poller.progress ?? { dueMs, index: null },
+    };
+    return source;
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Decides whether a watch waits in a set (`watch_set.ts`), or sends a poll of its own.
+ *
+ * @module
+ */
+import { expectAnswer } from "./results.ts";
+import type { WatchProgress } from "./watch.ts";
+import { clerkWatchBytes } from "../limits.ts";
+import type { WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
+import { type Member, type Wait, WatchSet } from "./watch_set.ts";
+import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+
+/**
+ * A client notices a silent server only when a poll is overdue. So after a change, a watch's own poll waits only for this
+ * multiple of the time that the change took to come, but at least for the minimum, in milliseconds.
+ */
+const busyWaitFactor = 3;
+const minBusyWaitMs = 1_000;
+
+/** Where a watch of one store or shard waits. */
+export interface WatchPlacement {
+  /** 0 without shards. */
+  readonly shard: number;
+  /** Whether this is one of several shards of a watch. They share a poll however few they are. */
+  readonly isPart: boolean;
+  /** Returns the set of the group that has last answered for the shard. */
+  readonly setOf: () => WatchSet;
+}
+
+/** Polls for one watch of one store or shard: in a set if that is possible, otherwise alone. */
+export class WatchPoller {
+  readonly #selection: WatchSelection;
+  readonly #placement: WatchPlacement;
+  readonly #wait: Wait;
+  /** Changes only after a poll of its own, because a shard's former owner has the changes from before a move. */
+  #set: WatchSet | null = null;
+  #member: Member | null = null;
+  #wasHandedBack = false;
+  /** See {@link busyWaitFactor}. */
+  #maxWaitMs = Infinity;
+
+  constructor(selection: WatchSelection, placement: WatchPlacement, wait: Wait) {
+    this.#selection = selection;
+    this.#placement = placement;
+    this.#wait = wait;
+  }
+
+  /** Null unless the watch waits in a set. */
+  get progress(): WatchProgress | null {
+    return this.#member && this.#set && { dueMs: this.#set.dueMs, index: this.#member.index };
+  }
+
+  /** See `WatchSource.ask`. In a set, the watch waits for changes without a time limit. */
+  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal, scope: ClusterScope): Promise<WatchReading> {
+    const { shard, isPart, setOf } = this.#placement;
+    this.#set ??= setOf();
+    const set = this.#set;
+    const mayJoin = waitMs > 0 && from.offset === 0 && !this.#wasHandedBack && !signal.aborted;
+    if (mayJoin && set.accepts(scope, isPart)) {
+      this.#member = { ...this.#selection, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
+      const reading = await set.join(this.#member, signal);
+      this.#member = null;
+      this.#wasHandedBack = reading.changes.length === 0;
+      return reading;
+    }
+    this.#wasHandedBack = false;
+    set.ownPolls++;
+    try {
+      const query = { kind: "watch", ...this.#selection, ...from, maxBytes: clerkWatchBytes } as const;
+      const askedMs = set.clock.monotonicMs();
+      const answer = await this.#wait(query, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
+      const tookMs = "changes" in answer && answer.changes.length > 0 ? set.clock.monotonicMs() - askedMs : Infinity;
+      this.#maxWaitMs = Math.max(minBusyWaitMs, Math.ceil(busyWaitFactor * tookMs));
+      this.#set = setOf();
+      return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
+    } finally {
+      set.ownPolls--;
+    }
+  }
+}

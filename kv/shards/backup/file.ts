@@ -1,0 +1,112 @@
+/**
+ * Opens and reads the backup of a sharded store: one file with the shards of all groups. It can be restored into a new
+ * store, whose groups need not match the original ones. A *group* is a Raft cluster, and a *configuration* is a
+ * numbered assignment of shards to groups.
+ *
+ * **The file** has the same format as a cluster's backup (`raft/admin/backup.ts`). It contains the snapshot of an
+ * imaginary group that serves all shards (`merged_snapshot.ts`), so each shard is complete: keys, versions,
+ * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
+ *
+ * @module
+ */
+import type { SnapshotOptions } from "../../client/options.ts";
+import type { SnapshotEntry } from "../../operations/answers.ts";
+import type { BackupContents } from "../../machine/machine.ts";
+import { exportedTtlMs } from "../../operations/queries.ts";
+import { endOfPrefix } from "../../values.ts";
+import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";
+import { backupGroup, clusterNameOf, type ShardConfiguration } from "../config.ts";
+import type { HostedShard } from "../machine/hosted_shard.ts";
+import { type Backup, openBackup } from "../../../raft/admin/backup.ts";
+import { CborError } from "../../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { BackupError, type BackupInfo } from "../../../raft/admin/backup.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../../../raft/node/state_machine.ts";
+
+/** Returns whether a backup was taken from a sharded store. */
+export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {
+  return clusterName === clusterNameOf(backupGroup);
+}
+
+/** A verified backup of a sharded store: its checksum is correct, and it contains all shards. */
+export interface ShardsBackup {
+  /** Which store the backup was taken from and when, and its size. */
+  readonly info: BackupInfo;
+  /** A configuration from the time of the backup. */
+  readonly configuration: ShardConfiguration;
+  /** For each shard number, the byte offset to pass to `chunks` to read that shard. */
+  readonly offsets: ReadonlyMap<number, number>;
+  /** The cluster time of the backup, in milliseconds since the Unix epoch. */
+  readonly clusterTimeMs?: number;
+  /** See `Backup`. */
+  readonly chunks: Backup["chunks"];
+}
+
+/** Opens a backup of a sharded store, and reads all of it to check for damage. Throws a `BackupError`. */
+export async function openShardsBackup(path: string): Promise<ShardsBackup> {
+  return await shardsBackupOf(await openBackup(path), path);
+}
+
+/** Like {@link openShardsBackup}, for a backup that is already open. `path` is only used in error messages. */
+export async function shardsBackupOf({ info, chunks }: Backup, path: string): Promise<ShardsBackup> {
+  if (!isOfShards(info)) {
+    throw new BackupError(
+      `Cannot use ${path}: it is a backup of cluster ${info.clusterName}, not of a sharded store; see: balsa snapshot`,
+    );
+  }
+  try {
+    const { header, chunks: snapshot } = await openSnapshot(chunks());
+    const { configuration, offsets } = await indexOfSnapshot(snapshot);
+    const begin = encodeSnapshotHeader(header).length;
+    return {
+      info,
+      configuration,
+      offsets,
+      clusterTimeMs: header.clusterTimeMs,
+      chunks: (from = 0) => chunks(begin + from),
+    };
+  } catch (error) {
+    if (!(error instanceof ShapeError || error instanceof CborError)) throw error;
+    throw new BackupError(`Cannot use ${path}: its state cannot be read (${error.message}); use another backup`);
+  }
+}
+
+/**
+ * Loads the shards of a backup one at a time, as a group would, and counts their contents. Throws if a shard is
+ * corrupt.
+ */
+export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promise<BackupContents> {
+  const sum = { keys: 0, locks: 0, leases: 0, openKvKeys: 0 };
+  for (const offset of offsets.values()) {
+    const { store, locks, leases } = (await shardFromSnapshot(chunks(offset))).store.state;
+    sum.keys += store.size;
+    sum.locks += locks.size;
+    sum.leases += leases.size;
+  }
+  return sum;
+}
+
+/**
+ * Yields the keys of a backup that start with `prefix`, with their values. The keys come shard by shard, and are sorted
+ * within each shard. Only one shard is in memory at a time. The options are those of `entriesOf`.
+ */
+export async function* entriesOfShards(
+  { offsets, chunks, clusterTimeMs = 0 }: ShardsBackup,
+  { prefix = "", ttls = false, nowMs = 0 }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs?: number } = {},
+): AsyncGenerator<SnapshotEntry> {
+  for (const offset of offsets.values()) {
+    const shard = await shardFromSnapshot(chunks(offset));
+    yield* entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) });
+  }
+}
+
+/** Yields one shard's keys, with TTLs as of `nowMs`. An idle shard's own time may be far behind that of its group. */
+export function* entriesOfShard(
+  { store: { state } }: HostedShard,
+  { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
+): Generator<SnapshotEntry> {
+  for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
+    const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, state.clusterTimeMs)) : 0;
+    yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
+  }
+}

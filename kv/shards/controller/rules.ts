@@ -1,0 +1,139 @@
+/**
+ * Which requests the controller's servers accept. There are only two kinds of writes: the next configuration, and the
+ * keys used for recovery. Any other write could corrupt a configuration, so that no group could read it.
+ *
+ * @module
+ */
+import { transactionOf } from "../../client/transaction.ts";
+import { type Operation, operations } from "../../operations/mod.ts";
+import type { KvQuery } from "../../operations/queries.ts";
+import { valuesEqual } from "../../values.ts";
+import { answerFrom, answerOf, answerPrefix, prefix, recoveryOf, writeOf } from "./configurations.ts";
+import { type ShardConfiguration, tokensElsewhere } from "../config.ts";
+import { configurationFromCbor } from "../config_codec.ts";
+import { successorProblem } from "../config_changes.ts";
+import { ControllerState } from "./state.ts";
+import { lacksHashTags, oldClientMessage, oldClusterMessage } from "../legacy_hash_tags.ts";
+import { CborError, decodeCbor } from "../../../raft/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/encoding/fields.ts";
+import type { ServiceRequest } from "../../../raft/service/protocol.ts";
+import type { ServiceRules } from "../../../raft/service/server/server.ts";
+import { TokenTable } from "../../../raft/service/tokens.ts";
+
+const advice =
+  "this cluster is the controller of a sharded store and holds only configurations; for the store's keys use " +
+  "balsa shards get, put and so on, balsa shards shell, or a ShardClerk";
+
+/**
+ * Returns the rules of the controller's servers. Any client may read configurations. To write the next configuration, a
+ * client needs an access token with the `admin` right. The newest configuration lists the valid tokens.
+ */
+export function controllerRules(
+  state: ControllerState,
+  clusterVersion: () => number,
+): ServiceRules<Operation, KvQuery> {
+  let cached = { latestNumber: "", tokens: new TokenTable(), hashTags: false };
+  const settings = (): typeof cached => {
+    const { latestNumber } = state;
+    if (latestNumber === cached.latestNumber) return cached;
+    const { tokens = [], hashTags = false } = state.latest ?? {};
+    cached = { latestNumber, tokens: new TokenTable(tokens), hashTags };
+    return cached;
+  };
+  return {
+    objection: (request, clientVersion) => {
+      if (lacksHashTags(clientVersion) && request.kind === "read" && settings().hashTags) return oldClientMessage;
+      const problem = validateControllerRequest(request);
+      if (problem !== null) return { kind: "badRequest", message: problem };
+      const written = configurationsIn(request);
+      if (written.length === 0) return null;
+      if (written.some(({ hashTags }) => hashTags) && lacksHashTags(clusterVersion())) {
+        return oldClusterMessage(clusterVersion());
+      }
+      const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
+      return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
+    },
+    auditOf: (operation) => {
+      const next = nextConfigurationIn(operation);
+      return next && { action: auditAction(next), describe: (outcome) => outcome === 1 ? "done" : "not done" };
+    },
+    rights: { queries: null, commands: "admin" },
+    tokens: () => settings().tokens,
+  };
+}
+
+function auditAction({ number, shards, tokens }: ShardConfiguration): string {
+  const owners = [...Map.groupBy(shards, (group) => group)].map(([group, { length }]) => `${length} in group ${group}`);
+  const names = tokens.map(({ name }) => name).join(", ") || "none";
+  return `write configuration ${number} (shards: ${owners.join(", ")}; tokens: ${names})`;
+}
+
+/** Returns why a request is invalid for the controller regardless of its state; null if it is valid. */
+export function validateControllerRequest(request: ServiceRequest<Operation, KvQuery>): string | null {
+  const isOwn = (query: KvQuery): boolean => query.kind === "get" && query.key.startsWith(prefix);
+  switch (request.kind) {
+    case "execute": {
+      const { command } = request;
+      if (command.kind === "open") return null;
+      if (command.kind === "tokens") return tokensElsewhere;
+      return command.commands.every((one) => one === null || isOwnWrite(one)) ? null : advice;
+    }
+    case "read":
+      return request.queries.every(isOwn) ? null : advice;
+    case "wait":
+      return advice;
+    case "view":
+      return request.query === undefined ? null : advice;
+    default:
+      return null;
+  }
+}
+
+function isOwnWrite(operation: Operation): boolean {
+  return nextConfigurationIn(operation) !== null || isAnswer(operation) ||
+    areEqual(operation, transactionOf(recoveryOf()));
+}
+
+/** Returns the configurations that a request would write. */
+function configurationsIn(request: ServiceRequest<Operation, KvQuery>): ShardConfiguration[] {
+  if (request.kind !== "execute" || request.command.kind === "open" || request.command.kind === "tokens") return [];
+  return request.command.commands.flatMap((one) => (one && nextConfigurationIn(one)) ?? []);
+}
+
+/**
+ * Returns the configuration that an operation writes, if the operation is exactly what {@link writeOf} produces.
+ * Otherwise returns null.
+ */
+function nextConfigurationIn(operation: Operation): ShardConfiguration | null {
+  const [first] = operation.kind === "transaction" ? operation.then : [];
+  if (first?.kind !== "put" || typeof first.value === "string") return null;
+  const configuration = decoded(first.value, (value) => configurationFromCbor(decodeCbor(value)));
+  return configuration !== null && areEqual(operation, transactionOf(writeOf(configuration))) ? configuration : null;
+}
+
+function isAnswer(operation: Operation): boolean {
+  if (operation.kind !== "put" || typeof operation.value === "string") return false;
+  const answer = decoded(operation.value, answerFrom);
+  const group = Number(operation.key.slice(answerPrefix.length));
+  return answer !== null && Number.isInteger(group) && areEqual(operation, answerOf(group, answer));
+}
+
+function decoded<Decoded>(value: Uint8Array, decode: (value: Uint8Array) => Decoded): Decoded | null {
+  try {
+    return decode(value);
+  } catch (error) {
+    if (error instanceof CborError || error instanceof ShapeError) return null;
+    throw error;
+  }
+}
+
+function areEqual(left: Operation, right: Operation): boolean {
+  return valuesEqual(bytesOf(left), bytesOf(right));
+}
+
+function bytesOf(operation: Operation): Uint8Array {
+  const writer = new CborWriter();
+  operations.write(writer, operation);
+  return writer.finish();
+}

@@ -1,0 +1,196 @@
+/**
+ * Collects the status of all groups in a configuration from their servers, and determines which groups are waiting and
+ * why.
+ *
+ * @module
+ */
+import type { Connections } from "./connections.ts";
+import {
+  backupGroup,
+  clusterNameOf,
+  type GroupId,
+  groupsOf,
+  isGivenUp,
+  noGroup,
+  type ShardConfiguration,
+} from "./config.ts";
+import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "./protocol.ts";
+import { CborError } from "../../raft/encoding/cbor.ts";
+import { ShapeError } from "../../raft/encoding/fields.ts";
+
+/** The report of a group. */
+export interface GroupReport {
+  /** The group. */
+  readonly group: GroupId;
+  /** The status of each server, in the order of their addresses. An entry is null if that server has not answered. */
+  readonly servers: readonly (GroupStatus | null)[];
+  /**
+   * The status of the most up-to-date server, preferring the leader. It is null if no server has responded. A server is
+   * ignored if its cluster id differs from the one in the configuration, as happens when the group's data directories
+   * have been replaced.
+   */
+  readonly latest: GroupStatus | null;
+}
+
+/** Describes what a group is waiting for. */
+export interface GroupWait {
+  /** The group. */
+  readonly group: GroupId;
+  /** The group from which the shards must be fetched, or null if the wait is not for shards. */
+  readonly for: GroupId | null;
+  /** The shards that the group is waiting for, in ascending order. */
+  readonly shards: readonly number[];
+  /** Bytes of these shards that have arrived. */
+  readonly bytes: number;
+  /** Total bytes of these shards, as reported by the group that they are fetched from. */
+  readonly allBytes: number;
+  /** Why the group must wait, as a message for operators. It is empty if the move is making progress. */
+  readonly reason: string;
+  /** The unreachable group that causes the wait, or null if the wait has another cause. */
+  readonly silent: GroupId | null;
+}
+
+/**
+ * Queries all servers of all groups concurrently, each with the same timeout. Also queries a group that has left if
+ * another group is waiting for it.
+ */
+export async function reportsOf(
+  configuration: ShardConfiguration,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupReport[]> {
+  const reports = new Map<GroupId, GroupReport>();
+  // If all groups have left, query the shards' last owners: they either have the data or are still fetching it.
+  const { abandoned } = configuration;
+  let groups = abandoned === null
+    ? groupsOf(configuration)
+    : [...new Set(abandoned)].filter((group) => group !== noGroup);
+  while (groups.length > 0) {
+    const asked = await Promise.all(
+      groups.map((group) => reportOf(configuration, group, connections, timeoutMs)),
+    );
+    for (const report of asked) reports.set(report.group, report);
+    const waitedFor = new Set(asked.flatMap(({ latest }) => gainingOf(latest).map(({ peer }) => peer)));
+    groups = [...waitedFor].filter((group) => !reports.has(group) && !isGivenUp(configuration, group));
+  }
+  return [...reports.values()].sort((left, right) => left.group - right.group);
+}
+
+/** Queries all servers of a group for their status. This also works for a group that has left. */
+export async function reportOf(
+  { known }: Pick<ShardConfiguration, "known">,
+  group: GroupId,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupReport> {
+  const { servers: addresses = [], clusterId = "" } = known[group] ?? {};
+  const servers = await Promise.all(addresses.map((address) => askStatus(group, address, connections, timeoutMs)));
+  const [latest = null] = servers
+    .filter((status) => status !== null)
+    .filter((status) => status.group === group)
+    .filter((status) => clusterId === "" || status.clusterId === clusterId)
+    .sort(newestFirst);
+  return { group, servers, latest };
+}
+
+/**
+ * Returns everything that keeps groups from serving their shards: which groups are waiting, for which other group, and
+ * why.
+ */
+export function waitsOf(reports: readonly GroupReport[], configuration: ShardConfiguration): GroupWait[] {
+  return reports.flatMap((report): GroupWait[] => {
+    const { group, latest } = report;
+    if (latest === null) {
+      const { groups, abandoned } = configuration;
+      const isNeeded = Object.hasOwn(groups, group) || abandoned?.includes(group);
+      return isNeeded ? [{ ...waitFor(group, silenceOf(report)), silent: group }] : [];
+    }
+    const waits = [...Map.groupBy(gainingOf(latest), ({ peer }) => peer)].map(([peer, rows]): GroupWait => {
+      const other = reports.find((one) => one.group === peer);
+      const reason = silenceOf(other);
+      const shards = rows.map(({ shard }) => shard);
+      const atSource = other?.latest?.shards.filter(({ shard, state }) =>
+        shards.includes(shard) && state !== "gaining"
+      );
+      return {
+        group,
+        for: peer,
+        shards,
+        bytes: bytesOf(rows),
+        allBytes: bytesOf(atSource ?? []),
+        reason,
+        silent: reason === "" ? null : peer,
+      };
+    });
+    const reason = whyNotServing(latest, configuration.number);
+    return reason === "" ? waits : [waitFor(group, reason), ...waits];
+  });
+}
+
+/** Returns why a group does not serve the configuration with the number `newest`; empty if it does. */
+function whyNotServing({ problem, number, isServing }: GroupStatus, newest: number): string {
+  if (problem !== "") return problem;
+  if (number < newest) return `it is at configuration ${number}, not ${newest}`;
+  if (number > newest) return `it is at configuration ${number}, but the controller is only at ${newest}`;
+  return isServing ? "" : "it has no leader that is serving requests";
+}
+
+/** Creates a {@link GroupWait} for a group that is waiting for something other than shards. */
+export function waitFor(group: GroupId, reason: string): GroupWait {
+  return { group, for: null, shards: [], bytes: 0, allBytes: 0, reason, silent: null };
+}
+
+/** Describes a wait as a sentence without a final period. */
+export function waitText({ group, for: other, shards, reason }: GroupWait): string {
+  if (other === null) return `group ${group}: ${reason}`;
+  const [first, second] = shards;
+  const which = shards.length === 1
+    ? `shard ${first}`
+    : `${shards.length} shards (${first}, ${second}${shards.length > 2 ? ", …" : ""})`;
+  const owner = other === backupGroup ? "the backup" : `group ${other}`;
+  return `group ${group} waits for ${which} of ${owner}${reason === "" ? "" : `: ${reason}`}`;
+}
+
+function gainingOf(status: GroupStatus | null): GroupStatus["shards"] {
+  return status?.shards.filter(({ state }) => state === "gaining") ?? [];
+}
+
+function bytesOf(rows: GroupStatus["shards"]): number {
+  return rows.reduce((sum, { bytes }) => sum + bytes, 0);
+}
+
+/** Returns why a group's status is unknown; empty if it is known. */
+export function silenceOf(report: GroupReport | undefined): string {
+  if (report === undefined || report.latest !== null) return "";
+  return report.servers.some((status) => status !== null)
+    ? "its servers have different data directories than when it joined"
+    : "none of its servers answers";
+}
+
+/** Returns the status of one server of a group, or null if it does not answer. */
+export async function askStatus(
+  group: GroupId,
+  address: string,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<GroupStatus | null> {
+  const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, groupStatusRequest, timeoutMs);
+  if (reply === null) return null;
+  try {
+    return groupStatusFromReply(reply);
+  } catch (error) {
+    if (error instanceof ShapeError || error instanceof CborError) return null;
+    throw error;
+  }
+}
+
+/**
+ * Orders servers by how current they are. The criteria, in order of priority: the server has a later configuration; it
+ * is the serving leader; it has no shard left to fetch.
+ */
+function newestFirst(left: GroupStatus, right: GroupStatus): number {
+  if (left.number !== right.number) return right.number - left.number;
+  if (left.isServing !== right.isServing) return left.isServing ? -1 : 1;
+  const isFetching = (status: GroupStatus): boolean => gainingOf(status).length > 0;
+  return Number(isFetching(left)) - Number(isFetching(right));
+}

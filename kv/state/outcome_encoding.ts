@@ -1,0 +1,77 @@
+/**
+ * The encoding of outcomes, in replies and in the sessions of a snapshot.
+ *
+ * @module
+ */
+import { maxTransactionOperations } from "../limits.ts";
+import { bytesOfResults, callOutcomes } from "./results.ts";
+import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
+import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
+import { type Outcome, writeFailures } from "./store.ts";
+
+type TaggedOutcome = Exclude<Outcome, number>;
+type Of<Kind extends TaggedOutcome["kind"]> = Definition<Extract<TaggedOutcome, { readonly kind: Kind }>>;
+
+const positive = (name: string): IntegerLimits => ({ name, least: 1, most: maxCounter });
+const position: IntegerLimits = { name: "position", least: 0, most: maxTransactionOperations };
+
+const failed: Of<"failed"> = {
+  kind: "failed",
+  code: 1,
+  fields: (io, it) => ({ kind: "failed", reason: io.choice(it.reason, writeFailures, "reason") }),
+};
+const operationFailed: Of<"operationFailed"> = {
+  kind: "operationFailed",
+  code: 2,
+  fields: (io, it) => ({
+    kind: "operationFailed",
+    position: io.integer(it.position, position),
+    reason: io.choice(it.reason, writeFailures, "reason"),
+  }),
+};
+const versionMismatch: Of<"versionMismatch"> = {
+  kind: "versionMismatch",
+  code: 3,
+  fields: (io, it) => ({ kind: "versionMismatch", version: io.integer(it.version, positive("version")) }),
+};
+const noSuchKey: Of<"noKey"> = { kind: "noKey", code: 4, fields: () => ({ kind: "noKey" }) };
+const lockHeld: Of<"lockHeld"> = {
+  kind: "lockHeld",
+  code: 5,
+  fields: (io, it) => ({ kind: "lockHeld", remainingMs: io.integer(it.remainingMs, positive("remainingMs")) }),
+};
+const lockNotHeld: Of<"lockNotHeld"> = { kind: "lockNotHeld", code: 6, fields: () => ({ kind: "lockNotHeld" }) };
+
+const checkFailed: Of<"checkFailed"> = { kind: "checkFailed", code: 7, fields: () => ({ kind: "checkFailed" }) };
+const refused: Of<"refused"> = {
+  kind: "refused",
+  code: 8,
+  fields: (io, it) => ({
+    kind: "refused",
+    message: io.text(it.message, { name: "the message", least: 1, most: 1_000 }),
+  }),
+};
+
+const all = [failed, operationFailed, versionMismatch, noSuchKey, lockHeld, lockNotHeld, checkFailed, refused];
+const tagged: OneOf<TaggedOutcome> = new OneOf<TaggedOutcome>("failure", [...all, ...callOutcomes]);
+
+/** Returns the first cluster version whose members can decode an outcome. */
+export function sinceOfOutcome(outcome: Outcome): number {
+  return typeof outcome === "number" ? 0 : tagged.sinceOf(outcome);
+}
+
+/** The encoding of outcomes: a plain integer for a number, `[code, …]` for any other outcome. */
+export const outcomeShape: Shape<Outcome> = {
+  write(to, outcome) {
+    if (typeof outcome === "number") to.integer(outcome);
+    else tagged.write(to, outcome);
+  },
+  read: (from) => from.isAtArray() ? tagged.read(from) : from.integer(),
+  // The size of an outcome counts towards the size limits of a reply and of the session table. It therefore decides
+  // which sessions expire. If the formula changed, replicas of different releases would diverge.
+  bytesOf(outcome) {
+    if (typeof outcome === "number") return 0;
+    if (outcome.kind === "results") return bytesOfResults(outcome.results);
+    return outcome.kind === "replayed" ? outcome.record.length : 0;
+  },
+};

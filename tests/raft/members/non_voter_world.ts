@@ -1,0 +1,76 @@
+/**
+ * A simulated key/value cluster with non-voters.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+import { type KvServerOptions, MembersClient } from "../../../mod.ts";
+import { nonVoterProblem } from "../../../raft/core/configuration.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "../../support/simulated_cluster.ts";
+
+/** The voters are n1, n2 and so on. */
+export class NonVoterWorld extends KvCluster {
+  /** Returns an operator's client. */
+  members(timeoutMs = 20_000, addresses = this.addresses): MembersClient {
+    const { network, clock } = this.platform("operator");
+    return new MembersClient(addresses, { network, clock, timeoutMs });
+  }
+
+  /** Starts a node with `--join`. */
+  async join(machine: string, options: StartOptions<KvServerOptions> = {}): Promise<void> {
+    await this.start(machine, { join: this.addresses, ...options });
+  }
+
+  /** Starts nodes, and adds them as non-voters. */
+  async addNonVoters(...names: string[]): Promise<void> {
+    for (const name of names) {
+      await this.join(name);
+      await this.members().add(name, this.address(name), { voter: false });
+    }
+  }
+
+  /** Kills a node, and empties its disk. */
+  loseDisk(machine: string): void {
+    this.kill(machine);
+    this.simulation.process(machine).disk.restore(dataDir, new Map(), true);
+  }
+
+  /** Waits until a node is ready. */
+  untilReady(machine: string): Promise<void> {
+    return this.until(`${machine} to be ready`, () => this.server(machine).status().notReady === "");
+  }
+
+  /** Returns the members' names as the leader lists them, with "?" after a learner and "!" after a non-voter. */
+  async roles(): Promise<string> {
+    const { members } = await this.members().list();
+    const marked = members.map(({ name, role, isNonVoter }) => name + (role === "voter" ? "" : isNonVoter ? "!" : "?"));
+    return marked.sort().join(" ");
+  }
+
+  /** Like {@link roles}, after the time in which a learner would be promoted. */
+  async lastingRoles(): Promise<string> {
+    await this.simulation.sleep(3_000);
+    return await this.roles();
+  }
+}
+
+/** Defines a test that begins with a running cluster of voters. */
+export function testWorld(
+  name: string,
+  options: ClusterOptions<KvServerOptions>,
+  body: (world: NonVoterWorld, simulation: Simulation) => Promise<void>,
+): void {
+  Deno.test(`non-voters: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    await simulation.run(async () => {
+      const world = new NonVoterWorld(simulation, options);
+      await world.startAll();
+      await world.until("a leader", () => world.leader() !== null);
+      await body(world, simulation);
+      for (const server of world.servers.values()) {
+        assertEquals(nonVoterProblem(server.service.node.status().configuration), null);
+      }
+    }, { timeoutMs: 600_000 });
+  });
+}

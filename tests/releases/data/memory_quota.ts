@@ -1,0 +1,56 @@
+/**
+ * The stores in the archives whose quota counts memory. What {@link writeMemoryQuotas} writes must never change,
+ * because `write.ts` ran it.
+ *
+ * The log of each store ends with a write that was refused only because the quota counts memory. A release that loses
+ * the switch accepts this write when it replays the log.
+ *
+ * @module
+ */
+import { until } from "../../support/until.ts";
+import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
+
+/** Exceeds a quota of 1 MiB in memory, where each character takes two bytes, but not in UTF-8. */
+const wideValue = "漢".padEnd(700_000, "a");
+
+/**
+ * Writes a store and a sharded store to `quota/SWITCHED`. If `switched` is "snapshot", they count memory from the
+ * start. Otherwise they start with cluster version 6, and their logs contain `countMemory`.
+ */
+async function writeStores({ balsa }: Checkout, out: string, switched: Stage): Promise<void> {
+  const { Clerk, ClerkError, KvServer, realPlatform, ShardClerk, ShardController, ShardServer } = balsa;
+  const controllers = [address(17)];
+  for (const stage of stages) {
+    const version = switched === "log" && stage === "snapshot" ? { version: 6 } : {};
+    // A tiny heap gives the smallest quota, 1 MiB.
+    const options = { ...stageOptions(stage, { ...realPlatform, ...version, heapLimitBytes: 1 }), upgradeAfterMs: 0 };
+    const node = (id: string, n: number) => (
+      { ...soleNode(id, n), ...options, dataDir: `${out}/quota/${switched}/${id}` }
+    );
+    await using store = await KvServer.start(node("n1", 16));
+    await using _controller = await KvServer.start({ ...node("c1", 17), clusterName: "shard-controller" });
+    await using group = await ShardServer.start({ ...node("a1", 18), group: 1, controllers });
+    await using control = new ShardController(controllers, { shardCount: 4 });
+    if (stage === "snapshot") await control.join({ 1: [address(18)] });
+    await using plain = new Clerk([address(16)]);
+    await using sharded = new ShardClerk(controllers);
+    for (const [server, clerk] of [[store, plain], [group, sharded]] as const) {
+      const write = () => clerk.put("kept", "漢".padEnd(1_000, "a"));
+      await write();
+      if (stage === "snapshot") {
+        await coverBySnapshot(server, write);
+        continue;
+      }
+      await until("the quota to count memory", () => server.status().storeBytes > 2_000);
+      const failure = await clerk.put("refused", wideValue).catch((error: unknown) => error);
+      if (!(failure instanceof ClerkError && failure.code === "storeFull")) {
+        throw new Error("Cannot store a refused write: the put did not fail with storeFull", { cause: failure });
+      }
+    }
+  }
+}
+
+/** Writes stores whose switch to counting memory is in the snapshot, and stores whose switch is in the log. */
+export async function writeMemoryQuotas(checkout: Checkout, out: string): Promise<void> {
+  for (const switched of stages) await writeStores(checkout, out, switched);
+}
