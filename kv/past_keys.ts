@@ -4,7 +4,7 @@
  * @module
  */
 import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/admin/replay.ts";
-import { encodeSnapshotHeader } from "../raft/node/state_machine.ts";
+import { encodeSnapshotHeader } from "../raft/encoding/snapshot_header.ts";
 import { RealFileSystem } from "../raft/platform/real_file_system.ts";
 import { Sessions } from "../raft/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";

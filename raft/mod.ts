@@ -57,7 +57,8 @@ export {
   type ReplicatedStatus,
 } from "./embed/replicated_state_machine.ts";
 export type { SubmitOptions } from "./embed/replica.ts";
-export type { MachineOptions, ReplicaOptions } from "./node/options.ts";
+export type { MachineOptions } from "./node/machine_options.ts";
+export type { ReplicaOptions } from "./node/options.ts";
 export type { ProposeCallback, ProposeOutcome, SubmitCallback } from "./node/commands.ts";
 export {
   LostDataError,

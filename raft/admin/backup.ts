@@ -4,7 +4,7 @@
  * ```text
  * backup   = length of the head (u32, big-endian), head, snapshot, checksum
  * head     = ["balsa-backup", 1, cluster name, cluster id]     a CBOR item
- * snapshot                                                     see node/state_machine.ts; includes index, term and cluster time
+ * snapshot                                                     see snapshot_header.ts; includes index, term and cluster time
  * checksum                                                     SHA-256 of all preceding bytes, 32 bytes
  * ```
  *
@@ -40,7 +40,7 @@ import { ShapeError } from "../encoding/fields.ts";
 import { frameOf } from "../encoding/snapshot_frames.ts";
 import { originFrom } from "../members/continued.ts";
 import { mintClusterId, mintMemberId } from "../members/bootstrap.ts";
-import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../node/state_machine.ts";
+import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../encoding/snapshot_header.ts";
 import { realPlatform } from "../embed/open.ts";
 import { validateNodeOptions } from "../embed/options.ts";
 import type { Platform } from "../embed/platform.ts";

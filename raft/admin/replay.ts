@@ -8,7 +8,8 @@
 import { emptyConfiguration } from "../core/configuration.ts";
 import { type Entry, type EntryId, zeroEntryId } from "../core/types.ts";
 import { currentVersion } from "../core/version.ts";
-import { cborCodec, openSnapshot, type StateMachine } from "../node/state_machine.ts";
+import { openSnapshot } from "../encoding/snapshot_header.ts";
+import { cborCodec, type StateMachine } from "../node/state_machine.ts";
 import { Timeline } from "../node/timeline.ts";
 import { type FileSystem, StorageError } from "../ports/file_system.ts";
 import { readDirectory } from "../storage/directory.ts";

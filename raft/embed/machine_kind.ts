@@ -13,7 +13,7 @@ import { CborError, type CborValue } from "../encoding/cbor.ts";
 import { CborReader } from "../encoding/cbor_reader.ts";
 import { ShapeError } from "../encoding/fields.ts";
 import { FrameReader } from "../encoding/snapshot_frames.ts";
-import { openSnapshot } from "../node/state_machine.ts";
+import { openSnapshot } from "../encoding/snapshot_header.ts";
 import { type FileSystem, StorageError } from "../ports/file_system.ts";
 import { type ReadDirectory, readDirectory } from "../storage/directory.ts";
 import type { Meta } from "../storage/meta.ts";

@@ -8,7 +8,7 @@ import type { EntryId, LogIndex, NodeId } from "../core/types.ts";
 import { describeType } from "../encoding/fields.ts";
 import { Commands } from "../node/commands.ts";
 import { LogApplier, type LogConsumer } from "../node/log_applier.ts";
-import { unpacedLog } from "../node/log_pace.ts";
+import { unpacedLog } from "../node/pinned_log.ts";
 import { snapshotPolicyOf } from "../node/snapshot_threshold.ts";
 import type { RaftNode } from "../node/node.ts";
 import type { ReplicaOptions } from "../node/options.ts";

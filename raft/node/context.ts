@@ -1,16 +1,11 @@
 /**
- * Shared dependencies: {@link NodeContext} for the components of a node, and {@link MachineContext} for the components
- * of a replicated state machine.
+ * The shared dependencies of a node's components.
  *
  * @module
  */
 import type { PeerMessage, RaftEvent } from "../core/message.ts";
 import type { Raft } from "../core/raft.ts";
-import type { LogIndex, SnapshotMeta } from "../core/types.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { StorageStatus } from "../storage/storage.ts";
 import type { RaftNodeOptions } from "./options.ts";
-import type { SnapshotPolicy } from "./snapshot_threshold.ts";
 import type { Timing } from "./timing.ts";
 
 /** The context shared by the components of a {@link RaftNode}. */
@@ -30,23 +25,4 @@ export interface NodeContext
   readonly wake: () => void;
   /** Stops the node permanently after a fatal error. */
   readonly fail: (error: unknown) => void;
-}
-
-/** The context shared by the components of a replicated state machine. */
-export interface MachineContext extends SnapshotPolicy {
-  /** The clock. */
-  readonly clock: Clock;
-  /** Returns the node whose entries are applied. */
-  readonly node: () => {
-    /** Index of the last applied entry. */
-    readonly appliedIndex: LogIndex;
-    /** See `RaftNode.storageSizes`. */
-    storageSizes(): Pick<StorageStatus, "logBytes" | "snapshotBytes">;
-    /** See `RaftNode.logBytesThrough`. */
-    logBytesThrough(index: LogIndex): number;
-    /** See `RaftNode.saveSnapshot`. */
-    saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean>;
-    /** See `RaftNode.fail`. */
-    fail(error: unknown): void;
-  };
 }

@@ -3,16 +3,9 @@
  *
  * @module
  */
-import { defineThresholds } from "../hooks/thresholds.ts";
-import type { Storage } from "../storage/storage.ts";
-import type { MachineContext } from "./context.ts";
+import type { MachineContext } from "./machine_context.ts";
 import type { LogQuota } from "./options.ts";
-import { type SnapshotPolicy, thresholdBytes } from "./snapshot_threshold.ts";
-
-const thresholds = defineThresholds("snapshot", {
-  /** A cap on {@link LogPace.maxPinnedBytes}. */
-  pinnedBytes: { normal: Infinity, tiny: 4 * 1024 },
-});
+import { pinBoundBytes } from "./pinned_log.ts";
 
 /** The *log bound* (the maximum size of a leader's log) is at least this many times `maxRaftState`. */
 const boundFactor = 4;
@@ -138,21 +131,4 @@ export class LogPace implements LogQuota {
     const { logBytes, snapshotBytes } = node().storageSizes();
     return logBytes > followerFactor * logBoundBytes(maxRaftStateBytes, snapshotBytes);
   }
-}
-
-/** Returns the quota of a node whose program takes the snapshots. It limits only what followers may pin. */
-export function unpacedLog(storage: Storage, policy: SnapshotPolicy): LogQuota {
-  return {
-    bytes: () => Infinity,
-    fill: () => {},
-    isExceeded: false,
-    get maxPinnedBytes(): number {
-      return pinBoundBytes(policy, storage.status().snapshotBytes);
-    },
-  };
-}
-
-/** Returns how many bytes of commands followers may pin; `catch_ups.ts` explains the amount. */
-function pinBoundBytes(policy: SnapshotPolicy, snapshotBytes: number): number {
-  return Math.min(snapshotBytes + 2 * thresholdBytes(policy, snapshotBytes), thresholds.pinnedBytes);
 }

@@ -44,7 +44,7 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
  * Replicas that have applied the same entries have the same digest. Once a replica has diverged, its digest stays
  * different, because two different digests remain different when the same value is mixed into both. If a comparison is
  * missed, the next comparison therefore still finds the difference. Every snapshot contains the digest (see
- * `state_machine.ts`), so the computation continues from that value after a restore.
+ * `snapshot_header.ts`), so the computation continues from that value after a restore.
  *
  * The following faults are detected:
  *

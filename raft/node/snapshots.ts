@@ -5,7 +5,7 @@
  */
 import type { LogIndex, SnapshotMeta } from "../core/types.ts";
 import { Backoff, sleep, type Timer } from "../ports/clock.ts";
-import type { MachineContext } from "./context.ts";
+import type { MachineContext } from "./machine_context.ts";
 import { urgentLogBytes } from "./log_pace.ts";
 import { thresholdBytes } from "./snapshot_threshold.ts";
 import type { SnapshotSource } from "./state_machine.ts";

@@ -9,17 +9,16 @@ import type { Commands } from "./commands.ts";
 import { LogPace } from "./log_pace.ts";
 import { Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "./node.ts";
-import type { MachineContext } from "./context.ts";
+import type { MachineContext } from "./machine_context.ts";
 import type { Applier, LogQuota } from "./options.ts";
 import { checkpointEntries, ReplicaDigest } from "./replica_check.ts";
 import {
-  type CommandCodec,
   encodeSnapshotHeader,
   openSnapshot,
   SnapshotFormatError,
   type SnapshotHeader,
-  type StateMachine,
-} from "./state_machine.ts";
+} from "../encoding/snapshot_header.ts";
+import type { CommandCodec, StateMachine } from "./state_machine.ts";
 import { Timeline } from "./timeline.ts";
 import { digestOf } from "./value_digest.ts";
 

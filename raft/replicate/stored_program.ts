@@ -10,7 +10,7 @@ import { tables } from "./program/system_area.ts";
 import type { Backup } from "../admin/backup.ts";
 import { CborError } from "../encoding/cbor.ts";
 import { ShapeError } from "../encoding/fields.ts";
-import { openSnapshot } from "../node/state_machine.ts";
+import { openSnapshot } from "../encoding/snapshot_header.ts";
 import { SpeculativeSessions } from "../service/server/speculative_sessions.ts";
 
 /** The program data in a backup. */

@@ -1,7 +1,7 @@
 /**
  * Point-in-time views of a node's state. A view covers either the whole state (for backups) or the part that a query
  * selects. A client opens a view, and then requests one chunk after another. If the view covers the whole state, its
- * chunks form a snapshot (`raft/node/state_machine.ts`) of the state at the time of the first request. The chunks of a
+ * chunks form a snapshot (`snapshot_header.ts`) of the state at the time of the first request. The chunks of a
  * partial view come from `ServedMachine.excerpt`.
  *
  * Opening a view is cheap, because its bytes are encoded on demand. But an open view keeps old values in memory after

@@ -21,7 +21,7 @@ import { type Backup, openBackup } from "../../../raft/admin/backup.ts";
 import { CborError } from "../../../raft/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { BackupError, type BackupInfo } from "../../../raft/admin/backup.ts";
-import { encodeSnapshotHeader, openSnapshot } from "../../../raft/node/state_machine.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 
 /** Returns whether a backup was taken from a sharded store. */
 export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {

@@ -18,7 +18,7 @@ import { groupViewRequest } from "../protocol.ts";
 import { storeNameOf } from "../store_identity.ts";
 import { type SaveBackupOptions, type SavedState, saveState } from "../../../raft/admin/backup.ts";
 import { BackupError, type BackupInfo } from "../../../raft/admin/backup.ts";
-import { encodeSnapshotHeader, openSnapshot } from "../../../raft/node/state_machine.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 import { type NodeOptions, realPlatform } from "../../../raft/embed/open.ts";
 import { sleep } from "../../../raft/ports/clock.ts";
 import { networkWith } from "../../../raft/platform/tls_network.ts";

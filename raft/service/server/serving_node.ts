@@ -5,7 +5,7 @@
  */
 import type { NodeId } from "../../core/types.ts";
 import type { NotDoneReason } from "../../node/errors.ts";
-import type { MachineOptions } from "../../node/options.ts";
+import type { MachineOptions } from "../../node/machine_options.ts";
 import { ReplicatedStateMachine } from "../../embed/replicated_state_machine.ts";
 import type { StateMachine } from "../../node/state_machine.ts";
 import { nodeKinds, type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal } from "../../embed/open.ts";

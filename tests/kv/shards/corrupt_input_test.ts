@@ -12,7 +12,7 @@ import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/encoding/fields.ts";
 import { endFrame, frameOf } from "../../../raft/encoding/snapshot_frames.ts";
-import { encodeSnapshotHeader } from "../../../raft/node/state_machine.ts";
+import { encodeSnapshotHeader } from "../../../raft/encoding/snapshot_header.ts";
 import { configuration } from "./some_groups.ts";
 
 /** The header of a snapshot of group 1, which owns both shards of its store. */

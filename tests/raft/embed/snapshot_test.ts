@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
-import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../../../raft/node/state_machine.ts";
+import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../../../raft/encoding/snapshot_header.ts";
 import { Cluster, type Member } from "../node/support/cluster.ts";
 
 function logBytes({ replica }: Member): number {

@@ -4,7 +4,7 @@ import { ClerkError, MembersError } from "../../../mod.ts";
 import { restoreBackup } from "../../../raft/admin/backup.ts";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { currentVersion, nonVotersSince } from "../../../raft/core/version.ts";
-import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 import { fetchView } from "../../../raft/service/client/view_fetch.ts";
 import { syncMarkerName } from "../../../raft/storage/sync_marker.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";

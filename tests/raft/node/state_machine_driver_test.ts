@@ -6,7 +6,8 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { Commands } from "../../../raft/node/commands.ts";
-import { cborCodec, encodeSnapshotHeader, SnapshotFormatError } from "../../../raft/node/state_machine.ts";
+import { encodeSnapshotHeader, SnapshotFormatError } from "../../../raft/encoding/snapshot_header.ts";
+import { cborCodec } from "../../../raft/node/state_machine.ts";
 import { StateMachineDriver } from "../../../raft/node/state_machine_driver.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { Journal } from "./support/journal.ts";

@@ -12,7 +12,7 @@ import { exportedTtlMs } from "../../../kv/operations/queries.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { entriesIn } from "../../../kv/machine/snapshot.ts";
-import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 import { ServiceClient } from "../../../raft/service/client/client.ts";
 import { excerptRequest } from "../../../raft/service/protocol.ts";
 import { Sessions } from "../../../raft/service/server/sessions.ts";

@@ -10,7 +10,7 @@ import { nameOf } from "../../../raft/core/types.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import { electionTimeoutMs, type Timing } from "../../../raft/node/timing.ts";
-import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 import type { Platform } from "../../../raft/embed/platform.ts";
 import { fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";

@@ -16,7 +16,7 @@ import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
 import type { recoverDataDirectory } from "../../../raft/admin/disk.ts";
 import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
 import type { NodeEvent } from "../../../raft/monitoring/events.ts";
-import { openSnapshot } from "../../../raft/node/state_machine.ts";
+import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
 import { fetchView } from "../../../raft/service/client/view_fetch.ts";
 import type { KillOptions, Simulation } from "../../../raft/testing/mod.ts";
 

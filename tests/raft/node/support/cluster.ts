@@ -5,7 +5,7 @@
  * @module
  */
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
-import type { MachineOptions } from "../../../../raft/node/options.ts";
+import type { MachineOptions } from "../../../../raft/node/machine_options.ts";
 import { ReplicatedStateMachine } from "../../../../raft/embed/replicated_state_machine.ts";
 import type { Storage, WriteBatch } from "../../../../raft/storage/storage.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
