@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { invalidNodeOption, realPlatform } from "../raft/embed/open.ts";
-import { MemoryPlatform } from "../raft/embed/platform.ts";
-import type { Service } from "../raft/service/server/server.ts";
-import { serviceKinds } from "../raft/service/server/serving_node.ts";
+import { invalidNodeOption, realPlatform } from "../raft/server/open.ts";
+import { MemoryPlatform } from "../raft/server/platform.ts";
+import type { Service } from "../raft/rsm/service/server/server.ts";
+import { serviceKinds } from "../raft/rsm/service/server/serving_node.ts";
 import { Clerk } from "./client/clerk.ts";
 import type { ClerkOptions } from "./client/options.ts";
 import { maxKeyTtlMs } from "./limits.ts";
@@ -20,10 +20,10 @@ import { TestClock } from "./server/test_clock.ts";
 import { controllerClusterName } from "./shards/config.ts";
 import { controllerRole } from "./shards/controller/role.ts";
 import type { Outcome } from "./state/store.ts";
-import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/arguments.ts";
-import { integerProblem } from "../raft/encoding/fields.ts";
+import { type Kinds, OptionsCheck, tolerantNumber } from "../raft/common/arguments.ts";
+import { integerProblem } from "../raft/common/encoding/fields.ts";
 import { checks } from "./client/checks.ts";
-import { backupsKind } from "../raft/admin/scheduled_backups.ts";
+import { backupsKind } from "../raft/rsm/admin/scheduled_backups.ts";
 
 export type { KvServerOptions };
 

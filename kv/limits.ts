@@ -1,12 +1,12 @@
 /**
  * The limits of the key/value layer. Limits marked *replicated* affect the outcome of commands, so all nodes of a
  * cluster must use the same value: changing one requires a new cluster version. Internal thresholds, which clients
- * cannot rely on, are defined where they are used (see `raft/hooks/thresholds.ts`). *Cluster time* is the time
+ * cannot rely on, are defined where they are used (see `raft/common/hooks/thresholds.ts`). *Cluster time* is the time
  * according to the timestamps that leaders put in log entries.
  *
  * @module
  */
-import { defineThresholds } from "../raft/hooks/thresholds.ts";
+import { defineThresholds } from "../raft/common/hooks/thresholds.ts";
 
 /** Maximum key length in UTF-8 bytes; the minimum is 1. Replicated. */
 export const maxKeyBytes = 4 * 1024;

@@ -71,12 +71,12 @@ export { Mirror, type MirrorOptions } from "./client/mirror.ts";
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";
-export type { ClientWaiting, WaitingReason } from "../raft/service/client/options.ts";
-export type { Consistency } from "../raft/embed/replicated_state_machine.ts";
-export type { PeerConnection } from "../raft/embed/status.ts";
+export type { ClientWaiting, WaitingReason } from "../raft/rsm/service/client/options.ts";
+export type { Consistency } from "../raft/rsm/machine/replicated_state_machine.ts";
+export type { PeerConnection } from "../raft/server/status.ts";
 
 export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_server.ts";
-export type { BackupSchedule } from "../raft/admin/scheduled_backups.ts";
+export type { BackupSchedule } from "../raft/rsm/admin/scheduled_backups.ts";
 export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
 export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";

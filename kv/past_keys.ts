@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/admin/replay.ts";
-import { encodeSnapshotHeader } from "../raft/encoding/snapshot_header.ts";
-import { RealFileSystem } from "../raft/platform/real_file_system.ts";
-import { Sessions } from "../raft/service/server/sessions.ts";
+import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/rsm/admin/replay.ts";
+import { encodeSnapshotHeader } from "../raft/common/encoding/snapshot_header.ts";
+import { RealFileSystem } from "../raft/common/platform/real_file_system.ts";
+import { Sessions } from "../raft/rsm/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
 import { entriesOf, KvMachine } from "./machine/machine.ts";
 import type { SnapshotEntry } from "./operations/answers.ts";

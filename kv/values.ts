@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { utf8Bytes } from "../raft/encoding/fields.ts";
+import { utf8Bytes } from "../raft/common/encoding/fields.ts";
 
 /**
  * A value: a string or bytes. The two types are never converted into each other. A string must be well-formed Unicode

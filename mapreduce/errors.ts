@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { OptionsCheck } from "../raft/arguments.ts";
+import { OptionsCheck } from "../raft/common/arguments.ts";
 
 /** Thrown when a job is invalid or has failed. The message says why, and what to change. */
 export class JobError extends Error {

@@ -13,7 +13,7 @@ const mebibyte = 1024 * 1024;
 export const maxMaps = 4096;
 /** Maximum reduce tasks per job. */
 export const maxReduces = 1024;
-export { maxTextBytes } from "../raft/encoding/text.ts";
+export { maxTextBytes } from "../raft/common/encoding/text.ts";
 /**
  * Target number of map tasks per worker, if there are enough files. With several tasks per worker, all workers finish
  * at about the same time.

@@ -8,19 +8,19 @@
  *
  * @module
  */
-export { consoleLog, type ConsoleLogOptions, eventLevels, EventLog, type Tell } from "./monitoring/events.ts";
-export { exposureProblem, tokenProblem } from "./service/tokens.ts";
+export { consoleLog, type ConsoleLogOptions, eventLevels, EventLog, type Tell } from "./common/monitoring/events.ts";
+export { exposureProblem, tokenProblem } from "./rsm/service/tokens.ts";
 export { type MemberList, MembersClient, type MembersClientOptions } from "./members/client.ts";
 export { nameOf } from "./core/types.ts";
-export { decodeText, eachLine, TextError } from "./encoding/text.ts";
-export { realNetwork } from "./platform/real_network.ts";
-export { slowLookupMs } from "./platform/resolver.ts";
-export { quote, truncate } from "./encoding/truncate.ts";
-export { isLoopback, parseAddress, portInUse } from "./ports/network.ts";
-export { messageOf, StorageError } from "./ports/file_system.ts";
-export { splitAddress } from "./ports/split_address.ts";
-export { isCrashCode, pipeReadsHoldThreads } from "./platform/operating_system.ts";
-export { readAddress, readPeers, readServers } from "./settings/addresses.ts";
+export { decodeText, eachLine, TextError } from "./common/encoding/text.ts";
+export { realNetwork } from "./common/platform/real_network.ts";
+export { slowLookupMs } from "./common/platform/resolver.ts";
+export { quote, truncate } from "./common/encoding/truncate.ts";
+export { isLoopback, parseAddress, portInUse } from "./common/ports/network.ts";
+export { messageOf, StorageError } from "./common/ports/file_system.ts";
+export { splitAddress } from "./common/ports/split_address.ts";
+export { isCrashCode, pipeReadsHoldThreads } from "./common/platform/operating_system.ts";
+export { readAddress, readPeers, readServers } from "./rsm/settings/addresses.ts";
 export {
   bytes,
   dashed,
@@ -31,21 +31,21 @@ export {
   readAmount,
   type Scale,
   seconds,
-} from "./settings/flags.ts";
-export { missingUnit, missingUnits } from "./settings/missing_units.ts";
+} from "./rsm/settings/flags.ts";
+export { missingUnit, missingUnits } from "./rsm/settings/missing_units.ts";
 export {
   logFormats,
   readNodeSettings,
   readTls,
   type ServerSettings,
   settingNames,
-} from "./settings/server_settings.ts";
-export { parseFile, plainNumber, type SettingValue } from "./settings/syntax.ts";
-export { UsageError } from "./settings/usage_error.ts";
-export { readSwitch, readVariable, variableOf } from "./settings/environment.ts";
-export { isUnknownKind } from "./service/client/call_error.ts";
-export { TokensClient } from "./service/client/tokens_client.ts";
+} from "./rsm/settings/server_settings.ts";
+export { parseFile, plainNumber, type SettingValue } from "./rsm/settings/syntax.ts";
+export { UsageError } from "./rsm/settings/usage_error.ts";
+export { readSwitch, readVariable, variableOf } from "./rsm/settings/environment.ts";
+export { isUnknownKind } from "./rsm/service/client/call_error.ts";
+export { TokensClient } from "./rsm/service/client/tokens_client.ts";
 export { RpcConnectError } from "./wire/rpc_client.ts";
-export { stalledMs } from "./embed/health.ts";
-export { realClock, sleep } from "./ports/clock.ts";
-export { FetchError, FetchRefusedError } from "./service/client/view_fetch.ts";
+export { stalledMs } from "./server/health.ts";
+export { realClock, sleep } from "./common/ports/clock.ts";
+export { FetchError, FetchRefusedError } from "./rsm/service/client/view_fetch.ts";

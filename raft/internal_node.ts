@@ -12,7 +12,7 @@ export {
   findForeignCommands,
   inspectDataDirectory,
   recoverWithout,
-} from "./admin/disk.ts";
+} from "./rsm/admin/disk.ts";
 export {
   type Backup,
   BackupError,
@@ -22,6 +22,6 @@ export {
   openBackup,
   restoreBackup,
   saveBackup,
-} from "./admin/backup.ts";
-export { checkNode, type NodeFindings } from "./embed/open.ts";
-export type { LogPoint, ReplayLimit } from "./admin/replay.ts";
+} from "./rsm/admin/backup.ts";
+export { checkNode, type NodeFindings } from "./server/open.ts";
+export type { LogPoint, ReplayLimit } from "./rsm/admin/replay.ts";

@@ -46,7 +46,7 @@
  * @module
  */
 
-export { RaftServer, type RaftServerOptions } from "./embed/raft_server.ts";
+export { RaftServer, type RaftServerOptions } from "./server/raft_server.ts";
 export type { CommittedCommand, LogConsumer } from "./node/log_applier.ts";
 export type { SnapshotData } from "./node/requested_snapshots.ts";
 
@@ -55,9 +55,9 @@ export {
   type ReadOptions,
   ReplicatedStateMachine,
   type ReplicatedStatus,
-} from "./embed/replicated_state_machine.ts";
-export type { SubmitOptions } from "./embed/replica.ts";
-export type { MachineOptions } from "./node/machine_options.ts";
+} from "./rsm/machine/replicated_state_machine.ts";
+export type { SubmitOptions } from "./server/replica.ts";
+export type { MachineOptions } from "./rsm/machine/options.ts";
 export type { ReplicaOptions } from "./node/options.ts";
 export type { ProposeCallback, ProposeOutcome, SubmitCallback } from "./node/commands.ts";
 export {
@@ -69,8 +69,8 @@ export {
   UnknownOutcomeError,
   type UnknownReason,
 } from "./node/errors.ts";
-export type { ApplyContext, CommandCodec, SnapshotSource, StateMachine } from "./node/state_machine.ts";
-export type { StateFigures } from "./monitoring/state_metrics.ts";
+export type { ApplyContext, CommandCodec, SnapshotSource, StateMachine } from "./rsm/machine/state_machine.ts";
+export type { StateFigures } from "./common/monitoring/state_metrics.ts";
 
 export {
   CallError,
@@ -117,22 +117,22 @@ export {
   type StorableState,
   type ThrownError,
   type UntypedList,
-} from "./replicate/replicate.ts";
+} from "./rsm/replicate/replicate.ts";
 
-export { connect, type Connected, type ConnectOptions } from "./replicate/connect.ts";
+export { connect, type Connected, type ConnectOptions } from "./rsm/replicate/connect.ts";
 
-export { Service } from "./service/server/server.ts";
-export type { ServiceOptions } from "./service/server/serving_node.ts";
-export { ServiceClient } from "./service/client/client.ts";
-export { exposureProblem, type KeptToken, type Token, tokenProblem, type TokenRights } from "./service/tokens.ts";
-export { TokensClient, type TokensClientOptions } from "./service/client/tokens_client.ts";
+export { Service } from "./rsm/service/server/server.ts";
+export type { ServiceOptions } from "./rsm/service/server/serving_node.ts";
+export { ServiceClient } from "./rsm/service/client/client.ts";
+export { exposureProblem, type KeptToken, type Token, tokenProblem, type TokenRights } from "./rsm/service/tokens.ts";
+export { TokensClient, type TokensClientOptions } from "./rsm/service/client/tokens_client.ts";
 export type {
   ServiceCallOptions,
   ServiceClientOptions,
   ServiceReadOptions,
   ServiceWaitOptions,
-} from "./service/client/options.ts";
-export type { ClientWaiting, WaitingReason } from "./service/client/options.ts";
+} from "./rsm/service/client/options.ts";
+export type { ClientWaiting, WaitingReason } from "./rsm/service/client/options.ts";
 export type {
   CommandContext,
   EntryContext,
@@ -142,13 +142,13 @@ export type {
   RunContext,
   Running,
   RunTask,
-} from "./service/served_machine.ts";
-export type { ServedMachine, Waiter, Waiting } from "./service/served_machine.ts";
-export type { PeerConnection, ServiceStatus } from "./embed/status.ts";
-export type { Fields, ListLimits, Shape } from "./encoding/shape.ts";
-export type { IntegerLimits, TextLimits } from "./encoding/fields.ts";
+} from "./rsm/service/served_machine.ts";
+export type { ServedMachine, Waiter, Waiting } from "./rsm/service/served_machine.ts";
+export type { PeerConnection, ServiceStatus } from "./server/status.ts";
+export type { Fields, ListLimits, Shape } from "./common/encoding/shape.ts";
+export type { IntegerLimits, TextLimits } from "./common/encoding/fields.ts";
 
-export { consoleLog, type ConsoleLogOptions, eventLevels, type LogFormat } from "./monitoring/events.ts";
+export { consoleLog, type ConsoleLogOptions, eventLevels, type LogFormat } from "./common/monitoring/events.ts";
 export {
   type EventLevel,
   EventLog,
@@ -157,17 +157,17 @@ export {
   type NodeEvent,
   nodeEvents,
   type Tell,
-} from "./monitoring/events.ts";
-export type { Counter, Gauge, Histogram, LatencyFigures, Sample } from "./monitoring/metrics.ts";
+} from "./common/monitoring/events.ts";
+export type { Counter, Gauge, Histogram, LatencyFigures, Sample } from "./common/monitoring/metrics.ts";
 export {
   type InstrumentKinds,
   type Metric,
   type NodeInstruments,
   type NodeMetrics,
   nodeMetrics,
-} from "./monitoring/metrics.ts";
+} from "./common/monitoring/metrics.ts";
 
-export { MemoryPlatform } from "./embed/platform.ts";
+export { MemoryPlatform } from "./server/platform.ts";
 export {
   checkNode,
   type NodeFindings,
@@ -175,9 +175,9 @@ export {
   NodeOptionsError,
   type Platform,
   realPlatform,
-} from "./embed/open.ts";
-export { TlsFilesError, type TlsOptions } from "./platform/tls_files.ts";
-export { TlsNetwork } from "./platform/tls_network.ts";
+} from "./server/open.ts";
+export { TlsFilesError, type TlsOptions } from "./common/platform/tls_files.ts";
+export { TlsNetwork } from "./common/platform/tls_network.ts";
 export {
   type AddMemberOptions,
   type Member,
@@ -202,8 +202,8 @@ export {
   type RaftNodeOptions,
 } from "./node/options.ts";
 export { defaultTiming, type Timing } from "./node/timing.ts";
-export { type Clock, realClock, type Timer } from "./ports/clock.ts";
-export { type Random, realRandom } from "./ports/clock.ts";
+export { type Clock, realClock, type Timer } from "./common/ports/clock.ts";
+export { type Random, realRandom } from "./common/ports/clock.ts";
 
 export type { ProgressState } from "./core/progress.ts";
 export type { ProgressStatus, RaftStatus } from "./core/raft.ts";
@@ -229,8 +229,8 @@ export type {
   FileSystem,
   StorageFile,
   StrictIdentity,
-} from "./ports/file_system.ts";
-export { type DamagedPlace, StorageError, type StorageErrorCode } from "./ports/file_system.ts";
+} from "./common/ports/file_system.ts";
+export { type DamagedPlace, StorageError, type StorageErrorCode } from "./common/ports/file_system.ts";
 export type { WalLimits } from "./storage/wal.ts";
 export type { Transport } from "./wire/transport.ts";
 export { SharedPort, type SharedPortOptions } from "./wire/shared_port.ts";
@@ -243,10 +243,10 @@ export type {
   Resolution,
   Socket,
   SocketHandler,
-} from "./ports/network.ts";
-export type { CborValue } from "./encoding/cbor.ts";
-export type { CborReader } from "./encoding/cbor_reader.ts";
-export type { CborWriter } from "./encoding/cbor_writer.ts";
+} from "./common/ports/network.ts";
+export type { CborValue } from "./common/encoding/cbor.ts";
+export type { CborReader } from "./common/encoding/cbor_reader.ts";
+export type { CborWriter } from "./common/encoding/cbor_writer.ts";
 export {
   adoptDataDirectory,
   chooseDirectory,
@@ -262,7 +262,7 @@ export {
   type SegmentReport,
   type SnapshotReport,
   type TermRun,
-} from "./admin/disk.ts";
+} from "./rsm/admin/disk.ts";
 export {
   type Backup,
   BackupError,
@@ -272,11 +272,11 @@ export {
   type RestoreOptions,
   saveBackup,
   type SaveBackupOptions,
-} from "./admin/backup.ts";
-export type { Draft, Round } from "./encoding/draft_codec.ts";
+} from "./rsm/admin/backup.ts";
+export type { Draft, Round } from "./common/encoding/draft_codec.ts";
 export type { Meta } from "./storage/meta.ts";
-export type { ClusterOrigin } from "./encoding/origin_codec.ts";
+export type { ClusterOrigin } from "./common/encoding/origin_codec.ts";
 export type { TornTail } from "./storage/wal_recovery.ts";
-export type { BackupSchedule } from "./admin/scheduled_backups.ts";
-export { type EnvNodeOptions, nodeFromEnv } from "./settings/environment.ts";
-export type { Tracer } from "./service/client/tracing.ts";
+export type { BackupSchedule } from "./rsm/admin/scheduled_backups.ts";
+export { type EnvNodeOptions, nodeFromEnv } from "./rsm/settings/environment.ts";
+export type { Tracer } from "./rsm/service/client/tracing.ts";

@@ -10,7 +10,7 @@ import { wholePage } from "./pages.ts";
 import { root } from "./targets.ts";
 
 /** The generated file of the status page. */
-export const livePageFile: URL = new URL("raft/monitoring/live_page.ts", root);
+export const livePageFile: URL = new URL("raft/common/monitoring/live_page.ts", root);
 
 /** Returns the expected contents of {@link livePageFile}. */
 export async function livePageModule(): Promise<string> {

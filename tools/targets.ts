@@ -4,7 +4,7 @@
  * @module
  */
 // The version is pinned, because a test rebuilds the status page and compares it with the generated file in
-// `raft/monitoring/`. Another version of esbuild could produce different output.
+// `raft/common/monitoring/`. Another version of esbuild could produce different output.
 import { build, type BuildOptions, stop } from "npm:esbuild@0.25.12";
 import { fileURLToPath } from "node:url";
 import manifest from "../package.json" with { type: "json" };
@@ -19,7 +19,7 @@ const { engines } = manifest;
 
 /**
  * The oldest supported versions of Node and Bun. The oldest supported version of Deno is defined in
- * `raft/embed/open.ts`.
+ * `raft/server/open.ts`.
  */
 export const oldest = { node: engines.node.slice(">=".length), bun: engines.bun.slice(">=".length) };
 

@@ -9,9 +9,9 @@ import { ClerkError } from "../client/errors.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import { maxValueBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
-import { warnAbout } from "../../raft/arguments.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { warnAbout } from "../../raft/common/arguments.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Options of the adapters for Keyv, unstorage and sessions. */
 export interface ExpiringAdapterOptions extends AdapterOptions {

@@ -7,7 +7,7 @@ import { type AdapterOptions, checkedPrefix, read, validTtl } from "./common.ts"
 import { hidingKey } from "./secret_keys.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import { maxKeyBytes } from "../limits.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** The methods that express-rate-limit requires of a store. */
 export interface RateLimitStore {

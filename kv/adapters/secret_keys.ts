@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const explanations: Readonly<Partial<Record<ClerkErrorCode, string>>> = {
   timeout: "the cluster did not answer in time; check it with balsa status",

@@ -20,8 +20,8 @@ import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import { poll } from "./shared_time.ts";
 import { key as keyLimits } from "../operations/operation.ts";
-import { textProblem } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { textProblem } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Timeout, in milliseconds, for deleting the participant's key after {@link Barrier.enter} has failed. */
 const withdrawTimeoutMs = 5_000;

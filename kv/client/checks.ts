@@ -34,8 +34,8 @@ import {
   tlsKind,
   tolerantBoolean,
   TolerantKind,
-} from "../../raft/arguments.ts";
-import { consistencies, serviceCallKinds } from "../../raft/service/client/options.ts";
+} from "../../raft/common/arguments.ts";
+import { consistencies, serviceCallKinds } from "../../raft/rsm/service/client/options.ts";
 
 /**
  * Creates the check for a call's options. Every call accepts `consistency` without a warning, because a program may

@@ -17,8 +17,8 @@ import { poll } from "./shared_time.ts";
 import { electionPrefix } from "../operations/locks.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { LockExpiry } from "./legacy_lock_expiry.ts";
-import { describeType, textProblem } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { describeType, textProblem } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Returns the name of an election's lock, which is also its key. */
 export const electionKey = (name: string): string => electionPrefix + name;

@@ -10,11 +10,11 @@ import { defaultRetentionMs } from "../limits.ts";
 import { type Idempotent, retentionMs as retentionLimits } from "../operations/idempotent.ts";
 import { type BareOperation, type Operation, operations, operationText, stepsOf } from "../operations/mod.ts";
 import { outcomeShape } from "../state/outcome_encoding.ts";
-import { CborError } from "../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
-import { integerProblem, ShapeError } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { fingerprintOf, keyProblem, resultIn } from "../../raft/service/idempotency.ts";
+import { CborError } from "../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { integerProblem, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { fingerprintOf, keyProblem, resultIn } from "../../raft/rsm/service/idempotency.ts";
 
 /** An operation that has an idempotency key. */
 type KeyedOperation = Idempotent<BareOperation>;

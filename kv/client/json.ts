@@ -5,8 +5,8 @@
  */
 import { ClerkError } from "./errors.ts";
 import type { ReadResult } from "../state/store.ts";
-import { describeType } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { describeType } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /**
  * Serializes `value` as JSON. `key` is only used in error messages. Throws a {@link ClerkError} if JSON cannot

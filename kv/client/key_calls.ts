@@ -60,11 +60,11 @@ import { type KvAnswer, type LockState, mergedSizes, type PrefixSize, type Range
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { hasOlderSteps, TxnFallback } from "./legacy_txn.ts";
-import type { Clock, Random } from "../../raft/ports/clock.ts";
-import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
-import { warnAbout } from "../../raft/arguments.ts";
-import { describeType } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/options.ts";
+import { warnAbout } from "../../raft/common/arguments.ts";
+import { describeType } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Calls for keys and locks. */
 export abstract class KeyCalls {

@@ -12,7 +12,7 @@ import { onlyWrites } from "./transaction.ts";
 import type { Step, WriteStep } from "../operations/steps.ts";
 import type { Branches } from "../operations/transaction.ts";
 import { txnSince } from "../version.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
 
 /** After the cluster has refused a `txn`, how long the fallback is used at once, in milliseconds. */
 const fallbackMs = 10_000;

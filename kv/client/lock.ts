@@ -22,10 +22,10 @@ import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
 import { PolledLock } from "./legacy_polled_lock.ts";
-import type { Random } from "../../raft/ports/clock.ts";
-import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { type Kinds } from "../../raft/arguments.ts";
+import type { Random } from "../../raft/common/ports/clock.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { type Kinds } from "../../raft/common/arguments.ts";
 
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. Without `lockQueue`, the lock waits by polling. */
 export type LockClerk =

@@ -9,8 +9,8 @@ import { fromJson } from "./json.ts";
 import { type CallOptions, checkedTimeout } from "./options.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
 import { type Value, valuesEqual } from "../values.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { type Clock, SharedTimer, type Timer } from "../../raft/ports/clock.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { type Clock, SharedTimer, type Timer } from "../../raft/common/ports/clock.ts";
 
 /** Settings of `Clerk.mirror`. `timeoutMs` limits the first read of the keys, and `signal` also closes the mirror. */
 export interface MirrorOptions extends CallOptions {

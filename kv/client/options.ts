@@ -10,14 +10,14 @@ import type { TransactionResult } from "../state/results.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { KeySelection } from "../operations/pages.ts";
 import type { KeyWrite } from "../operations/steps.ts";
-import { describeNumber } from "../../raft/encoding/fields.ts";
-import type { Consistency } from "../../raft/embed/replicated_state_machine.ts";
-import type { Clock, Random } from "../../raft/ports/clock.ts";
-import type { Network } from "../../raft/ports/network.ts";
-import type { TlsOptions } from "../../raft/platform/tls_files.ts";
-import type { ClientWaiting, Connect } from "../../raft/service/client/options.ts";
-import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import type { Tracer } from "../../raft/service/client/tracing.ts";
+import { describeNumber } from "../../raft/common/encoding/fields.ts";
+import type { Consistency } from "../../raft/rsm/machine/replicated_state_machine.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import type { Network } from "../../raft/common/ports/network.ts";
+import type { TlsOptions } from "../../raft/common/platform/tls_files.ts";
+import type { ClientWaiting, Connect } from "../../raft/rsm/service/client/options.ts";
+import type { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import type { Tracer } from "../../raft/rsm/service/client/tracing.ts";
 
 /** Default timeout of a call, in milliseconds. */
 export const defaultTimeoutMs = 10_000;

@@ -11,7 +11,7 @@
  */
 import { ClerkError } from "./errors.ts";
 import { anyOf, type CallOptions } from "./options.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
 
 /**
  * An unanswered renewal is also sent on the spare connection after this many milliseconds, or after a quarter of its

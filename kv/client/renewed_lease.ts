@@ -11,8 +11,8 @@
 import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import type { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
+import type { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
 
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
 export const renewalShare = 1 / 3;

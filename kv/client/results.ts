@@ -10,7 +10,7 @@ import type { TransactionResult } from "../state/results.ts";
 import type { Outcome, ReadResult } from "../state/store.ts";
 import type { KvAnswer, RangeEntry } from "../operations/answers.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /**
  * Converts an operation's outcome to the caller's result, or throws. `isRepeated` is true if the operation was resent

@@ -6,7 +6,7 @@
 import { ClerkError } from "./errors.ts";
 import { withoutKey } from "./idempotency.ts";
 import { type CallOptions, checkedTimeout } from "./options.ts";
-import { Backoff, type Clock, type Random, sleep } from "../../raft/ports/clock.ts";
+import { Backoff, type Clock, type Random, sleep } from "../../raft/common/ports/clock.ts";
 
 /** Options of calls that share one timeout. */
 export type SharedDeadline<Options extends CallOptions> =

@@ -34,12 +34,12 @@ import type { KvAnswer, LeaseState, RangeEntry } from "../operations/answers.ts"
 import { type Operation, operationText } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { isRenewal, kvProtocol } from "../protocol.ts";
-import type { Clock, Random } from "../../raft/ports/clock.ts";
-import type { Network } from "../../raft/ports/network.ts";
-import { type Routing, ServiceClient } from "../../raft/service/client/client.ts";
-import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
-import type { Routes } from "../../raft/service/client/route.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import type { Network } from "../../raft/common/ports/network.ts";
+import { type Routing, ServiceClient } from "../../raft/rsm/service/client/client.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/options.ts";
+import type { Routes } from "../../raft/rsm/service/client/route.ts";
 
 /** The options of a Clerk, with all defaults filled in. */
 export interface StoreCallsOptions

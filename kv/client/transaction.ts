@@ -11,9 +11,9 @@ import { wholeMs } from "./ttl.ts";
 import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";
-import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/arguments.ts";
-import { describeType, formatValue } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { type Kinds, type OptionsCheck, warnAbout } from "../../raft/common/arguments.ts";
+import { describeType, formatValue } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const transactionKinds: Kinds<Transaction> = { compare: "unchecked", then: "unchecked", else: "unchecked" };
 const transactionCheck = checkOf<Transaction>(transactionKinds);

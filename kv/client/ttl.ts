@@ -4,7 +4,7 @@
  * @module
  */
 import type { PutOptions } from "./options.ts";
-import { warnAbout } from "../../raft/arguments.ts";
+import { warnAbout } from "../../raft/common/arguments.ts";
 
 /** Rounds a TTL up to whole milliseconds. An invalid one stays as it is, and is rejected when it is encoded. */
 export function wholeMs(ttlMs: number): number {

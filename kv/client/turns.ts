@@ -10,7 +10,7 @@
 import type { CallOptions } from "./options.ts";
 import type { SharedDeadline } from "./shared_time.ts";
 import type { ReadResult } from "../state/store.ts";
-import { type Clock, sleep } from "../../raft/ports/clock.ts";
+import { type Clock, sleep } from "../../raft/common/ports/clock.ts";
 
 /**
  * A call is *late* if it has used half of its timeout, and has less time left than this many updates take. Late calls

@@ -19,9 +19,9 @@ import type { Turn, Turns } from "./turns.ts";
 import type { TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { Value } from "../values.ts";
-import { maxCounter } from "../../raft/encoding/fields.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import type { Clock, Random } from "../../raft/ports/clock.ts";
+import { maxCounter } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
 
 /** The parts of a Clerk that {@link update} uses. */
 interface UpdateClerk {

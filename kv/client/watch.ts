@@ -14,11 +14,11 @@ import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf } from "./options.ts";
 import { clerkWatchWaitMs } from "../limits.ts";
-import { TolerantKind } from "../../raft/arguments.ts";
+import { TolerantKind } from "../../raft/common/arguments.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
-import { describeType, integerProblem, maxCounter, textProblem } from "../../raft/encoding/fields.ts";
+import { describeType, integerProblem, maxCounter, textProblem } from "../../raft/common/encoding/fields.ts";
 
 /** The keys to watch. */
 export type WatchTarget =

@@ -13,10 +13,10 @@ import { clerkWatchWaitMs, maxWatchSetEdits } from "../limits.ts";
 import type { KvAnswer, WatchSetAnswer } from "../operations/answers.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { KeyChange, WatchReading, WatchSelection } from "../state/watches.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { defineThresholds } from "../../raft/hooks/thresholds.ts";
-import { ClusterScope } from "../../raft/service/client/cluster_scope.ts";
-import type { ServiceWaitOptions } from "../../raft/service/client/options.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/options.ts";
 
 const thresholds = defineThresholds("kvWatchSet", {
   /**

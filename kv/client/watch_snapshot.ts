@@ -9,7 +9,7 @@ import { maxKeyBytes, maxPageKeys } from "../limits.ts";
 import type { KeyChange, WatchPosition, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { WatchedState, WatchSource } from "./watch.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /**
  * Maximum number of attempts to read a snapshot. A snapshot is read in pages, and any changes made between pages are

@@ -38,9 +38,9 @@ import { ClerkError, needsNewerCluster } from "../client/errors.ts";
 import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
 import { maxValueBytes } from "../limits.ts";
 import { ShardClerk } from "../shards/client/clerk.ts";
-import { warnAbout } from "../../raft/arguments.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { isLoopback } from "../../raft/ports/network.ts";
+import { warnAbout } from "../../raft/common/arguments.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { isLoopback } from "../../raft/common/ports/network.ts";
 
 /**
  * Options of an {@link HttpApi}; all have defaults. The inherited Clerk options configure the API's connections to the

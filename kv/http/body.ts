@@ -7,7 +7,7 @@ import type { Budget } from "./callers.ts";
 import { Problem } from "./replies.ts";
 import { type Incoming, invalid } from "./request.ts";
 import type { Value } from "../values.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /**
  * Request bodies up to this size, in bytes, are exempt from the limit on body bytes in flight. Large, slow uploads

@@ -6,8 +6,8 @@
 import type { Caller } from "./callers.ts";
 import { Problem, type Reply, safeHeaders } from "./replies.ts";
 import type { KvStatus } from "../protocol.ts";
-import { cachedFor } from "../../raft/monitoring/cached.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import { cachedFor } from "../../raft/common/monitoring/cached.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
 
 /** How long a status is cached, in milliseconds. Probes therefore cost the same however often they come. */
 const statusLifetimeMs = 500;

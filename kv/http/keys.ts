@@ -12,7 +12,7 @@ import type { TransactionWrite } from "../client/options.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { StepResult, TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const noKey = (key: string): Reply => problem("noKey", `The key ${quote(key)} does not exist`);
 

@@ -10,8 +10,8 @@ import { electionKey, proclamation } from "../client/election.ts";
 import { ClerkError } from "../client/errors.ts";
 import { unlessKeyReused } from "../client/idempotency.ts";
 import { defaultTtlMs } from "../client/options.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { sleep } from "../../raft/ports/clock.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { sleep } from "../../raft/common/ports/clock.ts";
 
 /** The pause before a waiter that is not in the lock's queue tries again, in milliseconds. */
 const retryMs = 100;

@@ -18,10 +18,10 @@ import { KvServer, type KvServerOptions } from "../kv_server.ts";
 import { maxKeyBytes, maxRetentionMs } from "../limits.ts";
 import { controllerClusterName } from "../shards/config.ts";
 import type { Tell } from "../../raft/mod.ts";
-import { NodeOptionsError, realPlatform } from "../../raft/embed/open.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
-import { describeListenError, formatAddress, isLoopback, parseAddress } from "../../raft/ports/network.ts";
-import { TlsFiles, type TlsOptions } from "../../raft/platform/tls_files.ts";
+import { NodeOptionsError, realPlatform } from "../../raft/server/open.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { describeListenError, formatAddress, isLoopback, parseAddress } from "../../raft/common/ports/network.ts";
+import { TlsFiles, type TlsOptions } from "../../raft/common/platform/tls_files.ts";
 
 /** The settings of a node's API. */
 export interface NodeApiOptions extends Pick<HttpApiOptions, "hosts" | "origins" | "idempotency"> {

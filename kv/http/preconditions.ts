@@ -4,7 +4,7 @@
  * @module
  */
 import { type Incoming, invalid } from "./request.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** The maximum number of entity tags in a write's `If-Match`. Each may cost a round trip to the cluster. */
 const maxTags = 16;

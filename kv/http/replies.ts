@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
 import type { Value } from "../values.ts";
-import { wireMessages } from "../../raft/encoding/wire_messages.ts";
+import { wireMessages } from "../../raft/common/encoding/wire_messages.ts";
 
 /**
  * A response with a complete body. It is cheaper to create than a `Response`, and the `node:http` server in `node.ts`

@@ -5,8 +5,8 @@
  * @module
  */
 import { Problem } from "./replies.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import { consistencies } from "../../raft/service/client/options.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import { consistencies } from "../../raft/rsm/service/client/options.ts";
 
 /** A request, from a fetch `Request` or from `node:http`. */
 export interface Incoming {

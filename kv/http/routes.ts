@@ -23,7 +23,7 @@ import { watchResponse } from "./watch.ts";
 import { electionKey } from "../client/election.ts";
 import { defaultTtlMs } from "../client/options.ts";
 import { parseTransaction, transactionResultToJson } from "../client/transaction_json.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** The description and the implementation of a route. */
 export interface Route {

@@ -20,8 +20,8 @@ import { invalid } from "./request.ts";
 import { Clerk } from "../client/clerk.ts";
 import { CompactedError } from "../client/errors.ts";
 import type { Watch, WatchTarget } from "../client/watch.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
-import type { Timer } from "../../raft/ports/clock.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+import type { Timer } from "../../raft/common/ports/clock.ts";
 
 /** Interval between keepalives, in milliseconds. They keep proxies from closing an idle stream. */
 const keepaliveMs = 15_000;

@@ -1,5 +1,5 @@
 /**
- * The statistics of a store that depend on the node and on the time. `raft/monitoring/state_metrics.ts` describes them.
+ * The statistics of a store that depend on the node and on the time. `raft/common/monitoring/state_metrics.ts` describes them.
  *
  * @module
  */

@@ -6,7 +6,7 @@
 import type { Operation } from "../operations/mod.ts";
 import { sweptLocksPerCommand } from "../operations/leases.ts";
 import type { KvState } from "../operations/operation.ts";
-import { defineThresholds } from "../../raft/hooks/thresholds.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("kvExpiry", {
   /**

@@ -5,8 +5,8 @@
  */
 import { attachmentsFrame, leasesFrame } from "./snapshot.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
-import { arrayFrom } from "../../raft/encoding/fields.ts";
-import { FrameReader } from "../../raft/encoding/snapshot_frames.ts";
+import { arrayFrom } from "../../raft/common/encoding/fields.ts";
+import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /**
  * Adds `ttlMs` to the entries (key/value pairs) that have a lease. A snapshot lists the leased keys only after all

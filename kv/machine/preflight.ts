@@ -11,8 +11,8 @@ import { boundsOf } from "../operations/pages.ts";
 import { answerOf, type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
 import { exactExpirySince } from "../version.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
-import type { Preflight } from "../../raft/service/served_machine.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
+import type { Preflight } from "../../raft/rsm/service/served_machine.ts";
 
 /** Maximum number of expired keys that a range may have to skip. That blocks the node for tens of milliseconds. */
 const maxSkippedKeys = 50_000;

@@ -1,7 +1,7 @@
 /**
  * The snapshot format of the store. Equal states produce identical bytes.
  *
- * A snapshot is a sequence of frames (see `raft/encoding/snapshot_frames.ts`). Each frame holds one CBOR value, its
+ * A snapshot is a sequence of frames (see `raft/common/encoding/snapshot_frames.ts`). Each frame holds one CBOR value, its
  * *item*. An *entry* is a key with its version and value. The frames come in this order:
  *
  * | frame | item |
@@ -51,9 +51,9 @@ import type { SnapshotEntry } from "../operations/answers.ts";
 import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
 import type { Value } from "../values.ts";
 import { idempotencyKeysSince, keyTtlsSince } from "../version.ts";
-import type { SinglePass } from "../../raft/collections/ordered_map.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
+import type { SinglePass } from "../../raft/common/collections/ordered_map.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import {
   arrayFrom,
   booleanFrom,
@@ -64,8 +64,8 @@ import {
   type TextLimits,
   textProblem,
   valueProblem,
-} from "../../raft/encoding/fields.ts";
-import { endFrame, frameOf, FrameReader } from "../../raft/encoding/snapshot_frames.ts";
+} from "../../raft/common/encoding/fields.ts";
+import { endFrame, frameOf, FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
 
 const magic = "balsa-kv";
 const formatVersion = 4;

@@ -7,9 +7,9 @@
 import { maxWaitingGrants } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
-import type { Waiter, Waiting } from "../../raft/service/served_machine.ts";
-import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
+import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
+import { type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
 /**
  * Holds `lockGrant` queries, and delegates all other queries to `others`. When a lock is granted, only the new holder's

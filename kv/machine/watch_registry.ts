@@ -5,11 +5,11 @@
  */
 import { maxWaitingWatches } from "../limits.ts";
 import type { WatchHistory, WatchListener, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
-import { PrefixTree } from "../../raft/collections/prefix_tree.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { defineThresholds } from "../../raft/hooks/thresholds.ts";
-import { countWork } from "../../raft/hooks/work.ts";
-import { type LongPoll, LongPolls } from "../../raft/service/server/long_polls.ts";
+import { PrefixTree } from "../../raft/common/collections/prefix_tree.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
+import { type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
 const thresholds = defineThresholds("kvWatchRegistry", {
   /** The mean time between two progress reports, in milliseconds. Each report makes a client send a new request. */

@@ -8,9 +8,16 @@ import type { ReadResult } from "../state/store.ts";
 import type { KeyChange, WatchPosition } from "../state/watches.ts";
 import { connectAnswer } from "./connect.ts";
 import { key, prefix, value } from "./operation.ts";
-import { maxItems } from "../../raft/encoding/cbor.ts";
-import { type Definition, type ItemOf, type ListLimits, OneOf, record, type Shape } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, ShapeError } from "../../raft/encoding/fields.ts";
+import { maxItems } from "../../raft/common/encoding/cbor.ts";
+import {
+  type Definition,
+  type ItemOf,
+  type ListLimits,
+  OneOf,
+  record,
+  type Shape,
+} from "../../raft/common/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, ShapeError } from "../../raft/common/encoding/fields.ts";
 
 /** A key with its value and version. */
 export interface RangeEntry extends ReadResult {

@@ -18,8 +18,8 @@ import {
 } from "../state/open_kv/messages.ts";
 import { keySuffixBytes, maxQueryEntries } from "../state/open_kv/table.ts";
 import type { OperationDefinition } from "./operation.ts";
-import { type Definition, type ListLimits, record } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/encoding/fields.ts";
+import { type Definition, type ListLimits, record } from "../../raft/common/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/common/encoding/fields.ts";
 
 const number = (name: string, least = 0, most = Number.MAX_SAFE_INTEGER): IntegerLimits => ({ name, least, most });
 const bytes = (name: string, most: number): TextLimits => ({ name, least: 0, most });

@@ -9,10 +9,10 @@ import type { Outcome } from "../state/store.ts";
 import { outcomeShape } from "../state/outcome_encoding.ts";
 import { idempotencyKeysSince, recordLimitsSince } from "../version.ts";
 import type { KvState, OperationDefinition } from "./operation.ts";
-import type { IntegerLimits, TextLimits } from "../../raft/encoding/fields.ts";
-import { type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
-import { fingerprintBytes, forgottenPerKey, recordOf } from "../../raft/service/idempotency.ts";
-import type { CommandContext } from "../../raft/service/served_machine.ts";
+import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
+import { type ListLimits, OneOf } from "../../raft/common/encoding/shape.ts";
+import { fingerprintBytes, forgottenPerKey, recordOf } from "../../raft/rsm/service/idempotency.ts";
+import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
 
 /**
  * Executes an operation unless its idempotency key is known, and stores the outcome. If the key is known, returns the

@@ -6,7 +6,7 @@
 import { maxTtlMs, minTtlMs } from "../limits.ts";
 import type { NumericOutcome } from "../state/store.ts";
 import { type KvState, lease, type OperationDefinition } from "./operation.ts";
-import type { IntegerLimits } from "../../raft/encoding/fields.ts";
+import type { IntegerLimits } from "../../raft/common/encoding/fields.ts";
 
 const ttlMs: IntegerLimits = { name: "ttlMs", least: minTtlMs, most: maxTtlMs };
 

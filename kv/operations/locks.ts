@@ -6,7 +6,7 @@
 import { maxLeaseMs, minLeaseMs } from "../limits.ts";
 import { lockQueuesSince, pollingTurnsSince } from "../version.ts";
 import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
-import type { IntegerLimits } from "../../raft/encoding/fields.ts";
+import type { IntegerLimits } from "../../raft/common/encoding/fields.ts";
 
 /** Precedes the name of an election in the names of its lock and its key. */
 export const electionPrefix = "election/";

@@ -29,9 +29,9 @@ import { countMemory, keepVersions, setQuota } from "./settings.ts";
 import { isRead, type Step } from "./steps.ts";
 import { transaction, txn } from "./transaction.ts";
 import { expireKeys, putIfVersionWithTtl, putWithTtl } from "./ttl.ts";
-import { type ItemOf, OneOf } from "../../raft/encoding/shape.ts";
-import { type CommandContext, noKeys } from "../../raft/service/served_machine.ts";
-import type { ServiceRequest } from "../../raft/service/protocol.ts";
+import { type ItemOf, OneOf } from "../../raft/common/encoding/shape.ts";
+import { type CommandContext, noKeys } from "../../raft/rsm/service/served_machine.ts";
+import type { ServiceRequest } from "../../raft/rsm/service/protocol.ts";
 
 const all = {
   put,

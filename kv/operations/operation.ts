@@ -13,10 +13,10 @@ import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import type { NumericOutcome, Outcome, Store } from "../state/store.ts";
-import type { Definition } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
-import type { CommandContext } from "../../raft/service/served_machine.ts";
-import { quote } from "../../raft/encoding/truncate.ts";
+import type { Definition } from "../../raft/common/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/common/encoding/fields.ts";
+import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** The state that operations change. */
 export interface KvState {

@@ -6,7 +6,7 @@
 import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix } from "../values.ts";
 import type { RangeEntry } from "./answers.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** A selection of keys, ordered by their UTF-16 code units. */
 export interface KeySelection {

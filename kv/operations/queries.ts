@@ -34,10 +34,10 @@ import {
   ticket,
 } from "./operation.ts";
 import { boundsOf, type KeySelection, type ListSelection, type PageSelection, readList, readPage } from "./pages.ts";
-import { type Definition, type ItemOf, type ListLimits, OneOf, record } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter, type TextLimits, utf8Bytes } from "../../raft/encoding/fields.ts";
-import { defineThresholds } from "../../raft/hooks/thresholds.ts";
-import { countWork } from "../../raft/hooks/work.ts";
+import { type Definition, type ItemOf, type ListLimits, OneOf, record } from "../../raft/common/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 const thresholds = defineThresholds("kvQueries", {
   /** Maximum bytes of keys and values in a page of a range. A page always has at least one entry, whatever its size. */

@@ -7,7 +7,7 @@
 import { maxStoreBytes } from "../limits.ts";
 import { countMemorySince, keepVersionsSince } from "../version.ts";
 import type { OperationDefinition } from "./operation.ts";
-import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
+import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/fields.ts";
 
 const bytes: IntegerLimits = { name: "bytes", least: 1, most: maxStoreBytes };
 

@@ -33,8 +33,8 @@ import {
 } from "./separate_ttl.ts";
 import { type PutWithTtl, putWithTtl } from "./ttl.ts";
 import type { Value } from "../values.ts";
-import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/encoding/fields.ts";
-import type { Definition } from "../../raft/encoding/shape.ts";
+import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import type { Definition } from "../../raft/common/encoding/shape.ts";
 
 /** An unconditional write to one key, as used in transactions. */
 export type KeyWrite = Put | Append | Delete | Increment | PutWithLease | PutWithTtl;

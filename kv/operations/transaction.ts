@@ -10,9 +10,9 @@ import { keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
 import { isRead, readSteps, type Step, StepResults, type WriteStep, writeSteps } from "./steps.ts";
 import { type Value, valuesEqual } from "../values.ts";
-import { type Definition, type Fields, type ListLimits, OneOf } from "../../raft/encoding/shape.ts";
-import { ShapeError } from "../../raft/encoding/fields.ts";
-import type { CommandContext } from "../../raft/service/served_machine.ts";
+import { type Definition, type Fields, type ListLimits, OneOf } from "../../raft/common/encoding/shape.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
+import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
 
 const writeShape: OneOf<WriteStep> = new OneOf<WriteStep>("operation of a transaction", writeSteps);
 const stepShape: OneOf<Step> = new OneOf<Step>("operation of a transaction", [...writeSteps, ...readSteps]);

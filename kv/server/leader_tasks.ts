@@ -5,7 +5,7 @@
  * @module
  */
 import { ExpiryBudget } from "../machine/expiry.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 
 /** Maximum interval between two checks, in milliseconds. A maximum is needed because wall clocks can jump. */
 const maxCheckIntervalMs = 1000;

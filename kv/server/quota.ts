@@ -11,9 +11,9 @@
 import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
 import type { Platform, Tell } from "../../raft/mod.ts";
-import { NodeOptionsError } from "../../raft/embed/open.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
-import { processMemoryLimit } from "../../raft/platform/memory_limit.ts";
+import { NodeOptionsError } from "../../raft/server/open.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
+import { processMemoryLimit } from "../../raft/common/platform/memory_limit.ts";
 import { countMemorySince } from "../version.ts";
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;

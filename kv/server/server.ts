@@ -3,11 +3,11 @@
  *
  * @module
  */
-import { realPlatform } from "../../raft/embed/open.ts";
-import type { Clock } from "../../raft/ports/clock.ts";
+import { realPlatform } from "../../raft/server/open.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
 import { WatchSets } from "./watch_sets.ts";
-import { Service, type ServiceRules } from "../../raft/service/server/server.ts";
-import type { ServiceOptions } from "../../raft/service/server/serving_node.ts";
+import { Service, type ServiceRules } from "../../raft/rsm/service/server/server.ts";
+import type { ServiceOptions } from "../../raft/rsm/service/server/serving_node.ts";
 import { KvMachine } from "../machine/machine.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
@@ -15,7 +15,7 @@ import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
 import { mayCountMemory, quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "./quota.ts";
-import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/admin/scheduled_backups.ts";
+import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/rsm/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
 /** The options of one server; see `NodeOptions` and `MachineOptions` for details. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 
 /** Runs like another clock, but can jump forward. */
 export class TestClock implements Clock {

@@ -5,7 +5,7 @@
  * @module
  */
 import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import { keepVersionsSince } from "../version.ts";
 
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */

@@ -3,7 +3,7 @@
  *
  * | command | bytes |
  * |---|---|
- * | shard | `[16, shard, entry]`: an entry (`raft/service/protocol.ts`) of the key/value store for one shard |
+ * | shard | `[16, shard, entry]`: an entry (`raft/rsm/service/protocol.ts`) of the key/value store for one shard |
  * | configure | `[17, configuration]`: see `config_codec.ts` |
  * | install | `[18, shard, frozenAt, offset, bytes, isLast]` |
  * | drop | `[19, shard, frozenAt, since]` |
@@ -36,10 +36,10 @@ import {
 } from "../version.ts";
 import { type GroupId, maxShardCount, type ShardConfiguration, type ShardCopy } from "./config.ts";
 import { configurationLayout, groupLayout } from "./config_codec.ts";
-import { decodeCbor } from "../../raft/encoding/cbor.ts";
-import { CborReader } from "../../raft/encoding/cbor_reader.ts";
-import { CborWriter } from "../../raft/encoding/cbor_writer.ts";
-import { integerFrom } from "../../raft/encoding/fields.ts";
+import { decodeCbor } from "../../raft/common/encoding/cbor.ts";
+import { CborReader } from "../../raft/common/encoding/cbor_reader.ts";
+import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { integerFrom } from "../../raft/common/encoding/fields.ts";
 import {
   boolean,
   bytes,
@@ -51,9 +51,9 @@ import {
   nullable,
   struct,
   union,
-} from "../../raft/encoding/layout.ts";
-import type { CommandCodec } from "../../raft/node/state_machine.ts";
-import { commandPool, ServiceProtocol, type SessionCommand } from "../../raft/service/protocol.ts";
+} from "../../raft/common/encoding/layout.ts";
+import type { CommandCodec } from "../../raft/rsm/machine/state_machine.ts";
+import { commandPool, ServiceProtocol, type SessionCommand } from "../../raft/rsm/service/protocol.ts";
 
 /** Identifies a copy of a shard. */
 export interface CopyName {

@@ -20,7 +20,7 @@
 import { maxShardCount } from "../limits.ts";
 import { continueHash, emptyHash } from "../values.ts";
 import { tagOf } from "./hash_tags.ts";
-import type { KeptToken } from "../../raft/service/tokens.ts";
+import type { KeptToken } from "../../raft/rsm/service/tokens.ts";
 
 /** Number of a group: 1 to 2^31; 0 means no group. */
 export type GroupId = number;

@@ -20,8 +20,8 @@
  */
 import { maxShardCount } from "../limits.ts";
 import { type GroupId, type KnownGroup, maxGroupId, noGroup, type ShardConfiguration } from "./config.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
-import { ShapeError } from "../../raft/encoding/fields.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
 import {
   anyValue,
   boolean,
@@ -36,8 +36,8 @@ import {
   struct,
   text,
   toValue,
-} from "../../raft/encoding/layout.ts";
-import { type KeptToken, TokenTable } from "../../raft/service/tokens.ts";
+} from "../../raft/common/encoding/layout.ts";
+import { type KeptToken, TokenTable } from "../../raft/rsm/service/tokens.ts";
 
 /** The number of a group. */
 export const groupLayout: Layout<GroupId> = integer("a group's number", 1, maxGroupId);

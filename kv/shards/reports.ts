@@ -15,8 +15,8 @@ import {
   type ShardConfiguration,
 } from "./config.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "./protocol.ts";
-import { CborError } from "../../raft/encoding/cbor.ts";
-import { ShapeError } from "../../raft/encoding/fields.ts";
+import { CborError } from "../../raft/common/encoding/cbor.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
 
 /** The report of a group. */
 export interface GroupReport {

@@ -34,7 +34,7 @@
  *
  * @module
  */
-import type { Clock, Random } from "../../raft/ports/clock.ts";
+import type { Clock, Random } from "../../raft/common/ports/clock.ts";
 
 /**
  * Maximum number of former stores that a store id lists. The list is bounded because the id is part of every

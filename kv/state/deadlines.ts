@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { OrderedMap } from "../../raft/collections/ordered_map.ts";
-import { countWork } from "../../raft/hooks/work.ts";
+import { OrderedMap } from "../../raft/common/collections/ordered_map.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 /** The length of a {@link sortable} string. */
 const sortableLength = 7;

@@ -1,12 +1,12 @@
 /**
- * The store's idempotency keys; `raft/service/idempotency.ts` has the rules. They are charged to the quota, and move
+ * The store's idempotency keys; `raft/rsm/service/idempotency.ts` has the rules. They are charged to the quota, and move
  * with their shard. They expire in plain cluster time, which includes downtime.
  *
  * @module
  */
 import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
-import { counterFrom, ShapeError } from "../../raft/encoding/fields.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
 import {
   fingerprintBytes,
   forgetExpired,
@@ -15,8 +15,8 @@ import {
   recall,
   remember,
   sweepDelayMs,
-} from "../../raft/service/idempotency.ts";
-import { Records, timeOf } from "../../raft/service/records.ts";
+} from "../../raft/rsm/service/idempotency.ts";
+import { Records, timeOf } from "../../raft/rsm/service/records.ts";
 import { Buffer } from "node:buffer";
 
 const { results, expiries } = idempotencyTables;

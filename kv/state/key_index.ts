@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { countWork } from "../../raft/hooks/work.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 /** The keys of a watch: a single key, or all keys with a prefix. */
 export interface WatchSelection {

@@ -27,7 +27,7 @@
 import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
 import { coordinationQuotaSince } from "../version.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /**
  * Returns the charge for a string of `bytes` UTF-8 bytes. If a string has even one character beyond Latin-1, V8 stores

@@ -5,8 +5,8 @@
  */
 import { maxTransactionOperations } from "../limits.ts";
 import { bytesOfResults, callOutcomes } from "./results.ts";
-import { type Definition, OneOf, type Shape } from "../../raft/encoding/shape.ts";
-import { type IntegerLimits, maxCounter } from "../../raft/encoding/fields.ts";
+import { type Definition, OneOf, type Shape } from "../../raft/common/encoding/shape.ts";
+import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/fields.ts";
 import { type Outcome, writeFailures } from "./store.ts";
 
 type TaggedOutcome = Exclude<Outcome, number>;

@@ -13,8 +13,8 @@ import {
   maxValueBytes,
 } from "../limits.ts";
 import { idempotencyKeysSince, txnSince } from "../version.ts";
-import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/encoding/fields.ts";
-import { type Definition, type ListLimits, OneOf, record } from "../../raft/encoding/shape.ts";
+import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/common/encoding/fields.ts";
+import { type Definition, type ListLimits, OneOf, record } from "../../raft/common/encoding/shape.ts";
 
 /** The result of one step of a transaction. `kind` is the kind of the step; every form of a put reports "put". */
 export type StepResult =

@@ -18,7 +18,7 @@
  */
 import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
 import { firstWhere, KeyIndex, overlaps, type WatchSelection } from "./key_index.ts";
-import { countWork } from "../../raft/hooks/work.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 /**
  * A range of keys, from `key` through `lastKey`, whose changes were discarded. `index` is the index of the last

@@ -21,9 +21,9 @@ import { stringMemory } from "./memory.ts";
 import type { StoreChanges, StoreEntry } from "./store.ts";
 import { WatchArchive } from "./watch_archive.ts";
 import type { Value } from "../values.ts";
-import { utf8Bytes } from "../../raft/encoding/fields.ts";
-import { defineThresholds } from "../../raft/hooks/thresholds.ts";
-import { countWork } from "../../raft/hooks/work.ts";
+import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 export type { WatchPosition, WatchSelection };
 

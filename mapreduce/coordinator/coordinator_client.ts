@@ -10,16 +10,16 @@ import { hashModule } from "../job.ts";
 import { maxMessageCharacters } from "../limits.ts";
 import type { Command, CommandResult, JobSettings } from "../protocol/protocol.ts";
 import type { CoordinatorQuery, MapReduceStatus } from "../protocol/status.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
-import { realNetwork } from "../../raft/platform/real_network.ts";
-import { CallError } from "../../raft/service/client/call_error.ts";
-import { ServiceClient } from "../../raft/service/client/client.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
+import { realNetwork } from "../../raft/common/platform/real_network.ts";
+import { CallError } from "../../raft/rsm/service/client/call_error.ts";
+import { ServiceClient } from "../../raft/rsm/service/client/client.ts";
 import {
   type ServiceCallOptions,
   serviceClientKinds,
   type ServiceClientOptions,
-} from "../../raft/service/client/options.ts";
-import { type Kinds, OptionsCheck, platformNames } from "../../raft/arguments.ts";
+} from "../../raft/rsm/service/client/options.ts";
+import { type Kinds, OptionsCheck, platformNames } from "../../raft/common/arguments.ts";
 
 /** Options of a {@link CoordinatorClient}; all have defaults. The default of `timeoutMs` is 30 seconds. */
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {

@@ -22,9 +22,9 @@ import {
   textFrom,
 } from "../protocol/protocol.ts";
 import type { JobPhase, JobStatus, RunningTask } from "../protocol/status.ts";
-import { type CborValue, maxItems } from "../../raft/encoding/cbor.ts";
-import { integerFrom, ShapeError } from "../../raft/encoding/fields.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
+import { type CborValue, maxItems } from "../../raft/common/encoding/cbor.ts";
+import { integerFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
 import { replicatedMessages } from "../protocol/replicated_messages.ts";
 
 /**

@@ -8,8 +8,8 @@
 import { Readable } from "node:stream";
 import * as zlib from "node:zlib";
 import { inputBlockBytes } from "../limits.ts";
-import { archiveFormatOf, archiveSignatureBytes } from "../../raft/encoding/archive_formats.ts";
-import { crc32 } from "../../raft/encoding/checksums.ts";
+import { archiveFormatOf, archiveSignatureBytes } from "../../raft/common/encoding/archive_formats.ts";
+import { crc32 } from "../../raft/common/encoding/checksums.ts";
 
 /** The number of bytes at the start of a file that {@link compressionOf} and {@link zstdContentBytes} need. */
 export const signatureBytes = archiveSignatureBytes;

@@ -1,5 +1,5 @@
 /**
- * Reads input files, and decodes them with `raft/encoding/text.ts`. A file may be compressed. Invalid UTF-8 is replaced
+ * Reads input files, and decodes them with `raft/common/encoding/text.ts`. A file may be compressed. Invalid UTF-8 is replaced
  * with U+FFFD and reported, so that one bad byte in a terabyte does not fail a job.
  *
  * @module
@@ -7,7 +7,7 @@
 import { decompressed } from "./compression.ts";
 import { accessHint, JobError } from "../errors.ts";
 import { inputBlockBytes } from "../limits.ts";
-import { readLines, readText, TextError } from "../../raft/encoding/text.ts";
+import { readLines, readText, TextError } from "../../raft/common/encoding/text.ts";
 
 /** Reads a file's whole text. Calls `onInvalid` if it is not valid UTF-8. */
 export async function readFileText(path: string, onInvalid: () => void): Promise<string> {

@@ -23,7 +23,7 @@
 import { compressionOf, signatureBytes, zstdContentBytes } from "./compression.ts";
 import { argumentsCheck, JobError } from "../errors.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "../limits.ts";
-import { syncsDirectories } from "../../raft/platform/operating_system.ts";
+import { syncsDirectories } from "../../raft/common/platform/operating_system.ts";
 
 /** Returns the path of the file that lists a map task's input files. */
 function inputsPath(workDirectory: string, map: number): string {

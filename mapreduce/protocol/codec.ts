@@ -5,8 +5,8 @@
  */
 import { type Command, commandFrom, type CommandResult, resultFrom } from "./protocol.ts";
 import { type CoordinatorQuery, type MapReduceStatus, queryFrom, statusFrom } from "./status.ts";
-import { valueShape } from "../../raft/encoding/shape.ts";
-import type { Protocol } from "../../raft/service/served_machine.ts";
+import { valueShape } from "../../raft/common/encoding/shape.ts";
+import type { Protocol } from "../../raft/rsm/service/served_machine.ts";
 
 /** Encodes a coordinator's commands, results, queries and answers. */
 export const coordinatorProtocol: Protocol<Command, CommandResult, CoordinatorQuery, MapReduceStatus> = {

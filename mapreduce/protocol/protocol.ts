@@ -18,8 +18,8 @@ import {
   maxSpecCharacters,
   minLeaseMs,
 } from "../limits.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
-import { integerFrom, ShapeError } from "../../raft/encoding/fields.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { integerFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
 /** Reads the fields of a CBOR map by name and validates their types, because external data is not trusted. */

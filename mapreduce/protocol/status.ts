@@ -6,7 +6,7 @@
 import type { Counters } from "../context.ts";
 import { maxMessageCharacters, maxNameCharacters } from "../limits.ts";
 import { countersFrom, Fields, type TaskKind, taskKinds } from "./protocol.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 
 /** A job's phase. "failed" includes cancelled jobs. */
 export type JobPhase = "map" | "reduce" | "publish" | "done" | "failed";

@@ -11,7 +11,7 @@
 import { JobError } from "../errors.ts";
 import type { CombineFunction, JobContext, PartitionFunction } from "../job.ts";
 import type { Group } from "./run_file.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
 
 /**
  * Maximum length of a string that can be packed into a slot of {@link KeyTable}. Each of its characters must have a

@@ -17,7 +17,7 @@ import type { Job, KeyValue, KeyValues, PartitionFunction } from "../job.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "../protocol/protocol.ts";
 import { type Group, RunWriter } from "./run_file.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
 
 /** The dependencies of a running task. */
 export interface TaskTools {

@@ -17,8 +17,8 @@ import { mapFile, type TaskTools } from "./map_task.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "../protocol/protocol.ts";
 import { ByteBuffer, eachValue, type Group } from "./run_file.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
-import { OptionsCheck } from "../../raft/arguments.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
+import { OptionsCheck } from "../../raft/common/arguments.ts";
 
 /** How many characters to collect before writing them. */
 const writeCharacters = 64 * 1024;

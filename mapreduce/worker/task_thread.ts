@@ -16,7 +16,7 @@ import { type AttemptId, type TaskGrant, taskName } from "../protocol/protocol.t
 import { runReduceTask } from "../tasks/reduce_task.ts";
 import { Console } from "node:console";
 import { Writable } from "node:stream";
-import { truncate } from "../../raft/encoding/truncate.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
 
 /** Executes tasks of one job, one at a time. */
 class TaskThread {

@@ -20,9 +20,9 @@ import { JobThread, type ThreadReport } from "./job_thread.ts";
 import { defaultBufferBytes, idlePollMs, maxMessageCharacters, stuckLeases } from "../limits.ts";
 import { type TaskGrant, taskName } from "../protocol/protocol.ts";
 import { runPublishTask } from "../tasks/publish_task.ts";
-import { type Clock, realClock, sleep, type Timer } from "../../raft/ports/clock.ts";
-import { truncate } from "../../raft/encoding/truncate.ts";
-import { OptionsCheck, platformNames, tolerantBoolean } from "../../raft/arguments.ts";
+import { type Clock, realClock, sleep, type Timer } from "../../raft/common/ports/clock.ts";
+import { truncate } from "../../raft/common/encoding/truncate.ts";
+import { OptionsCheck, platformNames, tolerantBoolean } from "../../raft/common/arguments.ts";
 
 /** Options of {@link runWorker}. */
 export interface WorkerOptions extends CoordinatorClientOptions {

@@ -7,14 +7,14 @@ import { markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
 import { nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
-import { type Clock, realClock, sleep } from "../ports/clock.ts";
-import { realNetwork } from "../platform/real_network.ts";
-import { AddressError, expectAddresses, type Network } from "../ports/network.ts";
-import type { TlsOptions } from "../platform/tls_files.ts";
-import { networkWith } from "../platform/tls_network.ts";
+import { type Clock, realClock, sleep } from "../common/ports/clock.ts";
+import { realNetwork } from "../common/platform/real_network.ts";
+import { AddressError, expectAddresses, type Network } from "../common/ports/network.ts";
+import type { TlsOptions } from "../common/platform/tls_files.ts";
+import { networkWith } from "../common/platform/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
-import { OptionsCheck, platformNames, tlsKind } from "../arguments.ts";
-import { shareAcrossCopies } from "../errors.ts";
+import { OptionsCheck, platformNames, tlsKind } from "../common/arguments.ts";
+import { shareAcrossCopies } from "../common/ports/errors.ts";
 
 /** One member of a cluster. */
 export interface Member {

@@ -20,7 +20,7 @@ import type { NodeId } from "../core/types.ts";
 import type { ClusterView } from "../node/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { NodeClient } from "./protocol.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
 
 /** Accepted difference between a clock and the majority's time, in milliseconds. */
 const toleranceMs = 1_000;

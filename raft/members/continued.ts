@@ -1,7 +1,7 @@
 /**
  * Successor clusters. A *successor* is a new cluster that starts with the data of a *former* cluster, its
- * *predecessor*. It is either recovered from a data directory (`raft/admin/disk.ts`) or restored from a backup
- * (`raft/admin/backup.ts`). In the code, a successor *continues* its predecessor. The nodes of the former cluster may
+ * *predecessor*. It is either recovered from a data directory (`raft/rsm/admin/disk.ts`) or restored from a backup
+ * (`raft/rsm/admin/backup.ts`). In the code, a successor *continues* its predecessor. The nodes of the former cluster may
  * come back with their old data, at the addresses that clients use. Only one of the two clusters may serve clients at
  * those addresses.
  *
@@ -41,7 +41,7 @@
  * @module
  */
 import { nameOf, type NodeId } from "../core/types.ts";
-import { type ClusterOrigin, maxFormerIds } from "../encoding/origin_codec.ts";
+import { type ClusterOrigin, maxFormerIds } from "../common/encoding/origin_codec.ts";
 import type { Meta } from "../storage/meta.ts";
 
 /** Returns the `ClusterOrigin` of a new successor, not active yet, whose predecessors have these ids. */

@@ -21,7 +21,7 @@ import type { KnownCluster } from "./known_cluster.ts";
 import { addText, namesOf, olderText } from "./next_membership.ts";
 import { type About, NodeClient } from "./protocol.ts";
 import { LostDataError } from "../node/errors.ts";
-import { Backoff, sleep } from "../ports/clock.ts";
+import { Backoff, sleep } from "../common/ports/clock.ts";
 import type { Meta } from "../storage/meta.ts";
 import type { Hello } from "../wire/hello.ts";
 

@@ -8,7 +8,7 @@
  * @module
  */
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
-import type { Tell } from "../monitoring/events.ts";
+import type { Tell } from "../common/monitoring/events.ts";
 import type { NodeStatus } from "../node/status.ts";
 import { hasNonVoter, namesOf } from "./next_membership.ts";
 

@@ -27,7 +27,7 @@ import type { Successors } from "./successors.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
 import type { NodeStatus } from "../node/status.ts";
 import type { ProposeOutcome } from "../node/commands.ts";
-import { sleep } from "../ports/clock.ts";
+import { sleep } from "../common/ports/clock.ts";
 import type { HelloReply } from "../wire/hello.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";
 

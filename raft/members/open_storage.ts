@@ -24,11 +24,11 @@ import {
   settleUncertainTail,
   sourceOf,
 } from "./repair.ts";
-import type { Tell } from "../monitoring/events.ts";
-import type { NodeMetrics } from "../monitoring/metrics.ts";
-import { type Clock, sleep } from "../ports/clock.ts";
-import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
-import type { Network } from "../ports/network.ts";
+import type { Tell } from "../common/monitoring/events.ts";
+import type { NodeMetrics } from "../common/monitoring/metrics.ts";
+import { type Clock, sleep } from "../common/ports/clock.ts";
+import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
+import type { Network } from "../common/ports/network.ts";
 import {
   type DamagedLog,
   describeMissing,

@@ -14,7 +14,7 @@ import {
   type SnapshotMeta,
   zeroEntryId,
 } from "../core/types.ts";
-import { countWork } from "../hooks/work.ts";
+import { countWork } from "../common/hooks/work.ts";
 import type { NodeContext } from "./context.ts";
 
 /** Committed entries and snapshots that are not applied yet. */

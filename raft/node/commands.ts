@@ -20,14 +20,14 @@
  *
  * @module
  */
-import { NumberedSlots } from "../collections/numbered_slots.ts";
+import { NumberedSlots } from "../common/collections/numbered_slots.ts";
 import { entryOverheadBytes } from "../core/log.ts";
 import type { ProposalOutcome, RefusalReason } from "../core/message.ts";
 import type { Raft } from "../core/raft.ts";
 import type { EntryId, LogIndex, NodeId, Term } from "../core/types.ts";
-import type { Histogram } from "../monitoring/metrics.ts";
+import type { Histogram } from "../common/monitoring/metrics.ts";
 import type { SubmitOutcome, UnknownReason } from "./errors.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
 
 /** Called exactly once with the outcome of a command. Must not throw, because an exception stops the node. */
 export type SubmitCallback<Result> = (outcome: SubmitOutcome<Result>) => void;

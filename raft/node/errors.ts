@@ -9,7 +9,7 @@
  */
 import { nameOf, type NodeId } from "../core/types.ts";
 import type { RefusalReason } from "../core/message.ts";
-import { shareAcrossCopies } from "../errors.ts";
+import { shareAcrossCopies } from "../common/ports/errors.ts";
 
 /** Why a command was not executed, or a read not served. */
 export type NotDoneReason =

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { defineThresholds } from "../hooks/thresholds.ts";
+import { defineThresholds } from "../common/hooks/thresholds.ts";
 import type { Storage } from "../storage/storage.ts";
 import type { LogQuota } from "./options.ts";
 import { type SnapshotPolicy, thresholdBytes } from "./snapshot_threshold.ts";

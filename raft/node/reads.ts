@@ -16,7 +16,7 @@
 import type { RaftEvent } from "../core/message.ts";
 import type { ReadState } from "../core/ready.ts";
 import type { LogIndex, NodeId } from "../core/types.ts";
-import type { Random } from "../ports/clock.ts";
+import type { Random } from "../common/ports/clock.ts";
 
 /** The outcome of a request for a read index. */
 export type ReadIndexOutcome =

@@ -25,9 +25,9 @@
 import { hasQuorum, isVoter, membersOf } from "../core/configuration.ts";
 import type { StateDigest } from "../core/message.ts";
 import type { Configuration, Entry, LogIndex, NodeId } from "../core/types.ts";
-import { crc32, mixWord } from "../encoding/checksums.ts";
+import { crc32, mixWord } from "../common/encoding/checksums.ts";
 import type { NodeContext } from "./context.ts";
-import { shareAcrossCopies } from "../errors.ts";
+import { shareAcrossCopies } from "../common/ports/errors.ts";
 
 /** Checkpoint interval, in entries. Digests are compared at indexes that are multiples of this number. */
 export const checkpointEntries = 256;

@@ -6,9 +6,9 @@
  *
  * @module
  */
-import { isBytes } from "../arguments.ts";
+import { isBytes } from "../common/arguments.ts";
 import type { LogIndex } from "../core/types.ts";
-import { messageOf } from "../ports/file_system.ts";
+import { messageOf } from "../common/ports/file_system.ts";
 import { DiskFullError } from "../storage/storage.ts";
 import { NotDoneError } from "./errors.ts";
 import type { RaftNode } from "./node.ts";

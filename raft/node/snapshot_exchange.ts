@@ -7,7 +7,7 @@ import { invariant } from "../core/invariant.ts";
 import type { InstallSnapshot } from "../core/message.ts";
 import type { SnapshotSend } from "../core/ready.ts";
 import { isSameEntry, type NodeId, type SnapshotMeta } from "../core/types.ts";
-import { defineThresholds } from "../hooks/thresholds.ts";
+import { defineThresholds } from "../common/hooks/thresholds.ts";
 import { DiskFullError } from "../storage/storage.ts";
 import type { NodeContext } from "./context.ts";
 

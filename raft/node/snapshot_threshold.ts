@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { defineThresholds } from "../hooks/thresholds.ts";
+import { defineThresholds } from "../common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("snapshot", {
   /** The threshold of a small state, if `maxRaftState` is not set. */

@@ -11,7 +11,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
 
 /** Counts ticks, and wakes the node for the next tick that can have an effect. */
 export class Ticker {

@@ -27,7 +27,7 @@
 import type { RaftEvent } from "../core/message.ts";
 import type { Term } from "../core/types.ts";
 import { timeStepsSince } from "../core/version.ts";
-import type { Clock } from "../ports/clock.ts";
+import type { Clock } from "../common/ports/clock.ts";
 
 /**
  * Tolerance for rounding, in milliseconds. The wall clock counts whole milliseconds, so its offset from the monotonic

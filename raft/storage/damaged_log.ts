@@ -42,10 +42,10 @@ import {
   type SnapshotMeta,
   zeroEntryId,
 } from "../core/types.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { CborError } from "../encoding/cbor_value.ts";
-import { readEntry } from "../encoding/entry_codec.ts";
-import { type DamagedPlace, type FileSystem, StorageError } from "../ports/file_system.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborError } from "../common/encoding/cbor_value.ts";
+import { readEntry } from "../common/encoding/entry_codec.ts";
+import { type DamagedPlace, type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import { damagedPrefix } from "./directory.ts";
 import { EntryPool, KnownLog, propagateTerms } from "./known_log.ts";
 import { type Meta, metaName, readMeta } from "./meta.ts";

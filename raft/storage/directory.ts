@@ -26,9 +26,9 @@
  */
 import { emptyConfiguration } from "../core/configuration.ts";
 import { type Configuration, type Entry, nameOf, type NodeId, type SnapshotMeta, zeroEntryId } from "../core/types.ts";
-import type { NodeMetrics } from "../monitoring/metrics.ts";
-import type { Clock } from "../ports/clock.ts";
-import { corruptError, type FileSystem, StorageError } from "../ports/file_system.ts";
+import type { NodeMetrics } from "../common/monitoring/metrics.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import { type Meta, MetaFile, metaName, readMeta, writeMeta } from "./meta.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { type FoundSnapshots, openSnapshots, snapshotNames, SnapshotStore } from "./snapshot_store.ts";

@@ -11,8 +11,8 @@
  *
  * @module
  */
-import { type FileSystem, messageOf, type StorageFile } from "../ports/file_system.ts";
-import { isDiskFull } from "../platform/operating_system.ts";
+import { type FileSystem, messageOf, type StorageFile } from "../common/ports/file_system.ts";
+import { isDiskFull } from "../common/platform/operating_system.ts";
 import { DiskFullError } from "./storage.ts";
 
 /**

@@ -5,10 +5,10 @@
  * @module
  */
 import type { Configuration, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { CborError } from "../encoding/cbor_value.ts";
-import { readEntry } from "../encoding/entry_codec.ts";
-import { type FileSystem, messageOf, StorageError } from "../ports/file_system.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborError } from "../common/encoding/cbor_value.ts";
+import { readEntry } from "../common/encoding/entry_codec.ts";
+import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
 import { isSetAside, latestConfiguration, readDirectory, restoringName } from "./directory.ts";
 import { runsOf, type TermRun } from "./known_log.ts";

@@ -18,11 +18,11 @@
  * @module
  */
 import type { EntryId, SnapshotMeta } from "../core/types.ts";
-import { CborError } from "../encoding/cbor_value.ts";
-import { checksumOfText, crc32 } from "../encoding/checksums.ts";
-import { snapshotMeta } from "../encoding/entry_codec.ts";
-import { decode, encode, struct, text, unsigned } from "../encoding/layout.ts";
-import { corruptError, type FileSystem, type StorageError, type StorageFile } from "../ports/file_system.ts";
+import { CborError } from "../common/encoding/cbor_value.ts";
+import { checksumOfText, crc32 } from "../common/encoding/checksums.ts";
+import { snapshotMeta } from "../common/encoding/entry_codec.ts";
+import { decode, encode, struct, text, unsigned } from "../common/encoding/layout.ts";
+import { corruptError, type FileSystem, type StorageError, type StorageFile } from "../common/ports/file_system.ts";
 import { createFile, writeFailure } from "./disk_space.ts";
 import {
   encodePreamble,

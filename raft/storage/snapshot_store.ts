@@ -14,8 +14,8 @@
  * @module
  */
 import { type EntryId, isSameEntry, type SnapshotMeta } from "../core/types.ts";
-import { crc32 } from "../encoding/checksums.ts";
-import { type FileSystem, StorageError } from "../ports/file_system.ts";
+import { crc32 } from "../common/encoding/checksums.ts";
+import { type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import { parseSnapshotName, SnapshotFile, SnapshotFileWriter, snapshotName } from "./snapshot_file.ts";
 import { type ChunkOutcome, DiskFullError, type SnapshotChunk } from "./storage.ts";
 

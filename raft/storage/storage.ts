@@ -9,8 +9,8 @@
  * @module
  */
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
-import type { LatencyFigures } from "../monitoring/metrics.ts";
-import { shareAcrossCopies } from "../errors.ts";
+import type { LatencyFigures } from "../common/monitoring/metrics.ts";
+import { shareAcrossCopies } from "../common/ports/errors.ts";
 
 /** The disk is full. Nothing has changed, and the call can be retried once there is free space. */
 export class DiskFullError extends Error {

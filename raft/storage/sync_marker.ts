@@ -35,9 +35,9 @@
  * @module
  */
 import type { EntryId, HardState } from "../core/types.ts";
-import { checksumOfText } from "../encoding/checksums.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { FileSystem, StorageFile } from "../ports/file_system.ts";
+import { checksumOfText } from "../common/encoding/checksums.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import type { FileSystem, StorageFile } from "../common/ports/file_system.ts";
 import { encodePreamble, hasPreamble, magics, makeFileId, readRecord, recordTypes, RecordWriter } from "./record.ts";
 
 /** Name of the sync marker file. */

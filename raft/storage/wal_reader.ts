@@ -7,10 +7,10 @@
  * @module
  */
 import type { Entry, EntryId, LogIndex } from "../core/types.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { readEntry } from "../encoding/entry_codec.ts";
-import type { FileSystem, StorageFile } from "../ports/file_system.ts";
-import { countWork } from "../hooks/work.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { readEntry } from "../common/encoding/entry_codec.ts";
+import type { FileSystem, StorageFile } from "../common/ports/file_system.ts";
+import { countWork } from "../common/hooks/work.ts";
 import {
   maxPayloadBytes,
   preambleBytes,

@@ -18,10 +18,10 @@ import {
   type Term,
   zeroEntryId,
 } from "../core/types.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { CborError } from "../encoding/cbor_value.ts";
-import { readEntry } from "../encoding/entry_codec.ts";
-import { corruptError, type FileSystem, StorageError } from "../ports/file_system.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborError } from "../common/encoding/cbor_value.ts";
+import { readEntry } from "../common/encoding/entry_codec.ts";
+import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import {
   equalsAt,
   hasPreamble,

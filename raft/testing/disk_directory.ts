@@ -12,7 +12,7 @@
  *
  * @module
  */
-import { Pool } from "../encoding/cbor_writer.ts";
+import { Pool } from "../common/encoding/cbor_writer.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 
 /**

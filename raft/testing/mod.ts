@@ -89,11 +89,17 @@ export {
   type SimulationOptions,
 } from "./simulation.ts";
 
-export type { Platform } from "../embed/platform.ts";
-export type { Clock, Random, Timer } from "../ports/clock.ts";
-export type { Listener, Network, Socket, SocketHandler } from "../ports/network.ts";
+export type { Platform } from "../server/platform.ts";
+export type { Clock, Random, Timer } from "../common/ports/clock.ts";
+export type { Listener, Network, Socket, SocketHandler } from "../common/ports/network.ts";
 export type { ConnectionRole } from "../wire/hello.ts";
-export type { DirectoryLock, FileOptions, FileSystem, StorageFile, StrictIdentity } from "../ports/file_system.ts";
+export type {
+  DirectoryLock,
+  FileOptions,
+  FileSystem,
+  StorageFile,
+  StrictIdentity,
+} from "../common/ports/file_system.ts";
 export type { WalLimits } from "../storage/wal.ts";
 
 export { type RunOutcome, Scheduler, SchedulerError } from "./scheduler.ts";

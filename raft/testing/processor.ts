@@ -2,12 +2,12 @@
  * The cost model: work takes virtual time, so a process has a capacity.
  *
  * A *turn* is one event of a process and the microtasks that follow it. The production code counts the work that it
- * does (`raft/hooks/work.ts`). The process's clock advances with that count during the turn, so code that yields after
+ * does (`raft/common/hooks/work.ts`). The process's clock advances with that count during the turn, so code that yields after
  * a time slice does so in the simulator too. Events that arrive before the turn is over wait in order.
  *
  * @module
  */
-import { countWork, workDone } from "../hooks/work.ts";
+import { countWork, workDone } from "../common/hooks/work.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 /** What work costs. A unit of work is one event handled, or one entry, key, watch or call visited. */

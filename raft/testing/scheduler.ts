@@ -12,7 +12,7 @@
  * @module
  */
 import { setImmediate } from "node:timers";
-import type { Timer } from "../ports/clock.ts";
+import type { Timer } from "../common/ports/clock.ts";
 import type { Trace } from "./trace.ts";
 
 /** Why {@link Scheduler.run} returned. */

@@ -8,8 +8,8 @@
  *
  * @module
  */
-import { finishMix } from "../encoding/checksums.ts";
-import type { Random } from "../ports/clock.ts";
+import { finishMix } from "../common/encoding/checksums.ts";
+import type { Random } from "../common/ports/clock.ts";
 
 /** A seeded source of random numbers. */
 export class SeededRandom implements Random {

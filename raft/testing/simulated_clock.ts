@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { Incarnation } from "./incarnation.ts";
 import type { Scheduler } from "./scheduler.ts";
 

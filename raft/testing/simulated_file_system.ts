@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type DirectoryLock, type FileSystem, StorageError, type StorageFile } from "../ports/file_system.ts";
+import { type DirectoryLock, type FileSystem, StorageError, type StorageFile } from "../common/ports/file_system.ts";
 import type { DiskDirectory, DiskFile } from "./disk_directory.ts";
 import type { Incarnation } from "./incarnation.ts";
 import { diskError, type DiskFault, type SimulatedDisk } from "./simulated_disk.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { formatAddress, type Listener, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import { formatAddress, type Listener, type Network, parseAddress, type Socket } from "../common/ports/network.ts";
 import type { FrameFaults } from "./frame_faults.ts";
 import type { Incarnation, KillReason } from "./incarnation.ts";
 import {

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { Backoff, type Timer } from "../ports/clock.ts";
-import { ConnectionRefusedError, type Socket, type SocketHandler } from "../ports/network.ts";
+import { Backoff, type Timer } from "../common/ports/clock.ts";
+import { ConnectionRefusedError, type Socket, type SocketHandler } from "../common/ports/network.ts";
 import type { Incarnation } from "./incarnation.ts";
 import type { NetworkCore, NetworkLink, NetworkMachine, OpenSocket } from "./network_links.ts";
 import { type ConnectionState, Pipe, type PipeEnd, type Unit } from "./pipe.ts";

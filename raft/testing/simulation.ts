@@ -9,8 +9,8 @@
  * @module
  */
 import process from "node:process";
-import type { Platform } from "../embed/platform.ts";
-import { type Clock, sleep } from "../ports/clock.ts";
+import type { Platform } from "../server/platform.ts";
+import { type Clock, sleep } from "../common/ports/clock.ts";
 import type { CrashPolicy } from "./disk_directory.ts";
 import { Incarnation, type LifeState } from "./incarnation.ts";
 import type { NetworkProfile } from "./network_links.ts";

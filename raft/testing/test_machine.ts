@@ -24,24 +24,24 @@
  *
  * @module
  */
-import { crc32, mixWord } from "../encoding/checksums.ts";
-import { digestOf } from "../node/value_digest.ts";
-import { ObjectMachine } from "../replicate/object_machine.ts";
-import type { ObjectCommand } from "../replicate/program/object_protocol.ts";
-import type { ProgramOptions, ReplicatedCommand } from "../replicate/program/program.ts";
-import { type ReplicatedArgument, serveObject } from "../replicate/replicate.ts";
-import { migrationIndex } from "../replicate/program/job_record.ts";
-import { requiredVersion } from "../replicate/program/program.ts";
-import { decodePlain } from "../replicate/state/state.ts";
-import { timeOf } from "../service/records.ts";
-import { tables } from "../replicate/program/system_area.ts";
-import { StateError } from "../replicate/state/copy.ts";
-import { CallError } from "../service/client/call_error.ts";
-import type { RepeatContext, ServedMachine } from "../service/served_machine.ts";
-import { realPlatform } from "../embed/open.ts";
-import type { Platform } from "../embed/platform.ts";
-import { Service } from "../service/server/server.ts";
-import type { ServiceOptions } from "../service/server/serving_node.ts";
+import { crc32, mixWord } from "../common/encoding/checksums.ts";
+import { digestOf } from "../rsm/machine/value_digest.ts";
+import { ObjectMachine } from "../rsm/replicate/object_machine.ts";
+import type { ObjectCommand } from "../rsm/replicate/program/object_protocol.ts";
+import type { ProgramOptions, ReplicatedCommand } from "../rsm/replicate/program/program.ts";
+import { type ReplicatedArgument, serveObject } from "../rsm/replicate/replicate.ts";
+import { migrationIndex } from "../rsm/replicate/program/job_record.ts";
+import { requiredVersion } from "../rsm/replicate/program/program.ts";
+import { decodePlain } from "../rsm/replicate/state/state.ts";
+import { timeOf } from "../rsm/service/records.ts";
+import { tables } from "../rsm/replicate/program/system_area.ts";
+import { StateError } from "../rsm/replicate/state/copy.ts";
+import { CallError } from "../rsm/service/client/call_error.ts";
+import type { RepeatContext, ServedMachine } from "../rsm/service/served_machine.ts";
+import { realPlatform } from "../server/open.ts";
+import type { Platform } from "../server/platform.ts";
+import { Service } from "../rsm/service/server/server.ts";
+import type { ServiceOptions } from "../rsm/service/server/serving_node.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
 

@@ -10,9 +10,9 @@
  *
  * @module
  */
-import { CborError } from "../encoding/cbor.ts";
-import { type Clock, SharedTimer, type Timer } from "../ports/clock.ts";
-import type { Socket } from "../ports/network.ts";
+import { CborError } from "../common/encoding/cbor.ts";
+import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
+import type { Socket } from "../common/ports/network.ts";
 import { describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
 import type { WireLimits } from "./limits.ts";
 

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { isLoopback } from "../ports/network.ts";
+import { isLoopback } from "../common/ports/network.ts";
 import type { Connection } from "./connection.ts";
 import type { ConnectionRole } from "./hello.ts";
 import type { WireLimits } from "./limits.ts";

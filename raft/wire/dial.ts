@@ -9,8 +9,8 @@
  * @module
  */
 import { firstVersion } from "../core/version.ts";
-import type { Clock } from "../ports/clock.ts";
-import { messageOf } from "../ports/file_system.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import { messageOf } from "../common/ports/file_system.ts";
 import {
   AddressError,
   ConnectionRefusedError,
@@ -18,13 +18,13 @@ import {
   type Network,
   parseAddress,
   type Socket,
-} from "../ports/network.ts";
-import { addressStaggerMs, discardSocket, race, socketOrError } from "../platform/race.ts";
+} from "../common/ports/network.ts";
+import { addressStaggerMs, discardSocket, race, socketOrError } from "../common/platform/race.ts";
 import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import { isHttpResponse } from "./http_hint.ts";
 import type { WireLimits } from "./limits.ts";
-import { isError } from "../errors.ts";
+import { isError } from "../common/ports/errors.ts";
 
 /** The timing of a dial, in milliseconds. */
 export interface DialTiming {

@@ -47,10 +47,10 @@
  *
  * @module
  */
-import { CborError } from "../encoding/cbor.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { CborWriter, Pool } from "../encoding/cbor_writer.ts";
-import { crc32OfRange } from "../encoding/checksums.ts";
+import { CborError } from "../common/encoding/cbor.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborWriter, Pool } from "../common/encoding/cbor_writer.ts";
+import { crc32OfRange } from "../common/encoding/checksums.ts";
 
 /** Size in bytes of the length prefix that precedes every item. */
 export const frameHeaderBytes = 4;

@@ -7,10 +7,10 @@
  */
 import type { NodeId } from "../core/types.ts";
 import { currentVersion, firstVersion } from "../core/version.ts";
-import type { Tell } from "../monitoring/events.ts";
-import type { NodeMetrics } from "../monitoring/metrics.ts";
-import type { Clock } from "../ports/clock.ts";
-import { type Listener, type Network, parseAddress, type Socket } from "../ports/network.ts";
+import type { Tell } from "../common/monitoring/events.ts";
+import type { NodeMetrics } from "../common/monitoring/metrics.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import { type Listener, type Network, parseAddress, type Socket } from "../common/ports/network.ts";
 import { Connection, type ConnectionHandler, type ConnectionTerms } from "./connection.ts";
 import { ConnectionSlots, type ReachedLimit, type Slot } from "./connection_slots.ts";
 import {
@@ -22,7 +22,7 @@ import {
   type HelloReply,
 } from "./hello.ts";
 import { httpHintFor, httpRefusal } from "./http_hint.ts";
-import type { ClusterOrigin } from "../encoding/origin_codec.ts";
+import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
 
 /** Options of a {@link WireListener}. */

@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { CborError, type CborValue } from "../encoding/cbor.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { ShapeError } from "../encoding/fields.ts";
-import { type Layout, nullable, optional, text, union, unsigned } from "../encoding/layout.ts";
+import { CborError, type CborValue } from "../common/encoding/cbor.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { ShapeError } from "../common/encoding/fields.ts";
+import { type Layout, nullable, optional, text, union, unsigned } from "../common/encoding/layout.ts";
 import type { BodyReader, BodyWriter } from "./rpc.ts";
 
 /** A reply for a command or query that was not executed, or whose outcome is unknown. */

@@ -21,9 +21,9 @@
  *
  * @module
  */
-import type { CborValue } from "../encoding/cbor.ts";
-import { CborReader } from "../encoding/cbor_reader.ts";
-import { CborWriter } from "../encoding/cbor_writer.ts";
+import type { CborValue } from "../common/encoding/cbor.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborWriter } from "../common/encoding/cbor_writer.ts";
 import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum } from "./frame.ts";
 
 /** One writer is shared by all calls. This is safe because encoding is synchronous. */

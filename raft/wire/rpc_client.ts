@@ -3,10 +3,10 @@
  *
  * @module
  */
-import { NumberedSlots } from "../collections/numbered_slots.ts";
-import { CborError, type CborValue } from "../encoding/cbor.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
-import type { Network } from "../ports/network.ts";
+import { NumberedSlots } from "../common/collections/numbered_slots.ts";
+import { CborError, type CborValue } from "../common/encoding/cbor.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
+import type { Network } from "../common/ports/network.ts";
 import { type Connection, diallerTerms } from "./connection.ts";
 import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";

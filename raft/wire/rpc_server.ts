@@ -11,10 +11,10 @@
  * @module
  */
 import { progressNoticesSince } from "../core/version.ts";
-import { CborError, type CborValue } from "../encoding/cbor.ts";
-import { truncatedMessageOf } from "../encoding/truncate.ts";
-import type { Clock, Timer } from "../ports/clock.ts";
-import { countWork } from "../hooks/work.ts";
+import { CborError, type CborValue } from "../common/encoding/cbor.ts";
+import { truncatedMessageOf } from "../common/encoding/truncate.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
+import { countWork } from "../common/hooks/work.ts";
 import type { Connection } from "./connection.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import type { Caller } from "./hello.ts";

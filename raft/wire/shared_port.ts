@@ -8,8 +8,8 @@
  *
  * @module
  */
-import type { Clock } from "../ports/clock.ts";
-import type { Listener, Network, Socket, SocketHandler } from "../ports/network.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import type { Listener, Network, Socket, SocketHandler } from "../common/ports/network.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import { decodeHello } from "./hello.ts";
 import { wireLimits } from "./limits.ts";

@@ -18,9 +18,9 @@
  */
 import type { PeerMessage } from "../core/message.ts";
 import type { NodeId } from "../core/types.ts";
-import type { Tell } from "../monitoring/events.ts";
-import type { Clock, Random } from "../ports/clock.ts";
-import type { Network } from "../ports/network.ts";
+import type { Tell } from "../common/monitoring/events.ts";
+import type { Clock, Random } from "../common/ports/clock.ts";
+import type { Network } from "../common/ports/network.ts";
 import type { Connection } from "./connection.ts";
 import type { Hello, HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";

@@ -7,7 +7,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "../ports/clock.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
 
 /** The length of a slice in milliseconds: less than half of the default heartbeat interval. */
 const sliceMs = 20;

@@ -17,7 +17,7 @@ import {
 } from "../../mod.ts";
 import { clusterIdOfBackup } from "../../raft/internal_node.ts";
 import { openInput } from "./backup_pipes.ts";
-import { programIn } from "../../raft/replicate/stored_program.ts";
+import { programIn } from "../../raft/rsm/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitUnknown, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";

@@ -31,7 +31,7 @@ import {
   readServers,
 } from "../../raft/internal.ts";
 import { type Backup, type BackupInfo, restoreBackup, saveBackup } from "../../raft/internal_node.ts";
-import { programIn, type StoredProgram } from "../../raft/replicate/stored_program.ts";
+import { programIn, type StoredProgram } from "../../raft/rsm/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { defaultClusterName } from "../process/node_settings.ts";

@@ -5,7 +5,7 @@
  * - the time from process start to the first linearizable read after a restart: 5 s;
  * - peak resident memory: 1 GiB;
  * - the size of the data directory while keys are overwritten continuously: three snapshots plus 256 MiB of log
- *   (`LogPace` in `raft/node/log_pace.ts` documents the exact bound that a node guarantees).
+ *   (`LogPace` in `raft/rsm/machine/log_pace.ts` documents the exact bound that a node guarantees).
  *
  * It also prints the throughput of those overwrites and their maximum latency.
  *
@@ -18,8 +18,8 @@
 import { Clerk, KvServer } from "../../kv/mod.ts";
 import { parseArgs } from "node:util";
 import { realClock } from "../../raft/mod.ts";
-import { sleep } from "../../raft/ports/clock.ts";
-import { eachLine } from "../../raft/encoding/text.ts";
+import { sleep } from "../../raft/common/ports/clock.ts";
+import { eachLine } from "../../raft/common/encoding/text.ts";
 import { nodeFlags } from "../../shell/process/node_settings.ts";
 
 const maxPauseMs = 50;

@@ -5,7 +5,7 @@
  * @module
  */
 import { Clerk, realPlatform, type TlsOptions } from "../../mod.ts";
-import type { Network } from "../../raft/ports/network.ts";
+import type { Network } from "../../raft/common/ports/network.ts";
 import { fail, runCount } from "./load.ts";
 import { waitMs } from "./shards_load.ts";
 

@@ -6,9 +6,9 @@
  * @module
  */
 import process from "node:process";
-import { ReplicatedMap } from "../../raft/replicate/state/replicated_map.ts";
-import { StateReader } from "../../raft/replicate/state/slices.ts";
-import { PlainState } from "../../raft/replicate/state/state.ts";
+import { ReplicatedMap } from "../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateReader } from "../../raft/rsm/replicate/state/slices.ts";
+import { PlainState } from "../../raft/rsm/replicate/state/state.ts";
 import { reachableBytes } from "../lab/memory/reachable_bytes.ts";
 
 interface Account {

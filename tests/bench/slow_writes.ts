@@ -12,7 +12,7 @@
 import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { realClock } from "../../raft/mod.ts";
-import { sleep } from "../../raft/ports/clock.ts";
+import { sleep } from "../../raft/common/ports/clock.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 

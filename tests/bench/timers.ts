@@ -9,7 +9,7 @@
  * @module
  */
 import { replicate, type ReplicatedContext, ReplicatedMap } from "../../mod.ts";
-import { realClock, sleep } from "../../raft/ports/clock.ts";
+import { realClock, sleep } from "../../raft/common/ports/clock.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
 import { phasesOf } from "./stalls.ts";

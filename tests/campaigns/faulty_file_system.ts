@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
+import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/common/ports/file_system.ts";
+import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 
 /** The error that the operating system reports. */
 export type Errno = "EIO" | "ENOSPC";

@@ -6,7 +6,7 @@
  * @module
  */
 import { NotDoneError, realPlatform, ReplicatedStateMachine, UnknownOutcomeError } from "../../raft/mod.ts";
-import { StorageError } from "../../raft/ports/file_system.ts";
+import { StorageError } from "../../raft/common/ports/file_system.ts";
 import { type Errno, FaultyFileSystem } from "./faulty_file_system.ts";
 import { Journal } from "../raft/node/support/journal.ts";
 

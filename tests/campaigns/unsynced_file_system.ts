@@ -6,8 +6,8 @@
  *
  * @module
  */
-import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
+import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../raft/common/ports/file_system.ts";
+import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 
 /** A file as the process sees it. */
 class Content {

@@ -32,13 +32,13 @@ function membersOf(path: string, type: string): string[] {
 
 const codes: Readonly<Record<string, () => string[]>> = {
   ClerkError: () => membersOf("kv/client/errors.ts", "ClerkErrorCode"),
-  CallError: () => membersOf("raft/service/client/call_error.ts", "CallErrorReason"),
+  CallError: () => membersOf("raft/rsm/service/client/call_error.ts", "CallErrorReason"),
   NotDoneError: () => [
     ...membersOf("raft/node/errors.ts", "NotDoneReason"),
     ...membersOf("raft/core/message.ts", "RefusalReason"),
   ],
   UnknownOutcomeError: () => membersOf("raft/node/errors.ts", "UnknownReason"),
-  StorageError: () => membersOf("raft/ports/file_system.ts", "StorageErrorCode"),
+  StorageError: () => membersOf("raft/common/ports/file_system.ts", "StorageErrorCode"),
 };
 
 for (const [name, defined] of Object.entries(codes)) {

@@ -3,7 +3,7 @@
  * installed.
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import type { ClusterStatus } from "../../raft/embed/status.ts";
+import type { ClusterStatus } from "../../raft/server/status.ts";
 import { anonymousHello, encodeHello } from "../../raft/wire/hello.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Machines } from "../support/machines.ts";

@@ -103,7 +103,7 @@ function interruptAt(method: "read" | "write", condition: string): string {
   return `
     import fs from "node:fs";
     const handle = await fs.promises.open(Deno.execPath());
-    // Backups are written with Deno's own files; see raft/platform/nonblocking_files.ts.
+    // Backups are written with Deno's own files; see raft/common/platform/nonblocking_files.ts.
     const prototype = ${method === "write" ? "Deno.FsFile.prototype" : "Object.getPrototypeOf(handle)"};
     const original = prototype.${method};
     await handle.close();

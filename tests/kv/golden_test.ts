@@ -7,7 +7,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer } from "../../kv/mod.ts";
-import { adoptDataDirectory } from "../../raft/admin/disk.ts";
+import { adoptDataDirectory } from "../../raft/rsm/admin/disk.ts";
 import { realClock, realPlatform, StorageError } from "../../raft/mod.ts";
 
 /** Copies a golden directory, since a node modifies its data directory. */

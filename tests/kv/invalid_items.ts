@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { CborValue } from "../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 
 const largest = 2 ** 48;
 const bytes = Uint8Array.of(1, 2);

@@ -1,9 +1,9 @@
 import { assert } from "@std/assert";
 import * as limits from "../../kv/limits.ts";
-import { maxItems } from "../../raft/encoding/cbor.ts";
-import { maxCallBytes } from "../../raft/service/client/options.ts";
-import { maxWaitMs } from "../../raft/service/protocol.ts";
-import { replyThresholds } from "../../raft/service/replies.ts";
+import { maxItems } from "../../raft/common/encoding/cbor.ts";
+import { maxCallBytes } from "../../raft/rsm/service/client/options.ts";
+import { maxWaitMs } from "../../raft/rsm/service/protocol.ts";
+import { replyThresholds } from "../../raft/rsm/service/replies.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";
 
 Deno.test("limits: the limits are consistent with each other", () => {

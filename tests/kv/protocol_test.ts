@@ -5,12 +5,12 @@ import type { KvAnswer } from "../../kv/operations/answers.ts";
 import { type Operation, operationDefinitions, operations } from "../../kv/operations/mod.ts";
 import { type KvQuery, queries } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
-import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
-import type { OneOf, Shape } from "../../raft/encoding/shape.ts";
-import { ShapeError } from "../../raft/encoding/fields.ts";
+import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../raft/common/encoding/cbor.ts";
+import type { OneOf, Shape } from "../../raft/common/encoding/shape.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
-import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "../raft/encoding/random_items.ts";
-import { mutate } from "../raft/encoding/random_values.ts";
+import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "../raft/common/encoding/random_items.ts";
+import { mutate } from "../raft/common/encoding/random_values.ts";
 import { invalidAnswers, invalidOperations, invalidOutcomes, invalidQueries } from "./invalid_items.ts";
 import { scaled } from "../support/scaled.ts";
 

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { MemoryNetwork } from "../../raft/platform/memory.ts";
-import type { Socket } from "../../raft/ports/network.ts";
+import { MemoryNetwork } from "../../raft/common/platform/memory.ts";
+import type { Socket } from "../../raft/common/ports/network.ts";
 
 export class WatchedNetwork extends MemoryNetwork {
   /** Connection attempts to these addresses hang. */

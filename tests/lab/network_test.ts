@@ -9,7 +9,7 @@
  * @module
  */
 import { assert, assertEquals, assertGreater, assertLess } from "@std/assert";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { courseLongReordering, courseUnreliable, mergeFaults, Simulation } from "../../raft/testing/mod.ts";
 import { WireListener } from "../../raft/wire/listener.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { realClock, sleep } from "../../raft/ports/clock.ts";
+import { realClock, sleep } from "../../raft/common/ports/clock.ts";
 import { courseTimeLimitMs, type LabCase } from "./harness/lab_test_case.ts";
 import { RealWorld } from "./harness/real_world.ts";
 import { SimulatedWorld } from "./harness/simulated_world.ts";

@@ -7,7 +7,7 @@ import { CoordinatorMachine, CoordinatorServer } from "../../mapreduce/coordinat
 import { maxCounters, maxLosses, maxMaps, maxMessageCharacters, maxReduces } from "../../mapreduce/limits.ts";
 import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce/protocol/protocol.ts";
 import { type JobStatus, statusFrom } from "../../mapreduce/protocol/status.ts";
-import { decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
+import { decodeCbor, encodeCbor } from "../../raft/common/encoding/cbor.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 
 const leaseMs = 10_000;

@@ -3,7 +3,7 @@
  * behind.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { eachLine } from "../../raft/encoding/text.ts";
+import { eachLine } from "../../raft/common/encoding/text.ts";
 import { until } from "../support/until.ts";
 import { JobDirectory } from "./job_runs.ts";
 import { processesWith } from "../support/processes.ts";

@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { gzipSync } from "node:zlib";
-import { eachLine } from "../../raft/encoding/text.ts";
+import { eachLine } from "../../raft/common/encoding/text.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { mapreduce, mapreduceWithMount } from "./command.ts";
 import { JobDirectory } from "./job_runs.ts";

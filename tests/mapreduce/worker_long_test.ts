@@ -5,12 +5,12 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { maxSpecCharacters } from "../../mapreduce/limits.ts";
 import { CoordinatorUnreachableError, JobError, runWorker } from "../../mapreduce/mod.ts";
-import type { CborValue } from "../../raft/encoding/cbor.ts";
-import { valueShape } from "../../raft/encoding/shape.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { valueShape } from "../../raft/common/encoding/shape.ts";
 import { type Clock, realClock } from "../../raft/mod.ts";
-import { realPlatform } from "../../raft/embed/open.ts";
-import { CallError } from "../../raft/service/client/call_error.ts";
-import { ServiceClient } from "../../raft/service/client/client.ts";
+import { realPlatform } from "../../raft/server/open.ts";
+import { CallError } from "../../raft/rsm/service/client/call_error.ts";
+import { ServiceClient } from "../../raft/rsm/service/client/client.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { countingJob, counts, MapReduceCluster } from "./in_process_cluster.ts";
 

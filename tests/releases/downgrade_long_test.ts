@@ -1,8 +1,8 @@
 /** An earlier release must accept the `meta` file that this release has written, and the reverse. */
 import { assertEquals } from "@std/assert";
 import * as current from "../../mod.ts";
-import { realClock } from "../../raft/ports/clock.ts";
-import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
+import { realClock } from "../../raft/common/ports/clock.ts";
+import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../raft/storage/file_storage.ts";
 import { freeAddress, portReleased } from "../support/free_ports.ts";
 import { testNeeding } from "../support/requirements.ts";

@@ -18,7 +18,7 @@ import {
   groupStatusRequest,
   groupViewRequest,
 } from "../../kv/shards/protocol.ts";
-import { type CborValue, decodeCbor, encodeCbor } from "../../raft/encoding/cbor.ts";
+import { type CborValue, decodeCbor, encodeCbor } from "../../raft/common/encoding/cbor.ts";
 
 const configuration: ShardConfiguration = {
   number: 9,

@@ -7,8 +7,8 @@ import { assert, assertEquals } from "@std/assert";
 import { once } from "node:events";
 import { connect } from "node:net";
 import process from "node:process";
-import type { Socket } from "../../raft/ports/network.ts";
-import { realNetwork } from "../../raft/platform/real_network.ts";
+import type { Socket } from "../../raft/common/ports/network.ts";
+import { realNetwork } from "../../raft/common/platform/real_network.ts";
 import { until } from "../support/until.ts";
 
 Deno.test("network: sockets that become readable together are read before a microtask runs", async () => {

@@ -5,7 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { oldestDeno } from "../../raft/embed/open.ts";
+import { oldestDeno } from "../../raft/server/open.ts";
 import { oldest } from "../../tools/targets.ts";
 import { missingBuiltins, type Oldest } from "./builtins.ts";
 

@@ -8,11 +8,11 @@ import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import process from "node:process";
 import { ConnectClient } from "../../kv/connect/http.ts";
 import { Clerk, KvServer, type NodeEvent, realPlatform, TokensClient } from "../../mod.ts";
-import { isDenoBefore } from "../../raft/platform/real_network.ts";
-import { TlsNetwork } from "../../raft/platform/tls_network.ts";
+import { isDenoBefore } from "../../raft/common/platform/real_network.ts";
+import { TlsNetwork } from "../../raft/common/platform/tls_network.ts";
 import { until } from "../support/until.ts";
 import { bytesOf, mutation, write } from "../kv/connect/store.ts";
-import { networkContract } from "../raft/ports/network_contract.ts";
+import { networkContract } from "../raft/common/ports/network_contract.ts";
 
 const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };

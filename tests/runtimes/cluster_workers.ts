@@ -6,7 +6,7 @@
 import cluster from "node:cluster";
 import { once } from "node:events";
 import process from "node:process";
-import { realNetwork } from "../../raft/platform/real_network.ts";
+import { realNetwork } from "../../raft/common/platform/real_network.ts";
 
 if (cluster.isWorker) {
   process.on("disconnect", () => process.exit());

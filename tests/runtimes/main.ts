@@ -12,8 +12,8 @@
  */
 import { build, type Plugin } from "npm:esbuild@0.25.12";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
-import { oldestDeno } from "../../raft/embed/open.ts";
-import { RealFileSystem } from "../../raft/platform/real_file_system.ts";
+import { oldestDeno } from "../../raft/server/open.ts";
+import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { CommandLine, runProgram } from "../support/command_line.ts";

@@ -8,7 +8,7 @@ import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { LogIndex, NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
-import type { ApplyContext } from "../../raft/node/state_machine.ts";
+import type { ApplyContext } from "../../raft/rsm/machine/state_machine.ts";
 import { describe, type HealingContext, probe } from "./healing_context.ts";
 import type { KvCommand, KvReplica, KvResult } from "./observation.ts";
 import { Violation } from "./violation.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk } from "../../kv/mod.ts";
-import { executeRequest } from "../../raft/service/protocol.ts";
+import { executeRequest } from "../../raft/rsm/service/protocol.ts";
 import { type BlockMode, Simulation } from "../../raft/testing/mod.ts";
 import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc_client.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";

@@ -7,8 +7,8 @@
  */
 import { KvServer } from "../../kv/kv_server.ts";
 import { idMark, type NodeId } from "../../raft/core/types.ts";
-import type { Random } from "../../raft/ports/clock.ts";
-import { StorageError } from "../../raft/ports/file_system.ts";
+import type { Random } from "../../raft/common/ports/clock.ts";
+import { StorageError } from "../../raft/common/ports/file_system.ts";
 import type { DirectoryImage, Simulation } from "../../raft/testing/mod.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";
 import { Violation } from "./violation.ts";

@@ -13,7 +13,7 @@ import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
-import { sleep } from "../../raft/ports/clock.ts";
+import { sleep } from "../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import type { SwarmCluster } from "./cluster.ts";
 import type { SwarmPlan } from "./swarm_plan.ts";

@@ -201,7 +201,7 @@ export interface SwarmPlan {
    * expire during the pause. Runs with lease reads always inject pauses, unless they focus on one family of faults.
    */
   readonly leaseReads: number;
-  /** Values of internal thresholds, by name; see `raft/hooks/thresholds.ts`. */
+  /** Values of internal thresholds, by name; see `raft/common/hooks/thresholds.ts`. */
   readonly thresholds?: Readonly<Record<string, number>>;
   readonly features: FeaturesPlan;
   readonly faults: FaultPlan;

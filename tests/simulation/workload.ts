@@ -8,8 +8,8 @@
 import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { GetOptions } from "../../kv/client/options.ts";
-import type { Platform } from "../../raft/embed/platform.ts";
-import { sleep } from "../../raft/ports/clock.ts";
+import type { Platform } from "../../raft/server/platform.ts";
+import { sleep } from "../../raft/common/ports/clock.ts";
 import { HistoryRecorder, type RecordedCall, type SeededRandom, type Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import { Ledger } from "./ledger.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { TlsOptions } from "../../raft/platform/tls_files.ts";
+import type { TlsOptions } from "../../raft/common/platform/tls_files.ts";
 import { makeCertificates } from "../../shell/cli/tls.ts";
 
 /** Options of a certificate. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { formatAddress, isUnspecified, type Network, parseAddress } from "../../raft/ports/network.ts";
+import { formatAddress, isUnspecified, type Network, parseAddress } from "../../raft/common/ports/network.ts";
 
 /**
  * Returns the network as seen from the machine with the IP address `ip`. `names` maps host names to IP addresses. As

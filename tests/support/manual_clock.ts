@@ -4,7 +4,7 @@
  * @module
  */
 import { setImmediate } from "node:timers";
-import type { Clock, Timer } from "../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 
 /** An upper bound on the number of event loop turns that a call and its reply take over an in-memory network. */
 const settlingTurns = 20;

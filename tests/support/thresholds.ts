@@ -1,9 +1,9 @@
 /**
- * Shrinks the internal thresholds of the production code (`raft/hooks/thresholds.ts`), so that rare branches run often.
+ * Shrinks the internal thresholds of the production code (`raft/common/hooks/thresholds.ts`), so that rare branches run often.
  *
  * @module
  */
-import { overrideThresholds } from "../../raft/hooks/thresholds.ts";
+import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import type { SeededRandom } from "../../raft/testing/mod.ts";
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Clock, realClock, sleep } from "../../raft/ports/clock.ts";
+import { type Clock, realClock, sleep } from "../../raft/common/ports/clock.ts";
 
 type Condition = () => boolean | Promise<boolean>;
 

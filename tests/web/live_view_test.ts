@@ -12,7 +12,7 @@ import {
   summaryOf,
   verdictOf,
 } from "../../web/status/live_view.ts";
-import { type ClusterStatus, type MemberReport, type ServiceStatus, statusFromCbor } from "../../raft/embed/status.ts";
+import { type ClusterStatus, type MemberReport, type ServiceStatus, statusFromCbor } from "../../raft/server/status.ts";
 import { browserPageFile, browserPageModule, livePageFile, livePageModule } from "../../tools/live_page.ts";
 
 function up(id: string, changes: Partial<ServiceStatus> = {}): MemberReport {
@@ -138,9 +138,9 @@ Deno.test("live page: the call rate sums over members, and has no spike when one
   assertEquals(callRateBetween(before, before), null);
 });
 
-Deno.test("live page: the generated file in raft/monitoring is up to date", async () => {
+Deno.test("live page: the generated file in raft/common/monitoring is up to date", async () => {
   const isSame = await Deno.readTextFile(livePageFile) === await livePageModule();
-  assert(isSame, "raft/monitoring/live_page.ts is out of date; run: deno task build:live-page");
+  assert(isSame, "raft/common/monitoring/live_page.ts is out of date; run: deno task build:live-page");
 });
 
 Deno.test("key browser: the generated file in kv/http is up to date", async () => {

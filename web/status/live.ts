@@ -21,7 +21,7 @@ import {
 } from "./live_view.ts";
 import { describeRole, Stage, termClass } from "../common/stage.ts";
 import { emptyTape } from "../common/tape.ts";
-import type { ClusterStatus } from "../../raft/embed/status.ts";
+import type { ClusterStatus } from "../../raft/server/status.ts";
 
 /** Delay between a response and the next request, in milliseconds. */
 const pollIntervalMs = 1_000;

@@ -4,7 +4,7 @@
  * @module
  */
 import { linkName, type NodeFrame } from "../common/tape.ts";
-import type { ClusterStatus, MemberReport, ServiceStatus } from "../../raft/embed/status.ts";
+import type { ClusterStatus, MemberReport, ServiceStatus } from "../../raft/server/status.ts";
 
 /** A summary of the cluster's health. */
 export interface Verdict {

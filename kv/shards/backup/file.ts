@@ -3,7 +3,7 @@
  * store, whose groups need not match the original ones. A *group* is a Raft cluster, and a *configuration* is a
  * numbered assignment of shards to groups.
  *
- * **The file** has the same format as a cluster's backup (`raft/admin/backup.ts`). It contains the snapshot of an
+ * **The file** has the same format as a cluster's backup (`raft/rsm/admin/backup.ts`). It contains the snapshot of an
  * imaginary group that serves all shards (`merged_snapshot.ts`), so each shard is complete: keys, versions,
  * leases, locks and client sessions. The snapshot's configuration holds the number of shards and the access tokens.
  *
@@ -17,11 +17,11 @@ import { endOfPrefix } from "../../values.ts";
 import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";
 import { backupGroup, clusterNameOf, type ShardConfiguration } from "../config.ts";
 import type { HostedShard } from "../machine/hosted_shard.ts";
-import { type Backup, openBackup } from "../../../raft/admin/backup.ts";
-import { CborError } from "../../../raft/encoding/cbor.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { BackupError, type BackupInfo } from "../../../raft/admin/backup.ts";
-import { encodeSnapshotHeader, openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
+import { type Backup, openBackup } from "../../../raft/rsm/admin/backup.ts";
+import { CborError } from "../../../raft/common/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { BackupError, type BackupInfo } from "../../../raft/rsm/admin/backup.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 
 /** Returns whether a backup was taken from a sharded store. */
 export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {

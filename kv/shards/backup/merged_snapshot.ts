@@ -9,11 +9,11 @@ import type { GroupId, ShardConfiguration } from "../config.ts";
 import { configurationToCbor } from "../config_codec.ts";
 import { HostedShard } from "../machine/hosted_shard.ts";
 import { contentFrame, formatVersion, headerFrom, lastFrame, magic, servingFrame } from "../machine/snapshot.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { arrayFrom, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
-import { fromValue } from "../../../raft/encoding/layout.ts";
-import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { arrayFrom, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { fromValue } from "../../../raft/common/encoding/layout.ts";
+import { endFrame, frameOf, FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
 
 /** Merges the served shards of several groups into one group snapshot, in which each shard appears once. */
 export class MergedSnapshot {

@@ -28,11 +28,11 @@ import { newStoreId } from "../store_identity.ts";
 import { BackupSource, idOf } from "./source.ts";
 import type { ShardsBackup } from "./file.ts";
 import { clientOptionsOf, pollMs } from "./save.ts";
-import type { SaveBackupOptions } from "../../../raft/admin/backup.ts";
-import { BackupError } from "../../../raft/admin/backup.ts";
-import { advertisedAddress, type NodeOptions, NodeOptionsError, realPlatform } from "../../../raft/embed/open.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
-import { isLoopback, isUnspecified, parseAddress } from "../../../raft/ports/network.ts";
+import type { SaveBackupOptions } from "../../../raft/rsm/admin/backup.ts";
+import { BackupError } from "../../../raft/rsm/admin/backup.ts";
+import { advertisedAddress, type NodeOptions, NodeOptionsError, realPlatform } from "../../../raft/server/open.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
+import { isLoopback, isUnspecified, parseAddress } from "../../../raft/common/ports/network.ts";
 
 /** The polls between two calls of `onWaiting`. */
 const pollsPerNotice = 5;

@@ -16,13 +16,13 @@ import { waitsOf, waitText } from "../reports.ts";
 import { backupGroup, clusterNameOf, type GroupId, type ShardConfiguration } from "../config.ts";
 import { groupViewRequest } from "../protocol.ts";
 import { storeNameOf } from "../store_identity.ts";
-import { type SaveBackupOptions, type SavedState, saveState } from "../../../raft/admin/backup.ts";
-import { BackupError, type BackupInfo } from "../../../raft/admin/backup.ts";
-import { encodeSnapshotHeader, openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
-import { type NodeOptions, realPlatform } from "../../../raft/embed/open.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
-import { networkWith } from "../../../raft/platform/tls_network.ts";
-import { FetchError, fetchView } from "../../../raft/service/client/view_fetch.ts";
+import { type SaveBackupOptions, type SavedState, saveState } from "../../../raft/rsm/admin/backup.ts";
+import { BackupError, type BackupInfo } from "../../../raft/rsm/admin/backup.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import { type NodeOptions, realPlatform } from "../../../raft/server/open.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
+import { networkWith } from "../../../raft/common/platform/tls_network.ts";
+import { FetchError, fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 
 /** Time without progress, in milliseconds, after which a backup stops waiting for shards that are moving. */
 const stallTimeoutMs = 30_000;

@@ -17,10 +17,10 @@ import {
 } from "../protocol.ts";
 import { restoredSequence } from "../store_identity.ts";
 import type { ShardsBackup } from "./file.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import type { BackupInfo } from "../../../raft/admin/backup.ts";
-import { type NodeOptions, realPlatform, type ServedPort, servePort } from "../../../raft/embed/open.ts";
-import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import type { BackupInfo } from "../../../raft/rsm/admin/backup.ts";
+import { type NodeOptions, realPlatform, type ServedPort, servePort } from "../../../raft/server/open.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { refusalReply } from "../../../raft/wire/reply.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import type { Caller } from "../../../raft/wire/rpc_server.ts";

@@ -6,7 +6,7 @@
 import type { CallOptions, ClerkOptions } from "../../client/options.ts";
 import type { GroupWait } from "../reports.ts";
 import { callKinds, checkOf, clerkKinds } from "../../client/checks.ts";
-import { platformNames } from "../../../raft/arguments.ts";
+import { platformNames } from "../../../raft/common/arguments.ts";
 
 /** Settings of a `ShardController`. */
 export interface ShardControllerOptions extends ClerkOptions {

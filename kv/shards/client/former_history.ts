@@ -10,9 +10,9 @@ import { kvProtocol } from "../../protocol.ts";
 import type { WatchSelection } from "../../state/watches.ts";
 import { forShard } from "../protocol.ts";
 import type { ShardRouter } from "./router.ts";
-import { encode } from "../../../raft/encoding/layout.ts";
-import { waitRequest } from "../../../raft/service/protocol.ts";
-import { itemReader } from "../../../raft/service/replies.ts";
+import { encode } from "../../../raft/common/encoding/layout.ts";
+import { waitRequest } from "../../../raft/rsm/service/protocol.ts";
+import { itemReader } from "../../../raft/rsm/service/replies.ts";
 
 /** Returns a source that asks the shard's former owners before it reports a position as compacted. */
 export function withFormerHistory(

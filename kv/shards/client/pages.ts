@@ -5,7 +5,7 @@
  */
 import type { KeyAndVersion, Page } from "../../client/options.ts";
 import { maxPageBytes, maxPageKeys } from "../../limits.ts";
-import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("shardPages", {
   /** Number of entries to request from each shard beyond its expected share. */

@@ -6,7 +6,7 @@
 import type { CallOptions } from "../../client/options.ts";
 import type { SharedDeadline } from "../../client/shared_time.ts";
 import type { GroupWait } from "../reports.ts";
-import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import { type Clock, sleep } from "../../../raft/common/ports/clock.ts";
 import type { SettleOptions } from "./controller_options.ts";
 
 /** Interval between two polls, in milliseconds. */

@@ -10,9 +10,9 @@ import type { Connections } from "../connections.ts";
 import { type GroupReport, reportOf, silenceOf } from "../reports.ts";
 import { isDone } from "../protocol.ts";
 import { isUpgradeManual, missingVersion } from "./legacy_receivers.ts";
-import { arrayFrom } from "../../../raft/encoding/fields.ts";
+import { arrayFrom } from "../../../raft/common/encoding/fields.ts";
 import type { MembersClientOptions } from "../../../raft/members/client.ts";
-import { statusFromCbor, statusRequest } from "../../../raft/embed/status.ts";
+import { statusFromCbor, statusRequest } from "../../../raft/server/status.ts";
 
 /** A shard's change of owner. */
 interface Move {

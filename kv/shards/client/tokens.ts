@@ -7,8 +7,8 @@ import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
 import { ShardController } from "./controller.ts";
 import type { ShardControllerOptions } from "./controller_options.ts";
-import { newToken, type Token, type TokenCommand } from "../../../raft/service/tokens.ts";
-import { quote } from "../../../raft/encoding/truncate.ts";
+import { newToken, type Token, type TokenCommand } from "../../../raft/rsm/service/tokens.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /**
  * Lists and changes the access tokens of a sharded store, as `TokensClient` does for a cluster. The controller and all

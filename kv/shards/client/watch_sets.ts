@@ -5,7 +5,7 @@
  */
 import { WatchSet } from "../../client/watch_set.ts";
 import type { GroupId } from "../config.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 /** See the module comment. */
 export class GroupWatchSets {

@@ -10,7 +10,7 @@ import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts
 import { controllerClusterName, type ShardConfiguration } from "../config.ts";
 import { configurationFromCbor } from "../config_codec.ts";
 import { askingIn, keyOf, latestKey, questionKey } from "./configurations.ts";
-import { decodeCbor } from "../../../raft/encoding/cbor.ts";
+import { decodeCbor } from "../../../raft/common/encoding/cbor.ts";
 
 /** Reads configurations, without a session at the controller. */
 export class ConfigurationReader implements AsyncDisposable {

@@ -18,8 +18,8 @@ import { frozenAtLayout, isReplacement, shardLayout } from "../commands.ts";
 import type { GroupId, ShardConfiguration } from "../config.ts";
 import { configurationLayout, configurationToCbor, groupLayout, ownerLayout } from "../config_codec.ts";
 import type { GroupState } from "../machine/state.ts";
-import { encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { decode, encode, list, nullable, struct, text } from "../../../raft/encoding/layout.ts";
+import { encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { decode, encode, list, nullable, struct, text } from "../../../raft/common/encoding/layout.ts";
 
 export const prefix = "shards/";
 

@@ -5,7 +5,7 @@
  */
 import type { Operation } from "../../operations/mod.ts";
 import { ControllerState } from "./state.ts";
-import type { Clock, Timer } from "../../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 
 /** Interval between two polls of a {@link ControllerRecovery}, in milliseconds. */
 const pollMs = 100;

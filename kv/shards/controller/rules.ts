@@ -14,12 +14,12 @@ import { configurationFromCbor } from "../config_codec.ts";
 import { successorProblem } from "../config_changes.ts";
 import { ControllerState } from "./state.ts";
 import { lacksHashTags, oldClientMessage, oldClusterMessage } from "../legacy_hash_tags.ts";
-import { CborError, decodeCbor } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import type { ServiceRequest } from "../../../raft/service/protocol.ts";
-import type { ServiceRules } from "../../../raft/service/server/server.ts";
-import { TokenTable } from "../../../raft/service/tokens.ts";
+import { CborError, decodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import type { ServiceRequest } from "../../../raft/rsm/service/protocol.ts";
+import type { ServiceRules } from "../../../raft/rsm/service/server/server.ts";
+import { TokenTable } from "../../../raft/rsm/service/tokens.ts";
 
 const advice =
   "this cluster is the controller of a sharded store and holds only configurations; for the store's keys use " +

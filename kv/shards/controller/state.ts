@@ -43,8 +43,8 @@ import {
 import { firstConfiguration, type GroupId, groupsOf, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
 import { configurationFromCbor, configurationToCbor } from "../config_codec.ts";
 import { configurationsBetween } from "./reconstruction.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";
 
 interface ControllerStateOptions {

@@ -6,7 +6,7 @@
 import { type Allowance, leaseMemory } from "../../state/memory.ts";
 import type { GroupState } from "./state.ts";
 import { HostedShard } from "./hosted_shard.ts";
-import { type SessionLimits, sessionLimitsFor } from "../../../raft/service/session_table.ts";
+import { type SessionLimits, sessionLimitsFor } from "../../../raft/rsm/service/session_table.ts";
 
 /**
  * Returns how much memory the sessions of a served shard may use, in bytes: what the other shards leave of the group's

@@ -5,7 +5,7 @@
  */
 import type { CopyChunk } from "../commands.ts";
 import type { FrozenCopy } from "./state.ts";
-import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 /** Limits for reading copies. */
 export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { WatchHistory } from "../../state/watches.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 /** How long a history is kept after its shard's copy was dropped, in milliseconds. */
 const retentionMs = 60_000;

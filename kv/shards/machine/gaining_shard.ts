@@ -7,7 +7,7 @@ import type { KvMachineOptions } from "../../machine/machine.ts";
 import type { CopyChunk, CopySource } from "../commands.ts";
 import type { GroupId } from "../config.ts";
 import { HostedShard } from "./hosted_shard.ts";
-import type { Restoring } from "../../../raft/service/served_machine.ts";
+import type { Restoring } from "../../../raft/rsm/service/served_machine.ts";
 
 /** How a configuration has changed the ownership of a shard for this group. */
 export type OwnerChange =

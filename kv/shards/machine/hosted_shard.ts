@@ -9,11 +9,11 @@ import type { KvAnswer } from "../../operations/answers.ts";
 import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
 import { KvMachine, type KvMachineOptions } from "../../machine/machine.ts";
-import type { ApplyContext } from "../../../raft/node/state_machine.ts";
-import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
-import { Sessions } from "../../../raft/service/server/sessions.ts";
-import type { SessionLimits } from "../../../raft/service/session_table.ts";
-import type { SequenceScale } from "../../../raft/service/sequence.ts";
+import type { ApplyContext } from "../../../raft/rsm/machine/state_machine.ts";
+import type { SessionCommand, SessionResult } from "../../../raft/rsm/service/protocol.ts";
+import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
+import type { SessionLimits } from "../../../raft/rsm/service/session_table.ts";
+import type { SequenceScale } from "../../../raft/rsm/service/sequence.ts";
 
 /**
  * A shard takes no steps ahead of the clock: if it is lost entirely, the clock alone must lead to a number above all

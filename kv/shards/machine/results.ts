@@ -4,7 +4,7 @@
  * @module
  */
 import type { Outcome } from "../../state/store.ts";
-import type { SessionResult } from "../../../raft/service/protocol.ts";
+import type { SessionResult } from "../../../raft/rsm/service/protocol.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";
 
 /** The result of a command that was not executed, because the group does not currently serve the command's shard. */

@@ -1,7 +1,7 @@
 /**
  * The encoding of a snapshot of a shard group. Equal states are encoded as identical bytes.
  *
- * A snapshot is a sequence of frames (`raft/encoding/snapshot_frames.ts`), each with one of these items:
+ * A snapshot is a sequence of frames (`raft/common/encoding/snapshot_frames.ts`), each with one of these items:
  *
  * | frame | item |
  * |---|---|
@@ -11,7 +11,7 @@
  * | a served shard has been reassigned (since cluster version 8) | `[8, shard, frozenAt, to]` |
  * | a reassigned shard | `[2, shard, frozenAt, to]`; its content follows |
  * | a shard that is still being fetched | `[3, shard, source, [change, …]]`; the chunks that have arrived follow |
- * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/service/server/sessions.ts`) |
+ * | content, in any number of frames (omitted if the shard has executed no command and does not use monotonic key versions) | `[4, bytes]`: a part of the shard's own snapshot (`raft/rsm/service/server/sessions.ts`) |
  * | a fetched shard whose former owner has yet to drop its copy | `[5, shard, source]` |
  * | last, exactly one | `[6, number of frames before it]` |
  *
@@ -31,11 +31,19 @@ import { configurationFromCbor, configurationToCbor, ownerLayout } from "../conf
 import { copyKey, emptyGroupState, type GroupState } from "./state.ts";
 import { GainingShard, type OwnerChange } from "./gaining_shard.ts";
 import { HostedShard } from "./hosted_shard.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/encoding/fields.ts";
-import { boolean, fromValue, nullable, optional, struct, toValue, unsigned } from "../../../raft/encoding/layout.ts";
-import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { arrayFrom, arrayOf, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
+import {
+  boolean,
+  fromValue,
+  nullable,
+  optional,
+  struct,
+  toValue,
+  unsigned,
+} from "../../../raft/common/encoding/layout.ts";
+import { endFrame, frameOf, FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
 
 export const magic = "balsa-shards";
 export const formatVersion = 4;

@@ -6,7 +6,7 @@
 import { noGroup } from "../config.ts";
 import type { ShardGroupMachine } from "./machine.ts";
 import type { GroupStatus, ShardStatus } from "../protocol.ts";
-import type { ReplicatedStatus } from "../../../raft/embed/replicated_state_machine.ts";
+import type { ReplicatedStatus } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 
 /** Returns the group's status. `server` holds the fields that are not part of the replicated state. */
 export function groupStatusOf(

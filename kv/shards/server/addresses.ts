@@ -16,8 +16,8 @@ import {
 } from "../config.ts";
 import { next } from "../config_changes.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../protocol.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import type { ServerCluster } from "../../../raft/service/client/cluster_scope.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import type { ServerCluster } from "../../../raft/rsm/service/client/cluster_scope.ts";
 import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 
 /** A server's answer to the query for its identity, or the reason why there is no answer. */

@@ -4,8 +4,8 @@
  * @module
  */
 import type { GroupId } from "../config.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
-import { defineThresholds } from "../../../raft/hooks/thresholds.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 /** The result of a step. */
 export type StepOutcome =

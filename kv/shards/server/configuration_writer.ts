@@ -8,9 +8,9 @@ import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options
 import { answerOf, type GroupAnswer, latestKey, questionKey, writeOf } from "../controller/configurations.ts";
 import { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { controllerClusterName, type GroupId, type ShardChange, type ShardConfiguration } from "../config.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
-import type { Network } from "../../../raft/ports/network.ts";
-import type { Connect } from "../../../raft/service/client/options.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
+import type { Network } from "../../../raft/common/ports/network.ts";
+import type { Connect } from "../../../raft/rsm/service/client/options.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 /** Settings of a {@link ConfigurationWriter}. */

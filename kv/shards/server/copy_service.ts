@@ -11,7 +11,7 @@ import { CopyReaders } from "../machine/copy_readers.ts";
 import type { GroupAnswer, GroupQuery, GroupResult, ShardGroupMachine } from "../machine/machine.ts";
 import { chunkReply, fetchToCbor, type GroupRequest, notGivenReply, stepDoneReply } from "../protocol.ts";
 import { refusalReply } from "../../../raft/wire/reply.ts";
-import type { ServingNode } from "../../../raft/service/server/serving_node.ts";
+import type { ServingNode } from "../../../raft/rsm/service/server/serving_node.ts";
 import type { BodyWriter } from "../../../raft/wire/rpc.ts";
 import type { Respond } from "../../../raft/wire/rpc_server.ts";
 

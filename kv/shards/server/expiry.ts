@@ -8,7 +8,7 @@ import { LeaseExpirer, proposeAll } from "../../server/leader_tasks.ts";
 import type { GroupReplica } from "./service.ts";
 import type { GroupCommand } from "../commands.ts";
 import { ShardGroupMachine } from "../machine/machine.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 /** Starts a single {@link LeaseExpirer} for the leases, locks and keys of all shards that a group serves. */
 export function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupReplica, clock: Clock): LeaseExpirer {

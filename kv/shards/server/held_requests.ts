@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "../../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 import { failWith, type Respond } from "../../../raft/wire/rpc_server.ts";
 
 /** How long requests are held, in milliseconds. A group may stay closed, and must then say so. */

@@ -9,8 +9,8 @@ import type { KvAnswer, ShardReading } from "../../operations/answers.ts";
 import type { KvQuery, WatchQuery, WatchShardsQuery } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import type { ShardGroupMachine } from "../machine/machine.ts";
-import { countWork } from "../../../raft/hooks/work.ts";
-import type { Waiter, Waiting } from "../../../raft/service/served_machine.ts";
+import { countWork } from "../../../raft/common/hooks/work.ts";
+import type { Waiter, Waiting } from "../../../raft/rsm/service/served_machine.ts";
 
 /** Returns the wait queue for one query. The query waits in the watch registry of each of its shards. */
 export function prefixPoll(machine: ShardGroupMachine, query: WatchShardsQuery): Waiting<KvQuery, KvAnswer> {

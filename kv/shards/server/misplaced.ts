@@ -6,8 +6,8 @@
 import { type Operation, operations } from "../../operations/mod.ts";
 import { type KvQuery, queries } from "../../operations/queries.ts";
 import { type ShardConfiguration, shardIn, tokensElsewhere } from "../config.ts";
-import type { ServiceRequest } from "../../../raft/service/protocol.ts";
-import { truncate } from "../../../raft/encoding/truncate.ts";
+import type { ServiceRequest } from "../../../raft/rsm/service/protocol.ts";
+import { truncate } from "../../../raft/common/encoding/truncate.ts";
 
 /**
  * Returns an error message if a request has keys of another shard, or changes access tokens (which are part of the

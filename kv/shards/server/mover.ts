@@ -47,10 +47,10 @@ import {
 import { Pause } from "./pause.ts";
 import { GroupLeader } from "./group_leader.ts";
 import { prepareKeyVersions } from "./legacy_key_versions.ts";
-import type { OpenedRaft } from "../../../raft/embed/open.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { OpenedRaft } from "../../../raft/server/open.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 
 interface MoverOptions {
   readonly machine: ShardGroupMachine;

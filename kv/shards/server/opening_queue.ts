@@ -4,7 +4,7 @@
  * @module
  */
 import { HeldRequests } from "./held_requests.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { Respond } from "../../../raft/wire/rpc_server.ts";
 
 /**

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type Clock, sleep } from "../../../raft/ports/clock.ts";
+import { type Clock, sleep } from "../../../raft/common/ports/clock.ts";
 
 /** A pause that can be cut short. */
 export class Pause {

@@ -9,7 +9,7 @@
  * @module
  */
 import { binary, bytes, type Field, flag, integer, many, Message, one } from "./protobuf.ts";
-import { maxCounter, ShapeError } from "../../../raft/encoding/fields.ts";
+import { maxCounter, ShapeError } from "../../../raft/common/encoding/fields.ts";
 
 /** How a value is encoded. */
 export const encodings = { v8: 1, le64: 2, bytes: 3 } as const;

@@ -6,7 +6,7 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 
 /** A field of a message. */
 export interface Field<Value> {

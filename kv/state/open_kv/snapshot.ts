@@ -1,5 +1,5 @@
 /**
- * A snapshot of the table consists of the following frames, in this order (see `raft/encoding/snapshot_frames.ts`).
+ * A snapshot of the table consists of the following frames, in this order (see `raft/common/encoding/snapshot_frames.ts`).
  *
  * | frame | item |
  * |---|---|
@@ -11,10 +11,10 @@
 import { encodings, type Mutation, mutationTypes } from "./messages.ts";
 import { snapshotThresholds } from "../../limits.ts";
 import { Buffer } from "node:buffer";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { integerFrom, ShapeError } from "../../../raft/encoding/fields.ts";
-import { endFrame, frameOf, FrameReader } from "../../../raft/encoding/snapshot_frames.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { integerFrom, ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { endFrame, frameOf, FrameReader } from "../../../raft/common/encoding/snapshot_frames.ts";
 import { ConnectTable, type TableEntry } from "./table.ts";
 
 /**

@@ -5,7 +5,7 @@
  * @module
  */
 import { Clerk } from "../../../mod.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { fail, value } from "../load.ts";

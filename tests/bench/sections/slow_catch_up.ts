@@ -4,7 +4,7 @@
  * @module
  */
 import { Clerk, KvServer } from "../../../kv/mod.ts";
-import { realClock, sleep } from "../../../raft/ports/clock.ts";
+import { realClock, sleep } from "../../../raft/common/ports/clock.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { fail, runCount } from "../load.ts";
 import type { Findings } from "../report.ts";

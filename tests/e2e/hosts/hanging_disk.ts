@@ -5,7 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
-import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
+import { RealFileSystem } from "../../../raft/common/platform/real_file_system.ts";
 
 const hangFile = Deno.env.get("HANG_FILE") ?? "";
 const { open } = RealFileSystem.prototype;

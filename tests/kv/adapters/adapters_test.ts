@@ -2,7 +2,7 @@
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
 import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { inWorld } from "../shards/in_world.ts";
 
 Deno.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {

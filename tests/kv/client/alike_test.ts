@@ -1,7 +1,7 @@
 /** Calls that must behave alike, for a `Clerk` and a `ShardClerk`, in virtual time. */
 import { assert, assertAlmostEquals, assertEquals, assertRejects } from "@std/assert";
 import type { KeyCalls } from "../../../kv/client/key_calls.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { inWorld } from "../shards/in_world.ts";

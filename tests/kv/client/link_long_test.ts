@@ -1,8 +1,8 @@
 /** A Clerk and a ShardClerk reach their servers through the same link, so each of these tests runs against both. */
 import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
 import { Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "../../../mod.ts";
-import type { Network } from "../../../raft/ports/network.ts";
-import { addressStaggerMs } from "../../../raft/platform/race.ts";
+import type { Network } from "../../../raft/common/ports/network.ts";
+import { addressStaggerMs } from "../../../raft/common/platform/race.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };

@@ -3,7 +3,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { type Clerk, Lock, ShardClerk } from "../../../mod.ts";
-import type { Network } from "../../../raft/ports/network.ts";
+import type { Network } from "../../../raft/common/ports/network.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { inWorld } from "../shards/in_world.ts";

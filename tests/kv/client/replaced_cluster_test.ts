@@ -1,7 +1,7 @@
 /** Tests locks, leases and watches when a different cluster answers at the same address. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, CompactedError, KvServer, Lock } from "../../../kv/mod.ts";
-import { restoreBackup } from "../../../raft/admin/backup.ts";
+import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { scopedIdsSince } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../../simulation/recoveries/machines.ts";

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { WatchSet } from "../../../kv/client/watch_set.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
-import { ClusterScope } from "../../../raft/service/client/cluster_scope.ts";
+import { ClusterScope } from "../../../raft/rsm/service/client/cluster_scope.ts";
 import { test } from "./watch_set_cluster.ts";
 
 test("watches poll alone if a server drops every set, but not if it only loses some", async (cluster) => {

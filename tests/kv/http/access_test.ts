@@ -3,7 +3,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { httpLimits } from "../../../kv/http/callers.ts";
 import { routes } from "../../../kv/http/routes.ts";
 import { TokensClient } from "../../../raft/mod.ts";
-import type { Token, TokenRights } from "../../../raft/service/tokens.ts";
+import type { Token, TokenRights } from "../../../raft/rsm/service/tokens.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { clientOf, withApi } from "./client.ts";

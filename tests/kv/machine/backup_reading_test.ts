@@ -1,12 +1,12 @@
 /** Tests two things: reading the keys of a snapshot without building a store, and validating a backup schedule. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { validateSchedule } from "../../../raft/admin/scheduled_backups.ts";
+import { validateSchedule } from "../../../raft/rsm/admin/scheduled_backups.ts";
 import { entriesIn, ForeignStateError } from "../../../kv/machine/snapshot.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { frameOf } from "../../../raft/encoding/snapshot_frames.ts";
-import { NodeOptionsError } from "../../../raft/embed/open.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { frameOf } from "../../../raft/common/encoding/snapshot_frames.ts";
+import { NodeOptionsError } from "../../../raft/server/open.ts";
 import { snapshotOf } from "../snapshots.ts";
 
 async function keysIn(bytes: Uint8Array): Promise<string[]> {

@@ -9,13 +9,13 @@ import type { Comparison } from "../../../kv/operations/transaction.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Value } from "../../../kv/values.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { endFrame, frameOf } from "../../../raft/encoding/snapshot_frames.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { endFrame, frameOf } from "../../../raft/common/encoding/snapshot_frames.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { joined, restore, restored, snapshotOf } from "../snapshots.ts";
-import { bytesOf, itemFrom } from "../../raft/encoding/random_items.ts";
+import { bytesOf, itemFrom } from "../../raft/common/encoding/random_items.ts";
 
 function randomOperation(random: () => number, sequence: number): Operation {
   const pick = (count: number): number => Math.floor(random() * count);

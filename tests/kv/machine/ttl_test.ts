@@ -7,8 +7,8 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** A state machine that starts with one lease, whose id is 1. Its quota counts memory use, not encoded sizes. */

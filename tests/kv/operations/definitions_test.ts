@@ -14,10 +14,10 @@ import { kvProtocol } from "../../../kv/protocol.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
-import type { IntegerLimits, TextLimits } from "../../../raft/encoding/fields.ts";
-import { FieldInspector, type Fields } from "../../../raft/encoding/shape.ts";
+import type { IntegerLimits, TextLimits } from "../../../raft/common/encoding/fields.ts";
+import { FieldInspector, type Fields } from "../../../raft/common/encoding/shape.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { bytesOf, itemFrom, randomBytesOf } from "../../raft/encoding/random_items.ts";
+import { bytesOf, itemFrom, randomBytesOf } from "../../raft/common/encoding/random_items.ts";
 import { releases } from "../../releases/releases.ts";
 
 type Definition = typeof operationDefinitions[number];

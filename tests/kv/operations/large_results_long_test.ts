@@ -5,9 +5,9 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { Clerk, type KeyCalls, KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { TransactionResult } from "../../../kv/state/results.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { listReply } from "../../../raft/service/replies.ts";
-import { Sessions } from "../../../raft/service/server/sessions.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { listReply } from "../../../raft/rsm/service/replies.ts";
+import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 
 /** The keys of the test. Their values together exceed the maximum size of a frame. */
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);

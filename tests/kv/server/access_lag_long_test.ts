@@ -1,9 +1,9 @@
 /** Tests access control on nodes that have not applied a token change yet. */
 import { assertEquals } from "@std/assert";
 import { ClerkError } from "../../../mod.ts";
-import { ServiceClient } from "../../../raft/service/client/client.ts";
-import { presentedToken } from "../../../raft/service/tokens.ts";
-import { tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
+import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
+import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
+import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 

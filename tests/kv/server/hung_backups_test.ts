@@ -1,9 +1,9 @@
 /** Tests a backup directory that hangs. A named pipe stands in for the hung mount. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { BackupScheduler } from "../../../raft/admin/scheduled_backups.ts";
-import { MemoryPlatform } from "../../../raft/embed/platform.ts";
-import { createFile } from "../../../raft/platform/nonblocking_files.ts";
-import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
+import { BackupScheduler } from "../../../raft/rsm/admin/scheduled_backups.ts";
+import { MemoryPlatform } from "../../../raft/server/platform.ts";
+import { createFile } from "../../../raft/common/platform/nonblocking_files.ts";
+import { RealFileSystem } from "../../../raft/common/platform/real_file_system.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { until } from "../../support/until.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -7,7 +7,7 @@ import process from "node:process";
 import { describeQuota, quotaFor, QuotaPolicy, quotaWithin } from "../../../kv/server/quota.ts";
 import { countMemorySince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { processMemoryLimit } from "../../../raft/platform/memory_limit.ts";
+import { processMemoryLimit } from "../../../raft/common/platform/memory_limit.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -43,7 +43,7 @@ Deno.test("quota: the limit of a cgroup v1 container applies, although the runti
 });
 
 testNeeding("Linux", "sh")("quota: `ulimit -d` applies if the process may read it", async () => {
-  const module = import.meta.resolve("../../../raft/platform/memory_limit.ts");
+  const module = import.meta.resolve("../../../raft/common/platform/memory_limit.ts");
   const code = `import { processMemoryLimit } from "${module}"; console.log(String(processMemoryLimit()));`;
   const limitWith = async (permission: string): Promise<number> => {
     const run = [

@@ -1,9 +1,9 @@
 /** Tests two clusters that save scheduled backups in the same directory. Each cluster has a single node named `n1`. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
-import { BackupScheduler } from "../../../raft/admin/scheduled_backups.ts";
+import { BackupScheduler } from "../../../raft/rsm/admin/scheduled_backups.ts";
 import { openBackup, realPlatform, saveBackup } from "../../../raft/mod.ts";
-import type { Clock, Timer } from "../../../raft/ports/clock.ts";
+import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 
 const nowMs = Date.UTC(2030, 0, 1, 1);
 const due = "2030-01-01T00-00-00Z";

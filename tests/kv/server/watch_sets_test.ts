@@ -3,9 +3,9 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
-import { ServiceClient } from "../../../raft/service/client/client.ts";
-import { tokensProtocol } from "../../../raft/service/client/tokens_client.ts";
-import { presentedToken } from "../../../raft/service/tokens.ts";
+import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
+import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
+import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import { heldAt, keysOf, nextValue, started, test, watcherOf } from "../client/watch_set_cluster.ts";
 
 test(

@@ -16,7 +16,7 @@ import {
 } from "../../../kv/shards/config.ts";
 import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/config_codec.ts";
 import { changeTokens, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config_changes.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 
 function changed(change: ShardChange): ShardConfiguration {

@@ -7,12 +7,12 @@ import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/c
 import { GroupSnapshotReader } from "../../../kv/shards/machine/snapshot.ts";
 import { indexOfSnapshot, MergedSnapshot } from "../../../kv/shards/backup/merged_snapshot.ts";
 import { groupStatusFromReply } from "../../../kv/shards/protocol.ts";
-import { BackupError } from "../../../raft/admin/backup.ts";
-import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { endFrame, frameOf } from "../../../raft/encoding/snapshot_frames.ts";
-import { encodeSnapshotHeader } from "../../../raft/encoding/snapshot_header.ts";
+import { BackupError } from "../../../raft/rsm/admin/backup.ts";
+import { type CborValue, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { endFrame, frameOf } from "../../../raft/common/encoding/snapshot_frames.ts";
+import { encodeSnapshotHeader } from "../../../raft/common/encoding/snapshot_header.ts";
 import { configuration } from "./some_groups.ts";
 
 /** The header of a snapshot of group 1, which owns both shards of its store. */

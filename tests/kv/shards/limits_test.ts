@@ -11,7 +11,7 @@ import { configurationsBetween } from "../../../kv/shards/controller/reconstruct
 import { controllerRules } from "../../../kv/shards/controller/rules.ts";
 import { firstConfiguration, maxShardCount, type ShardConfiguration } from "../../../kv/shards/config.ts";
 import { groupStatusFromReply, groupStatusReply } from "../../../kv/shards/protocol.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { configuration, known } from "./some_groups.ts";
 
 const shards = Array.from({ length: maxShardCount }, (_, shard) => shard);

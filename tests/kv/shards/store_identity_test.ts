@@ -15,8 +15,8 @@ import {
   supersedes,
 } from "../../../kv/shards/store_identity.ts";
 import { scopedIdsSince } from "../../../raft/core/version.ts";
-import { maxCounter } from "../../../raft/encoding/fields.ts";
-import { realClock, realRandom } from "../../../raft/ports/clock.ts";
+import { maxCounter } from "../../../raft/common/encoding/fields.ts";
+import { realClock, realRandom } from "../../../raft/common/ports/clock.ts";
 import { configuration } from "./some_groups.ts";
 
 const nowMs = Date.UTC(2027, 0);

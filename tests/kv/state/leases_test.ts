@@ -3,8 +3,8 @@ import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine, type KvMachineOptions } from "../../../kv/machine/machine.ts";
-import { ShapeError } from "../../../raft/encoding/fields.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
 

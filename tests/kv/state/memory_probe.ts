@@ -10,7 +10,7 @@ import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../kv/operations/queries.ts";
 import { leaseMemory } from "../../../kv/state/memory.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import { Sessions } from "../../../raft/service/server/sessions.ts";
+import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
 import { type DataKind, dataKinds, leaseCount } from "../../support/data_kinds.ts";
 

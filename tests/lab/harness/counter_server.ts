@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import type { SubmitOutcome } from "../../../raft/node/errors.ts";
-import { ReplicatedStateMachine } from "../../../raft/embed/replicated_state_machine.ts";
-import type { SnapshotSource, StateMachine } from "../../../raft/node/state_machine.ts";
+import { ReplicatedStateMachine } from "../../../raft/rsm/machine/replicated_state_machine.ts";
+import type { SnapshotSource, StateMachine } from "../../../raft/rsm/machine/state_machine.ts";
 import type { ServerInstance } from "./lab_cluster.ts";
 import { LabFailure, type ServerHost } from "./world.ts";
 

@@ -6,9 +6,9 @@
  * @module
  */
 import { type CommittedCommand, type EntryId, type LogIndex, RaftServer } from "../../../mod.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import type { Entry } from "../../../raft/mod.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import type { AppliedObserver } from "./agreed_log.ts";
 import type { ServerInstance } from "./lab_cluster.ts";

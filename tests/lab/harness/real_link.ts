@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { DenoNetwork } from "../../../raft/platform/real_network.ts";
-import type { Listener, Socket } from "../../../raft/ports/network.ts";
+import type { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
+import type { Listener, Socket } from "../../../raft/common/ports/network.ts";
 import {
   type FrameFaults,
   FrameSplitter,

@@ -5,10 +5,10 @@
  *
  * @module
  */
-import { realPlatform } from "../../../raft/embed/open.ts";
-import type { Platform } from "../../../raft/embed/platform.ts";
-import { type Clock, realClock, type Timer } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import { realPlatform } from "../../../raft/server/open.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
+import { type Clock, realClock, type Timer } from "../../../raft/common/ports/clock.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { courseLongReordering, courseUnreliable, mergeFaults, SeededRandom } from "../../../raft/testing/mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { RealLink, type RealNetwork } from "./real_link.ts";

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { realPlatform } from "../../../raft/embed/open.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
+import { realPlatform } from "../../../raft/server/open.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { CounterServer } from "./counter_server.ts";
 import { KvLocal } from "./kv_server.ts";
 import { LabServer, withoutPinnedEntries } from "./raft_server.ts";

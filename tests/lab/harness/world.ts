@@ -5,8 +5,8 @@
  *
  * @module
  */
-import type { Platform } from "../../../raft/embed/platform.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { MsRange, SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** The traffic since the start of the run. */

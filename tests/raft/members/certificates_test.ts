@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer, MembersClient, MemoryPlatform, type NodeEvent, replicate } from "../../../mod.ts";
 import { NodeClient } from "../../../raft/members/protocol.ts";
-import { TlsNetwork } from "../../../raft/platform/tls_network.ts";
+import { TlsNetwork } from "../../../raft/common/platform/tls_network.ts";
 import { dial } from "../../../raft/wire/dial.ts";
 import { anonymousHello, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";

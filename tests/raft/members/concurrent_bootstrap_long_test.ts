@@ -13,7 +13,7 @@ import { Bootstrap } from "../../../raft/members/bootstrap.ts";
 import { KnownCluster } from "../../../raft/members/known_cluster.ts";
 import type { MemberReply } from "../../../raft/members/protocol.ts";
 import { MemoryPlatform } from "../../../raft/mod.ts";
-import type { Draft, Round } from "../../../raft/encoding/draft_codec.ts";
+import type { Draft, Round } from "../../../raft/common/encoding/draft_codec.ts";
 import { type Meta, MetaFile, readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { at, type Flags, MembersWorld } from "./world.ts";
 

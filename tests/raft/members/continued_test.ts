@@ -4,7 +4,7 @@
  */
 import { assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { type ForeignNode, originFrom, reasonNotToStart } from "../../../raft/members/continued.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { MembersWorld } from "./world.ts";

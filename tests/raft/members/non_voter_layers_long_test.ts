@@ -10,7 +10,7 @@ import {
   ShardController,
   ShardServer,
 } from "../../../mod.ts";
-import { askStatus } from "../../../raft/embed/status.ts";
+import { askStatus } from "../../../raft/server/status.ts";
 import { DivergenceError } from "../../../raft/node/replica_check.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { until } from "../../support/until.ts";

@@ -1,11 +1,11 @@
 /** The invariants of non-voters (`raft/members/next_membership.ts`) in a simulated cluster. */
 import { assert, assertEquals, assertGreater, assertLess, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError, MembersError } from "../../../mod.ts";
-import { restoreBackup } from "../../../raft/admin/backup.ts";
-import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
+import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { currentVersion, nonVotersSince } from "../../../raft/core/version.ts";
-import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
-import { fetchView } from "../../../raft/service/client/view_fetch.ts";
+import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { syncMarkerName } from "../../../raft/storage/sync_marker.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { entryPlaces } from "./entry_damage.ts";

@@ -1,7 +1,7 @@
 /** Tests that a node distinguishes its listen address from its advertised address, at which other nodes reach it. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { KvServer, type KvServerOptions } from "../../../kv/mod.ts";
-import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { advertisedAddress, hasLeft } from "../../../raft/members/own_address.ts";
 import { MembersClient, type NodeEvent, type Platform } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";

@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry } from "../../../raft/core/types.ts";
-import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
+import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import {
   type About,
   decodeReply,
@@ -13,9 +13,9 @@ import {
   type MemberReply,
   type MemberRequest,
 } from "../../../raft/members/protocol.ts";
-import type { Draft } from "../../../raft/encoding/draft_codec.ts";
+import type { Draft } from "../../../raft/common/encoding/draft_codec.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { mutate, randomBytes } from "../encoding/random_values.ts";
+import { mutate, randomBytes } from "../common/encoding/random_values.ts";
 import { itemOf, uncheckedItemOf, withChecksum } from "../wire/checked_item.ts";
 import { scaled } from "../../support/scaled.ts";
 

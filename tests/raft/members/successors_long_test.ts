@@ -1,9 +1,9 @@
 /** Leadership avoids, and leaves, a node whose log is complete but whose state machine is far behind. */
 import { assert, assertEquals } from "@std/assert";
-import { countWork } from "../../../raft/hooks/work.ts";
+import { countWork } from "../../../raft/common/hooks/work.ts";
 import { MembersClient, ReplicatedStateMachine, type StateMachine } from "../../../raft/mod.ts";
-import { sourceOf } from "../../../raft/node/state_machine.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 

@@ -6,7 +6,7 @@
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { ConfigurationEntry } from "../../../raft/core/types.ts";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import type { ClusterView, MembersPort } from "../../../raft/node/members_port.ts";
 import type { ProposeOutcome } from "../../../raft/node/commands.ts";
 import type { ReadIndexOutcome } from "../../../raft/node/reads.ts";

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { tickSlack } from "../../../raft/core/lease.ts";
 import { Ticker } from "../../../raft/node/ticker.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 
 const tickMs = 25;

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../../raft/ports/file_system.ts";
+import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../../../raft/common/ports/file_system.ts";
 import { DiskDirectory, type DiskFile, type Survives } from "../../../raft/testing/disk_directory.ts";
 
 /** An operation that a test can observe or make fail. */

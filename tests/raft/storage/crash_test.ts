@@ -1,6 +1,6 @@
 /** I/O errors and a sample of power failures. `crash_long_test.ts` tries many more. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { checkState, runCrashStates } from "./crash_run.ts";
 import { openTiny, runWorkload } from "./full_run.ts";

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { crc32 } from "../../../raft/encoding/checksums.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { StoredState } from "../../../raft/storage/storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";

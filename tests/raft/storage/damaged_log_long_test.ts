@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { missingEntries, readDamagedLog } from "../../../raft/storage/damaged_log.ts";
 import { examineDirectory } from "../../../raft/storage/examine.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";

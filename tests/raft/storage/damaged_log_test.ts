@@ -1,6 +1,6 @@
 /** The salvaging of a damaged log, and its atomic replacement. `damaged_log_long_test.ts` tries all kinds of damage. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import {
   type DamagedLog,
   describeMissing,

@@ -1,6 +1,6 @@
 /** Who may open a data directory, and what happens to one that is being restored or is beyond repair. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { checkDirectory, finishRestoring, setAside } from "../../../raft/storage/directory.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";

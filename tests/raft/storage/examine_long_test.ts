@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { examineDirectory } from "../../../raft/storage/examine.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { offsets } from "./damage_kinds.ts";

@@ -1,7 +1,7 @@
 /** The report of `balsa disk verify` on intact and damaged directories. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { examineDirectory } from "../../../raft/storage/examine.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { openTiny } from "./full_run.ts";

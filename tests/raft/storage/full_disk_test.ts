@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { writeFailure } from "../../../raft/storage/disk_space.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";

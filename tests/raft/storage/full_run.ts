@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Entry } from "../../../raft/core/types.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { OpenOptions } from "../../../raft/storage/directory.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";

@@ -14,11 +14,11 @@ import {
   type SnapshotMeta,
   zeroEntryId,
 } from "../../../raft/core/types.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
-import { writeEntry } from "../../../raft/encoding/entry_codec.ts";
-import type { LatencyFigures } from "../../../raft/monitoring/metrics.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import { writeEntry } from "../../../raft/common/encoding/entry_codec.ts";
+import type { LatencyFigures } from "../../../raft/common/monitoring/metrics.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { LogSizes } from "../../../raft/storage/file_storage.ts";
 import type {
   ChunkOutcome,

@@ -6,9 +6,9 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import type { ConfigurationEntry } from "../../../raft/core/types.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
-import { type FileSystem, StorageError, type StrictIdentity } from "../../../raft/ports/file_system.ts";
-import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { type FileSystem, StorageError, type StrictIdentity } from "../../../raft/common/ports/file_system.ts";
+import { RealFileSystem } from "../../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { OpenOptions } from "../../../raft/storage/directory.ts";
 import { type Meta, readMeta, writeMeta } from "../../../raft/storage/meta.ts";

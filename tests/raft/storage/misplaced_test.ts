@@ -5,8 +5,8 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { encodePreamble, magics, preambleBytes, recordTypes, RecordWriter } from "../../../raft/storage/record.ts";
 import { segmentFileId, writeCommit, writeHardState } from "../../../raft/storage/wal.ts";
 import { scanSegment } from "../../../raft/storage/wal_recovery.ts";

@@ -5,8 +5,8 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { nameOf } from "../../../raft/core/types.ts";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
-import { StorageError } from "../../../raft/ports/file_system.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { formatVersion } from "../../../raft/storage/record.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { install, openTiny } from "./full_run.ts";

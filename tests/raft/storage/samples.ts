@@ -5,8 +5,8 @@
  */
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry, SnapshotMeta } from "../../../raft/core/types.ts";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { ChunkOutcome, Storage, StoredState, WriteBatch } from "../../../raft/storage/storage.ts";
 
 export const configuration = simpleConfiguration(["n1#one", "n2#two", "n3#three"], [], {

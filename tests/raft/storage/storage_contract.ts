@@ -6,9 +6,9 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { emptyConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry, HardState } from "../../../raft/core/types.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import { crc32 } from "../../../raft/encoding/checksums.ts";
-import { writeEntry } from "../../../raft/encoding/entry_codec.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import { writeEntry } from "../../../raft/common/encoding/entry_codec.ts";
 import type { Storage } from "../../../raft/storage/storage.ts";
 import {
   batch,

@@ -4,8 +4,8 @@
  * @module
  */
 import { emptyConfiguration } from "../../../raft/core/configuration.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
-import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { RealFileSystem } from "../../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { MemoryStorage } from "./memory_storage.ts";

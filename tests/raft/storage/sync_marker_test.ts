@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import type { Clock } from "../../../raft/ports/clock.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import { makeFileId } from "../../../raft/storage/record.ts";
 import { flushDelayMs, readSyncMarker, SyncMarker, type SyncNote } from "../../../raft/storage/sync_marker.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";

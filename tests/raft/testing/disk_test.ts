@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
-import type { FileSystem } from "../../../raft/ports/file_system.ts";
+import type { FileSystem } from "../../../raft/common/ports/file_system.ts";
 import { type CrashPolicy, instantDiskProfile, type SimulatedProcess, Simulation } from "../../../raft/testing/mod.ts";
 
 const directory = "/data";

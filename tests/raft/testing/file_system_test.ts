@@ -6,7 +6,7 @@
  */
 import type { DiskProfile } from "../../../raft/testing/mod.ts";
 import { instantDiskProfile, Simulation } from "../../../raft/testing/mod.ts";
-import { fileSystemContract } from "../ports/file_system_contract.ts";
+import { fileSystemContract } from "../common/ports/file_system_contract.ts";
 
 function onSimulatedDisk(name: string, disk: Partial<DiskProfile>): void {
   fileSystemContract(name, () => {

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { ConnectionRefusedError, type Network, type Socket } from "../../../raft/ports/network.ts";
+import { ConnectionRefusedError, type Network, type Socket } from "../../../raft/common/ports/network.ts";
 import {
   courseLongReordering,
   courseUnreliable,
@@ -14,7 +14,7 @@ import {
   Simulation,
 } from "../../../raft/testing/mod.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
-import { networkContract } from "../ports/network_contract.ts";
+import { networkContract } from "../common/ports/network_contract.ts";
 
 function contractOn(name: string, profile: Partial<NetworkProfile>): void {
   networkContract(name, () => {

@@ -2,8 +2,8 @@
  * The cost model: work takes virtual time, and a turn has a budget.
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { sleep } from "../../../raft/ports/clock.ts";
-import { countWork } from "../../../raft/hooks/work.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
+import { countWork } from "../../../raft/common/hooks/work.ts";
 import { Simulation, TurnBudgetError } from "../../../raft/testing/mod.ts";
 
 const cost = { unitMs: 1, maxTurnUnits: 100 };

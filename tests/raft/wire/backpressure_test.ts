@@ -1,7 +1,7 @@
 /** Backpressure bounds the memory that a server uses for requests in flight and for unread replies. */
 import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertLessOrEqual } from "@std/assert";
-import { realClock } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
 import { encodeCall } from "../../../raft/wire/rpc.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { crc32 } from "node:zlib";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 
 /** Encodes the fields as an item that ends with a correct checksum. */
 export function itemOf(fields: readonly CborValue[]): Uint8Array {

@@ -1,6 +1,6 @@
 /** Tests that a listener is silent once it is closed. */
 import { assertEquals } from "@std/assert";
-import type { Network, Refuse } from "../../../raft/ports/network.ts";
+import type { Network, Refuse } from "../../../raft/common/ports/network.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 

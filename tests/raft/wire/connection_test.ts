@@ -1,6 +1,6 @@
 /** The timeouts of a connection (handshake, pings, silence, idleness, slow frames), on a manual clock. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { CborError } from "../../../raft/encoding/cbor.ts";
+import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { Connection } from "../../../raft/wire/connection.ts";
 import { pingFrame } from "../../../raft/wire/frame.ts";

@@ -1,12 +1,12 @@
 /** Tests dialling by name, with scripted DNS answers, sockets and time. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { HostConnector } from "../../../raft/platform/host_connector.ts";
-import { formatAddress, type Network } from "../../../raft/ports/network.ts";
+import { HostConnector } from "../../../raft/common/platform/host_connector.ts";
+import { formatAddress, type Network } from "../../../raft/common/ports/network.ts";
 import { dial, type DialTiming } from "../../../raft/wire/dial.ts";
 import { anonymousHello, encodeHelloReply, type Hello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { settle } from "../../support/manual_clock.ts";
-import { ScriptedDns, track } from "../platform/scripted_dns.ts";
+import { ScriptedDns, track } from "../common/platform/scripted_dns.ts";
 import { ScriptedNetwork, type ScriptedSocket } from "./scripted_network.ts";
 
 /** Dials `db:1` through the same connector as a real network. */

@@ -4,9 +4,9 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
-import { type Clock, realClock } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
+import { type Clock, realClock } from "../../../raft/common/ports/clock.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import type { WireLimits } from "../../../raft/wire/limits.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";

@@ -1,6 +1,6 @@
 /** Splitting a byte stream into frames. */
 import { assert, assertEquals, assertLessOrEqual, assertStrictEquals } from "@std/assert";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import {
   finishFrame,

@@ -1,6 +1,6 @@
 /** The two frames of the handshake: their exact bytes, and their validation. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
+import { type CborValue, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import {
   anonymousHello,
@@ -12,7 +12,7 @@ import {
   type HelloReply,
 } from "../../../raft/wire/hello.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { mutate } from "../encoding/random_values.ts";
+import { mutate } from "../common/encoding/random_values.ts";
 import { scaled } from "../../support/scaled.ts";
 
 const peer: Hello = {

@@ -1,8 +1,8 @@
 /** HTTP clients that reach a node's port by mistake get an answer that they can show. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { realPlatform, SharedPort } from "../../../raft/mod.ts";
-import type { Network } from "../../../raft/ports/network.ts";
-import { networkWith } from "../../../raft/platform/tls_network.ts";
+import type { Network } from "../../../raft/common/ports/network.ts";
+import { networkWith } from "../../../raft/common/platform/tls_network.ts";
 import { WireListener } from "../../../raft/wire/listener.ts";
 import { TestCertificates } from "../../support/certificates.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -1,7 +1,7 @@
 /** Admission of connections: connection limits and hello checks, on a scripted network. */
 import { assert, assertEquals } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
-import { NodeMetrics } from "../../../raft/monitoring/metrics.ts";
+import { NodeMetrics } from "../../../raft/common/monitoring/metrics.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import type { Connection } from "../../../raft/wire/connection.ts";
 import {

@@ -1,10 +1,10 @@
 /** Messages between peers: their exact bytes, and the rejection of invalid ones. */
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { crc32 } from "node:zlib";
-import { CborError, type CborValue } from "../../../raft/encoding/cbor.ts";
+import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { decodeMessage, encodeMessage, encodeMessageFrame, withOwnBytes } from "../../../raft/wire/message_codec.ts";
-import { mutate } from "../encoding/random_values.ts";
+import { mutate } from "../common/encoding/random_values.ts";
 import { itemOf, withChecksum } from "./checked_item.ts";
 import { sampleMessages } from "./sample_messages.ts";
 import { scaled } from "../../support/scaled.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
-import { CborError } from "../../../raft/encoding/cbor.ts";
+import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { encodePart, frameHeaderBytes, isPart, numberOfPing, PartAssembler } from "../../../raft/wire/frame.ts";
 import { decodeMessage, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { Outbox } from "../../../raft/wire/outbox.ts";

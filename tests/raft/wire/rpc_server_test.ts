@@ -1,6 +1,6 @@
 /** The RPC server's backpressure, deduplication and failure replies, on a scripted socket and a manual clock. */
 import { assert, assertEquals } from "@std/assert";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { Connection } from "../../../raft/wire/connection.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";

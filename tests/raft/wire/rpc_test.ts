@@ -4,9 +4,9 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects, assertStrictEquals } from "@std/assert";
 import { crc32 } from "node:zlib";
-import { type CborValue, encodeCbor } from "../../../raft/encoding/cbor.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import { type CborValue, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { encodeHelloReply } from "../../../raft/wire/hello.ts";

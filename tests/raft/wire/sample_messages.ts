@@ -5,7 +5,7 @@
  */
 import type { PeerMessage } from "../../../raft/core/message.ts";
 import type { Configuration, Entry } from "../../../raft/core/types.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 
 const header = { from: "n1", to: "n2", term: 7 } as const;
 const configuration: Configuration = {

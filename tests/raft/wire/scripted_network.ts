@@ -9,7 +9,7 @@ import {
   type Network,
   type Socket,
   type SocketHandler,
-} from "../../../raft/ports/network.ts";
+} from "../../../raft/common/ports/network.ts";
 
 /** A socket that records its writes, and receives bytes from the test. */
 export class ScriptedSocket implements Socket {

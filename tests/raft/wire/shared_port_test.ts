@@ -6,7 +6,7 @@ import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { clusterNameOf, controllerClusterName } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
-import type { Platform } from "../../../raft/embed/platform.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { SharedPort } from "../../../raft/wire/shared_port.ts";

@@ -2,8 +2,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { currentVersion } from "../../../raft/core/version.ts";
 import type { PeerMessage } from "../../../raft/core/message.ts";
-import { type Clock, realClock, realRandom } from "../../../raft/ports/clock.ts";
-import { DenoNetwork } from "../../../raft/platform/real_network.ts";
+import { type Clock, realClock, realRandom } from "../../../raft/common/ports/clock.ts";
+import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { anonymousHello, encodeHello, type Hello, type HelloReply } from "../../../raft/wire/hello.ts";
 import { type WireLimits, wireLimits } from "../../../raft/wire/limits.ts";

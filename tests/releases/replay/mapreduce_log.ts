@@ -4,7 +4,7 @@
  * @module
  */
 import type { AttemptId, Command, CommandResult } from "../../../mapreduce/protocol/protocol.ts";
-import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
+import type { SessionCommand, SessionResult } from "../../../raft/rsm/service/protocol.ts";
 import { Replica, type Run } from "./replica.ts";
 
 const leaseMs = 500;

@@ -5,7 +5,7 @@
  * @module
  */
 import { createHash } from "node:crypto";
-import { sourceOf, type StateMachine } from "../../../raft/node/state_machine.ts";
+import { sourceOf, type StateMachine } from "../../../raft/rsm/machine/state_machine.ts";
 import type { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import type { Machines } from "./machines.ts";
 

@@ -5,19 +5,19 @@
  * @module
  */
 import type { ReplicatedMap } from "../../../mod.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import type { ProgramOptions, ReplicatedContext } from "../../../raft/mod.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
-import type { ObjectMachine } from "../../../raft/replicate/object_machine.ts";
-import { versionCounter } from "../../../raft/replicate/program/program.ts";
-import type { ObjectCommand, ObjectResult } from "../../../raft/replicate/program/object_protocol.ts";
-import type { SessionResult } from "../../../raft/service/protocol.ts";
-import type { LogCommand } from "../../../raft/service/server/changes_entry.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import type { ObjectMachine } from "../../../raft/rsm/replicate/object_machine.ts";
+import { versionCounter } from "../../../raft/rsm/replicate/program/program.ts";
+import type { ObjectCommand, ObjectResult } from "../../../raft/rsm/replicate/program/object_protocol.ts";
+import type { SessionResult } from "../../../raft/rsm/service/protocol.ts";
+import type { LogCommand } from "../../../raft/rsm/service/server/changes_entry.ts";
 import { Replica, type Run } from "./replica.ts";
-import { jobAt, jobTables } from "../../../raft/replicate/program/job_record.ts";
-import { tables } from "../../../raft/replicate/program/system_area.ts";
-import { timeOf } from "../../../raft/service/records.ts";
-import type { SpeculativeObject } from "../../../raft/replicate/speculative_object.ts";
+import { jobAt, jobTables } from "../../../raft/rsm/replicate/program/job_record.ts";
+import { tables } from "../../../raft/rsm/replicate/program/system_area.ts";
+import { timeOf } from "../../../raft/rsm/service/records.ts";
+import type { SpeculativeObject } from "../../../raft/rsm/replicate/speculative_object.ts";
 
 interface State {
   readonly visits: Map<string, number>;

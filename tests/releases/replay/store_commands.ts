@@ -9,8 +9,8 @@ import type { Comparison } from "../../../kv/operations/transaction.ts";
 import { encodeV8Number } from "../../../kv/state/open_kv/v8_numbers.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Value } from "../../../kv/values.ts";
-import type { SessionCommand, SessionResult } from "../../../raft/service/protocol.ts";
-import type { TokenCommand } from "../../../raft/service/tokens.ts";
+import type { SessionCommand, SessionResult } from "../../../raft/rsm/service/protocol.ts";
+import type { TokenCommand } from "../../../raft/rsm/service/tokens.ts";
 import type { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import type { Run } from "./replica.ts";
 

@@ -6,7 +6,7 @@
 import type { Operation } from "../../../kv/operations/mod.ts";
 import { encodeV8Number } from "../../../kv/state/open_kv/v8_numbers.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import type { SessionResult } from "../../../raft/service/protocol.ts";
+import type { SessionResult } from "../../../raft/rsm/service/protocol.ts";
 import { Replica, type Run } from "./replica.ts";
 import { keyedDeletes, smallLimits, type StoreCommand, StoreCommands } from "./store_commands.ts";
 

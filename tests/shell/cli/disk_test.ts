@@ -6,8 +6,8 @@
 import { assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, KvServer, type KvServerOptions } from "../../../kv/mod.ts";
 import type { Entry } from "../../../raft/core/types.ts";
-import { realClock } from "../../../raft/ports/clock.ts";
-import { RealFileSystem } from "../../../raft/platform/real_file_system.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { RealFileSystem } from "../../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { runProgram } from "../../../shell/program.ts";

@@ -1,6 +1,6 @@
 /** Tests `balsa tls init` and the flags for certificates. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
-import { TlsFiles } from "../../../raft/platform/tls_files.ts";
+import { TlsFiles } from "../../../raft/common/platform/tls_files.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { RecordedOutput } from "../fakes.ts";
 import { balsa as balsaArguments } from "../../support/machines.ts";

@@ -5,7 +5,7 @@ import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
 import { keyLine } from "../../../shell/commands/import_formats.ts";
 import { ImportTtls } from "../../../shell/commands/import_ttls.ts";
-import { realPlatform } from "../../../raft/embed/open.ts";
+import { realPlatform } from "../../../raft/server/open.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -4,7 +4,7 @@
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { Flags } from "../../../shell/common/command.ts";
-import { missingUnits } from "../../../raft/settings/missing_units.ts";
+import { missingUnits } from "../../../raft/rsm/settings/missing_units.ts";
 import { standardOutput } from "../../../shell/common/output.ts";
 import { runProgram } from "../../../shell/program.ts";
 

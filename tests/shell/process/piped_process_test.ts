@@ -1,6 +1,6 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
-import { pipeReadsHoldThreads } from "../../../raft/platform/operating_system.ts";
-import { eachLine, readText } from "../../../raft/encoding/text.ts";
+import { pipeReadsHoldThreads } from "../../../raft/common/platform/operating_system.ts";
+import { eachLine, readText } from "../../../raft/common/encoding/text.ts";
 import { spawnDeno, spawnWithDenoApi, spawnWithNodeApi } from "../../../shell/process/piped_process.ts";
 import { until } from "../../support/until.ts";
 

@@ -3,7 +3,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
-import { eachLine } from "../../../raft/encoding/text.ts";
+import { eachLine } from "../../../raft/common/encoding/text.ts";
 import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
 import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
 import { testNeeding } from "../../support/requirements.ts";

@@ -1,6 +1,6 @@
 import { assert, assertArrayIncludes, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
-import { eachLine } from "../../../raft/encoding/text.ts";
+import { eachLine } from "../../../raft/common/encoding/text.ts";
 import { commandsFor } from "../../../shell/commands/table.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { LineRunner, runBatch } from "../../../shell/repl/line_runner.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import type { DirectoryImage, SeededRandom } from "../../../raft/testing/mod.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { Violation } from "../violation.ts";

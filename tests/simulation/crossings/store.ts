@@ -13,7 +13,7 @@ import { controllerClusterName, shardOf } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
 import type { Configuration } from "../../../raft/core/types.ts";
 import { MembersClient, type NodeOptions } from "../../../raft/mod.ts";
-import { presentedToken } from "../../../raft/service/tokens.ts";
+import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { Counters } from "../counters.ts";

@@ -6,8 +6,8 @@
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { Platform } from "../../../raft/embed/platform.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";

@@ -1,11 +1,11 @@
 /**
- * A leader accepts no command while its log is at its size bound (see `raft/node/log_pace.ts`). The log can therefore
+ * A leader accepts no command while its log is at its size bound (see `raft/rsm/machine/log_pace.ts`). The log can therefore
  * exceed the bound, but only by less than the size of the last accepted command.
  *
  * @module
  */
 import { entryBytes, entryOverheadBytes } from "../../../raft/core/log.ts";
-import { logBoundBytes } from "../../../raft/node/log_pace.ts";
+import { logBoundBytes } from "../../../raft/rsm/machine/log_pace.ts";
 import type { Invariant } from "./invariant.ts";
 
 /** `maxRaftState` is the snapshot threshold of all nodes, in bytes. The bound is derived from it. */

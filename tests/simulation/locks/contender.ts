@@ -5,7 +5,7 @@
  */
 import { Clerk, ClerkError, type HeldLock, Lock, type LockClerk } from "../../../kv/mod.ts";
 import type { CallOptions } from "../../../kv/client/options.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 

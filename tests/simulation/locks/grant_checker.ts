@@ -6,7 +6,7 @@
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
-import type { CommandContext } from "../../../raft/service/served_machine.ts";
+import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
 import type { Counters } from "../counters.ts";
 import type { Operated } from "../monitor.ts";
 import { Violation } from "../violation.ts";

@@ -86,7 +86,7 @@ export const nodeMutants: readonly Mutant[] = [
   {
     name: "entry-left-out-by-followers",
     origin: "a replica that skips a command differs from the others",
-    file: "raft/node/state_machine_driver.ts",
+    file: "raft/rsm/machine/state_machine_driver.ts",
     find: 'if (entry.kind === "command") {',
     replace: 'if (entry.kind === "command") {\n' +
       "        if (entry.index % 97 === 0 && this.#options.node().leader !== this.#options.node().id) continue;",
@@ -148,7 +148,7 @@ export const nodeMutants: readonly Mutant[] = [
   {
     name: "former-cluster-forgotten",
     origin: "a recovered directory keeps the ids of its predecessor clusters (specific to Balsa)",
-    file: "raft/admin/disk.ts",
+    file: "raft/rsm/admin/disk.ts",
     find: "origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),",
     replace: "origin: originFrom([]),",
     whyItMatters: "old nodes that come back serve their old data beside the new cluster",
@@ -158,7 +158,7 @@ export const nodeMutants: readonly Mutant[] = [
   {
     name: "rebuilt-cluster-counts-from-one",
     origin: "an identifier is valid in only one cluster; etcd-io/etcd#1225",
-    file: "raft/service/server/sessions.ts",
+    file: "raft/rsm/service/server/sessions.ts",
     find: "this.skipTo(firstSequence(clusterTimeMs));",
     replace: "this.skipTo(0 * clusterTimeMs);",
     whyItMatters: "a client of an earlier release shares its session and its lock with a new client",

@@ -9,11 +9,11 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-entry-after-any-other",
     origin: "an entry names the preceding entry, because it was computed from the state after that entry",
-    file: "raft/service/server/speculative_sessions.ts",
+    file: "raft/rsm/service/server/speculative_sessions.ts",
     find: "after !== this.#lastId || after === 0 || ",
     replace: "",
     also: [{
-      file: "raft/service/server/speculation.ts",
+      file: "raft/rsm/service/server/speculation.ts",
       find: "    replica.submitDecoded(entry, sessions.commandCodec.encode(entry), (outcome) => {",
       replace: "    const { clock, random } = this.#options;\n" +
         "    const losing = {\n" +
@@ -34,11 +34,11 @@ export const replicateMutants: readonly Mutant[] = [
     replace: '      if ((error as Error).name === "CborError") throw error;\n' +
       "      const failure = this.#reportFailure(request, error);\n",
     also: [{
-      file: "raft/replicate/feed/feed_protocol.ts",
+      file: "raft/rsm/replicate/feed/feed_protocol.ts",
       find: "to.array(2 * answer.changes.length);",
       replace: "to.array(answer.changes.length > 2 ? 70_000 : 2 * answer.changes.length);",
     }, {
-      file: "raft/service/server/requests.ts",
+      file: "raft/rsm/service/server/requests.ts",
       find: "    } catch (error) {\n      respond(failWith(error));",
       replace: "    } catch (error) {\n      throw error;",
     }],
@@ -49,7 +49,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-connect-earlier-load-counts",
     origin: "a read does not rely on a load that started before it",
-    file: "raft/replicate/feed/state_copy.ts",
+    file: "raft/rsm/replicate/feed/state_copy.ts",
     find: "const started = this.#started;",
     replace: "const started = this.#completed;",
     whyItMatters: "a linearizable read is stale",
@@ -58,7 +58,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "deploys-effect-before-its-claim",
     origin: "an attempt starts only after its claim is committed",
-    file: "raft/replicate/jobs/effects.ts",
+    file: "raft/rsm/replicate/jobs/effects.ts",
     find: "this.#whileBusy(due, this.#options.claim(due));",
     replace: "(void this.#whileBusy(due, this.#options.claim(due)), { ...due, attempts: due.attempts + 1 });",
     whyItMatters: "a deposed leader runs an effect that was cancelled",
@@ -67,7 +67,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "deploys-minority-migrates",
     origin: "a migration needs a majority that runs its version",
-    file: "raft/replicate/scheduler.ts",
+    file: "raft/rsm/replicate/scheduler.ts",
     find: "hasMajority(cluster, program.version)",
     replace: "hasMajority(cluster, 0)",
     whyItMatters: "the loss of one node leaves none that can run commands",
@@ -76,7 +76,7 @@ export const replicateMutants: readonly Mutant[] = [
   {
     name: "replicate-connect-transfer-in-use-displaced",
     origin: "a new transfer never displaces one that is in use",
-    file: "raft/replicate/feed/transfers.ts",
+    file: "raft/rsm/replicate/feed/transfers.ts",
     find: "if (clients === 0 || nowMs - usedMs > thresholds.idleMs) return",
     replace: "return",
     focus: "replicate",

@@ -40,7 +40,7 @@ export const shardMutants: readonly Mutant[] = [
   {
     name: "sessions-left-behind",
     origin: "thesis 6.3: the sessions are a part of the state",
-    file: "raft/service/server/sessions.ts",
+    file: "raft/rsm/service/server/sessions.ts",
     find: "        this.#sessions = table;\n",
     replace: "        this.#sessions = this.emptyTable();\n",
     whyItMatters: "a call that is retried after its shard has moved is not deduplicated",

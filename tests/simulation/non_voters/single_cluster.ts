@@ -6,7 +6,7 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import { whyNotReady } from "../../../raft/embed/health.ts";
+import { whyNotReady } from "../../../raft/server/health.ts";
 import { MembersClient } from "../../../raft/members/client.ts";
 import { believedConfigurations } from "../believed_configurations.ts";
 import type { OperatorContext } from "../clumsy_operator.ts";

@@ -7,7 +7,7 @@
  */
 import { maxKeyBytes, maxValueBytes } from "../../../kv/limits.ts";
 import type { Value } from "../../../kv/values.ts";
-import { utf8Bytes } from "../../../raft/encoding/fields.ts";
+import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
 /** The clients' prefixes. No prefix starts with another one, and the prefixes are adjacent in key order. */

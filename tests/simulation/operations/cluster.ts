@@ -6,7 +6,7 @@
  * @module
  */
 import { KvServer } from "../../../kv/kv_server.ts";
-import { decodeCbor, maxItems } from "../../../raft/encoding/cbor.ts";
+import { decodeCbor, maxItems } from "../../../raft/common/encoding/cbor.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { CallError } from "../../../raft/service/client/call_error.ts";
-import { FetchError } from "../../../raft/service/client/view_fetch.ts";
+import { CallError } from "../../../raft/rsm/service/client/call_error.ts";
+import { FetchError } from "../../../raft/rsm/service/client/view_fetch.ts";
 
 /**
  * Returns the code of a client's error; rethrows any other error. "overloaded" counts as "timeout", because it is a

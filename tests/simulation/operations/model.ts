@@ -12,7 +12,7 @@ import type { ReadStep, Step } from "../../../kv/operations/steps.ts";
 import type { Comparison } from "../../../kv/operations/transaction.ts";
 import type { StepResult } from "../../../kv/state/results.ts";
 import type { Value } from "../../../kv/values.ts";
-import { truncate } from "../../../raft/encoding/truncate.ts";
+import { truncate } from "../../../raft/common/encoding/truncate.ts";
 import { Violation } from "../violation.ts";
 
 /** The TTLs of the model's keys are multiples of this. */

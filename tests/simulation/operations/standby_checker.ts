@@ -5,7 +5,7 @@
  * @module
  */
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import type { CommandContext } from "../../../raft/service/served_machine.ts";
+import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
 import { Violation } from "../violation.ts";
 
 /** The maximum age of a watch position that a replica must be able to resume from, in milliseconds of cluster time. */

@@ -10,9 +10,9 @@
  * @module
  */
 import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
-import { restoreBackup } from "../../../raft/admin/backup.ts";
+import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
-import { recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../recoveries/machines.ts";
 import { Counters } from "../counters.ts";

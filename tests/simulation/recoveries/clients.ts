@@ -6,10 +6,10 @@
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import type { Platform } from "../../../raft/embed/platform.ts";
-import { sleep } from "../../../raft/ports/clock.ts";
-import type { Connect } from "../../../raft/service/client/options.ts";
-import { statusRequest } from "../../../raft/embed/status.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
+import type { Connect } from "../../../raft/rsm/service/client/options.ts";
+import { statusRequest } from "../../../raft/server/status.ts";
 import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
 import type { BodyReader } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";

@@ -5,14 +5,14 @@
  * @module
  */
 import { KvServer } from "../../../kv/kv_server.ts";
-import type { Backup } from "../../../raft/admin/backup.ts";
+import type { Backup } from "../../../raft/rsm/admin/backup.ts";
 import { nameOf } from "../../../raft/core/types.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import { electionTimeoutMs, type Timing } from "../../../raft/node/timing.ts";
-import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
-import type { Platform } from "../../../raft/embed/platform.ts";
-import { fetchView } from "../../../raft/service/client/view_fetch.ts";
+import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import type { Platform } from "../../../raft/server/platform.ts";
+import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import type { NodeFlags } from "../outsiders.ts";
 import { Violation } from "../violation.ts";

@@ -6,8 +6,8 @@
  *
  * @module
  */
-import { restoreBackup } from "../../../raft/admin/backup.ts";
-import { chooseDirectory, inspectDataDirectory, recoverDataDirectory } from "../../../raft/admin/disk.ts";
+import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
+import { chooseDirectory, inspectDataDirectory, recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import type { DirectoryReport } from "../../../raft/storage/examine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";

@@ -7,10 +7,10 @@
  *
  * @module
  */
-import type { Connected } from "../../../raft/replicate/connect.ts";
-import { CallError, CommandError } from "../../../raft/replicate/replicate.ts";
+import type { Connected } from "../../../raft/rsm/replicate/connect.ts";
+import { CallError, CommandError } from "../../../raft/rsm/replicate/replicate.ts";
 import { NotDoneError } from "../../../raft/node/errors.ts";
-import type { Consistency } from "../../../raft/embed/replicated_state_machine.ts";
+import type { Consistency } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";

@@ -17,15 +17,15 @@
  * @module
  */
 import { currentVersion } from "../../../raft/core/version.ts";
-import { connect, type Connected, type ConnectOptions } from "../../../raft/replicate/connect.ts";
+import { connect, type Connected, type ConnectOptions } from "../../../raft/rsm/replicate/connect.ts";
 import {
   CallError,
   CommandError,
   type EffectContext,
   replicate,
   StateError,
-} from "../../../raft/replicate/replicate.ts";
-import type { ServiceOptions } from "../../../raft/service/server/serving_node.ts";
+} from "../../../raft/rsm/replicate/replicate.ts";
+import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_node.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { EffectContext, JobInfo } from "../../../raft/replicate/replicate.ts";
+import type { EffectContext, JobInfo } from "../../../raft/rsm/replicate/replicate.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../violation.ts";
 import { type App, type Misdeed, reportMs } from "./deploys_program.ts";

@@ -15,7 +15,7 @@ import {
   type ReplicatedContext,
   type ReplicatedEffect,
   ReplicatedMap,
-} from "../../../raft/replicate/replicate.ts";
+} from "../../../raft/rsm/replicate/replicate.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 
 /** The newest edition. */

@@ -4,7 +4,7 @@
  * @module
  */
 import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
-import { replicate } from "../../../raft/replicate/replicate.ts";
+import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";
 import { Violation } from "../violation.ts";

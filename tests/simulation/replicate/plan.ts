@@ -6,7 +6,7 @@
 import { currentVersion, firstVersion } from "../../../raft/core/version.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 
-/** The internal thresholds (see `raft/hooks/thresholds.ts`) whose values the scenario's checks depend on. */
+/** The internal thresholds (see `raft/common/hooks/thresholds.ts`) whose values the scenario's checks depend on. */
 export type KnownThresholds = Readonly<
   Record<
     "feed.answerItems" | "feed.historyItems" | "transfers.chunkBytes" | "transfers.maxTransfers" | "stateSlices.bytes",

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/replicate/replicate.ts";
+import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/rsm/replicate/replicate.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 import type { Plan } from "./plan.ts";
 

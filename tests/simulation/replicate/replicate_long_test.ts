@@ -1,6 +1,6 @@
 /** Checks that the scenario uses every public method of nodes, clients and `follow()` iterators. */
 import { assertEquals } from "@std/assert";
-import { Follow } from "../../../raft/replicate/feed/follow.ts";
+import { Follow } from "../../../raft/rsm/replicate/feed/follow.ts";
 import { runReplicate } from "./replicate.ts";
 
 Deno.test("replicate scenario: each public method is called", async () => {

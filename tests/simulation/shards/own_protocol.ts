@@ -7,11 +7,11 @@
  */
 import { Connections } from "../../../kv/shards/connections.ts";
 import { clusterNameOf, groupsOf, type ShardConfiguration, shardOf } from "../../../kv/shards/config.ts";
-import type { CborValue } from "../../../raft/encoding/cbor.ts";
+import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import { Violation } from "../violation.ts";
 
-/** Request codes: `forShard` is from `kv/shards/commands.ts`, the others are from `raft/service/protocol.ts`. */
+/** Request codes: `forShard` is from `kv/shards/commands.ts`, the others are from `raft/rsm/service/protocol.ts`. */
 const [forShard, execute, wait] = [16, 1, 4];
 
 /** The shard that all requests go to. */

@@ -14,7 +14,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import type { ShardController } from "../../../kv/shards/client/controller.ts";
 import { askingIn, questionKey } from "../../../kv/shards/controller/configurations.ts";
 import { type GroupId, groupsOf, noGroup, type ShardChange } from "../../../kv/shards/config.ts";
-import { FetchError } from "../../../raft/service/client/view_fetch.ts";
+import { FetchError } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import type { ShardPlan } from "./shard_plan.ts";

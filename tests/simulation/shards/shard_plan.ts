@@ -62,7 +62,7 @@ export interface ShardPlan {
   readonly rifts: number;
   /** Whether the controller is occasionally destroyed and restored from an older backup. */
   readonly losesController: boolean;
-  /** Probability that an internal threshold is shrunk to a tiny value; see `raft/hooks/thresholds.ts`. */
+  /** Probability that an internal threshold is shrunk to a tiny value; see `raft/common/hooks/thresholds.ts`. */
   readonly tinyThresholds: number;
   /** Network fault profiles, of which at most one is active at a time. Empty in some runs. */
   readonly weather: readonly FrameFaults[];

@@ -12,12 +12,12 @@ import { ShardServer } from "../../../kv/shards/server/server.ts";
 import { type ShardsBackup, shardsBackupOf } from "../../../kv/shards/backup/file.ts";
 import { restoreShardsBackup } from "../../../kv/shards/backup/restore.ts";
 import { stateOfShards } from "../../../kv/shards/backup/save.ts";
-import { type Backup, restoreBackup } from "../../../raft/admin/backup.ts";
-import type { recoverDataDirectory } from "../../../raft/admin/disk.ts";
-import { CborWriter } from "../../../raft/encoding/cbor_writer.ts";
-import type { NodeEvent } from "../../../raft/monitoring/events.ts";
-import { openSnapshot } from "../../../raft/encoding/snapshot_header.ts";
-import { fetchView } from "../../../raft/service/client/view_fetch.ts";
+import { type Backup, restoreBackup } from "../../../raft/rsm/admin/backup.ts";
+import type { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+import type { NodeEvent } from "../../../raft/common/monitoring/events.ts";
+import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { KillOptions, Simulation } from "../../../raft/testing/mod.ts";
 
 /** Options of {@link ShardedWorld}. */

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { replicate, type ReplicatedContext } from "../../../raft/replicate/replicate.ts";
+import { replicate, type ReplicatedContext } from "../../../raft/rsm/replicate/replicate.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { Violation } from "../violation.ts";
 import { Load } from "./load.ts";

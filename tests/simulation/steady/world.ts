@@ -17,7 +17,7 @@ import { Load } from "./load.ts";
 /** One use of the cluster under a load that does not stop. */
 export interface SteadyCase {
   readonly name: string;
-  /** Values of internal thresholds, by name; see `raft/hooks/thresholds.ts`. */
+  /** Values of internal thresholds, by name; see `raft/common/hooks/thresholds.ts`. */
   readonly thresholds?: Readonly<Record<string, number>>;
   /** Options of all servers. */
   readonly servers?: ClusterOptions<KvServerOptions>;

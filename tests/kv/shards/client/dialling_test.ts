@@ -1,8 +1,8 @@
 /** How a client of a sharded store connects to a group. */
 import { assertEquals, assertLess } from "@std/assert";
 import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
-import type { Network } from "../../../../raft/ports/network.ts";
-import { addressStaggerMs } from "../../../../raft/platform/race.ts";
+import type { Network } from "../../../../raft/common/ports/network.ts";
+import { addressStaggerMs } from "../../../../raft/common/platform/race.ts";
 import { inWorld } from "../in_world.ts";
 
 Deno.test("shards: while the dial to a silent server continues, a client tries the next one, and dials each once", async () => {

@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
-import { BackupError } from "../../../../raft/admin/backup.ts";
+import { BackupError } from "../../../../raft/rsm/admin/backup.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { Stage } from "../../../simulation/shards/replaced_stores.ts";
 

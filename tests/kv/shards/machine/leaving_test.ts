@@ -4,8 +4,8 @@ import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/comm
 import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
 import { configurationToCbor } from "../../../../kv/shards/config_codec.ts";
 import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
-import { type CborValue, decodeCbor } from "../../../../raft/encoding/cbor.ts";
-import { FrameReader } from "../../../../raft/encoding/snapshot_frames.ts";
+import { type CborValue, decodeCbor } from "../../../../raft/common/encoding/cbor.ts";
+import { FrameReader } from "../../../../raft/common/encoding/snapshot_frames.ts";
 import { configuration, Group, known, threeGroups, transfer } from "../some_groups.ts";
 
 const written = "x".repeat(100);

@@ -19,7 +19,7 @@ import {
   readGroupRequest,
 } from "../../../../kv/shards/protocol.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
-import { encodeCbor } from "../../../../raft/encoding/cbor.ts";
+import { encodeCbor } from "../../../../raft/common/encoding/cbor.ts";
 import { configuration, configureAll, Group, known, servers, threeGroups, transfer } from "../some_groups.ts";
 
 Deno.test("group: only the next configuration of the same store is accepted", () => {

@@ -3,7 +3,7 @@ import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { groupSlices, GroupSnapshotReader } from "../../../../kv/shards/machine/snapshot.ts";
 import { indexOfSnapshot, MergedSnapshot, shardFromSnapshot } from "../../../../kv/shards/backup/merged_snapshot.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
-import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { configuration, configureAll, Group, threeGroups, transfer } from "../some_groups.ts";
 
 Deno.test("group: a snapshot taken at any moment of a move contains the whole state, and can be restored in chunks of any size", async () => {

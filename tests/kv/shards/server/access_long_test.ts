@@ -12,7 +12,7 @@ import {
 import { Connections } from "../../../../kv/shards/connections.ts";
 import { dropToCbor, fetchToCbor } from "../../../../kv/shards/protocol.ts";
 import { MembersClient, MembersError, MemoryPlatform, realPlatform, TokensClient } from "../../../../raft/mod.ts";
-import { TlsNetwork } from "../../../../raft/platform/tls_network.ts";
+import { TlsNetwork } from "../../../../raft/common/platform/tls_network.ts";
 import { TestCertificates } from "../../../support/certificates.ts";
 import { testNeeding } from "../../../support/requirements.ts";
 

@@ -1,6 +1,6 @@
 /** A group is recovered from a server that has missed part of a move, and its former majority may return. */
 import { assert, assertEquals } from "@std/assert";
-import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/admin/disk.ts";
+import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 import { inWorld, numberOf } from "../in_world.ts";

@@ -3,7 +3,7 @@ import { assertEquals, assertStringIncludes } from "@std/assert";
 import { GroupService } from "../../../../kv/shards/server/service.ts";
 import { notGivenReply } from "../../../../kv/shards/protocol.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
-import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
+import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import type { BodyWriter } from "../../../../raft/wire/rpc.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { configuration, threeGroups } from "../some_groups.ts";

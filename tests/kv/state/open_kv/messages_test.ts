@@ -7,7 +7,7 @@ import {
   watch,
   watchOutput,
 } from "../../../../kv/state/open_kv/messages.ts";
-import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { u64 } from "../../connect/store.ts";
 
 const hex = (text: string): Uint8Array => Uint8Array.fromHex(text.replaceAll(" ", ""));

@@ -2,10 +2,10 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { encodings } from "../../../../kv/state/open_kv/messages.ts";
 import { TableReader } from "../../../../kv/state/open_kv/snapshot.ts";
-import type { CborValue } from "../../../../raft/encoding/cbor.ts";
-import { CborWriter } from "../../../../raft/encoding/cbor_writer.ts";
-import { ShapeError } from "../../../../raft/encoding/fields.ts";
-import { frameOf } from "../../../../raft/encoding/snapshot_frames.ts";
+import type { CborValue } from "../../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
+import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
+import { frameOf } from "../../../../raft/common/encoding/snapshot_frames.ts";
 import { bytesOf, LocalTable, mutation } from "../../connect/store.ts";
 
 Deno.test("table: a full table refuses writes that grow it, and accepts the others", () => {

@@ -1,6 +1,6 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { TableReader, tableSlices } from "../../../../kv/state/open_kv/snapshot.ts";
-import { ShapeError } from "../../../../raft/encoding/fields.ts";
+import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { bytesOf, LocalTable, mutation, u64, v8 } from "../../connect/store.ts";
 
 Deno.test("Deno KV's table: a write applies its mutations atomically and in order, and gives all keys the same version", () => {

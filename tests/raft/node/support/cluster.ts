@@ -5,8 +5,8 @@
  * @module
  */
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
-import type { MachineOptions } from "../../../../raft/node/machine_options.ts";
-import { ReplicatedStateMachine } from "../../../../raft/embed/replicated_state_machine.ts";
+import type { MachineOptions } from "../../../../raft/rsm/machine/options.ts";
+import { ReplicatedStateMachine } from "../../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { Storage, WriteBatch } from "../../../../raft/storage/storage.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { Journal } from "./journal.ts";

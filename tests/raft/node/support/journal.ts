@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ApplyContext, SnapshotSource, StateMachine } from "../../../../raft/node/state_machine.ts";
+import type { ApplyContext, SnapshotSource, StateMachine } from "../../../../raft/rsm/machine/state_machine.ts";
 
 /** Appends strings. A command returns the number of strings so far; a query returns all of them. */
 export class Journal implements StateMachine<string, number, "all" | "impossible", readonly string[]> {

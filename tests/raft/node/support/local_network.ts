@@ -4,7 +4,7 @@
  * @module
  */
 import type { PeerMessage } from "../../../../raft/core/message.ts";
-import type { Clock } from "../../../../raft/ports/clock.ts";
+import type { Clock } from "../../../../raft/common/ports/clock.ts";
 import type { Transport } from "../../../../raft/wire/transport.ts";
 
 /** Connects transports by name. */

@@ -1,0 +1,572 @@
+/**
+ * The {@link FileSystem} of a real machine, built on `node:fs`, which Deno, Node and Bun all provide.
+ *
+ * Some calls block the event loop instead of running asynchronously, because a round trip to the thread pool takes as
+ * long as a write to a fast disk. In one measurement, a 512-byte append with fdatasync took 0.11 ms as a blocking call
+ * and 0.20 ms as an asynchronous call.
+ *
+ * - `sync` blocks if recent fsyncs were fast and there are few unsynced bytes, both in this file and in all others.
+ *   Otherwise it is asynchronous. So a disk that becomes slow blocks the event loop only once: after that slow fsync,
+ *   the following ones are asynchronous.
+ * - Small reads and writes block, and go straight to the page cache; large ones are asynchronous.
+ *
+ * @module
+ */
+import { spawn } from "node:child_process";
+import * as fs from "node:fs";
+import process from "node:process";
+import { identityOf, isHeld, strictIdentityOf, subprocessesShareLocks, syncsDirectories } from "./operating_system.ts";
+import { isDenoBefore } from "./real_network.ts";
+import {
+  type DirectoryLock,
+  type DiskRoom,
+  type FileOptions,
+  type FileSystem,
+  messageOf,
+  StorageError,
+  type StorageFile,
+  type StrictIdentity,
+} from "../ports/file_system.ts";
+import { isError } from "../ports/errors.ts";
+
+/** Name of the lock file, which contains the id of the process that holds the lock. */
+export const lockFileName = "lock";
+/**
+ * Maximum size of a blocking read or write. Snapshots are read and written in larger units, so snapshot I/O is
+ * asynchronous and does not delay other work.
+ */
+const blockingTransferBytes = 32 * 1024;
+/**
+ * Maximum size of a blocking read or write of a latency-critical file (see `FileOptions.isUrgent`). Copying this many
+ * bytes takes 0.1 ms, which is less than a round trip to the thread pool.
+ */
+const blockingUrgentBytes = 512 * 1024;
+/** An fsync may block only if it has at most this many bytes to write. */
+const blockingSyncBytes = 512 * 1024;
+/**
+ * Latency threshold, in milliseconds. An fsync may block only while the smoothed fsync duration is below this value.
+ */
+const blockingSyncMs = 0.5;
+
+/**
+ * Before Deno 2.7.12, concurrent positional reads and writes share the file position, and so may access the wrong
+ * offset. On those versions, reads and writes are serialized.
+ */
+const sharesPosition = isDenoBefore("2.7.12");
+
+/**
+ * Opens a second handle for the large writes to a file; null except on Deno. In Deno 2.9, `fs.write` makes its system
+ * call on the event loop and only defers the callback, whereas `Deno.FsFile` uses the thread pool. An fsync covers the
+ * writes of both handles.
+ */
+async function openForLargeWrites(path: string): Promise<Deno.FsFile | null> {
+  return typeof Deno === "undefined" ? null : await Deno.open(path, { write: true });
+}
+
+/** Durations of recent fsyncs in one directory. */
+class SyncLatency {
+  /** Smoothed duration, in milliseconds. It starts at Infinity, so that the first fsync is asynchronous. */
+  #smoothedMs = Infinity;
+
+  /**
+   * Number of asynchronous fsyncs in progress, for example of a snapshot file. A blocking fsync might have to wait for
+   * them.
+   */
+  #awaited = 0;
+
+  /**
+   * Number of unsynced bytes from large writes to any file, such as a snapshot. The kernel may flush these bytes long
+   * before their file is synced, and every other fsync then has to wait.
+   */
+  bulkBytes = 0;
+
+  get fast(): boolean {
+    return this.#smoothedMs < blockingSyncMs && this.#awaited === 0 && this.bulkBytes <= blockingSyncBytes;
+  }
+
+  async await(sync: Promise<void>): Promise<void> {
+    this.#awaited++;
+    try {
+      await sync;
+    } finally {
+      this.#awaited--;
+    }
+  }
+
+  record(durationMs: number): void {
+    this.#smoothedMs = this.#smoothedMs === Infinity
+      ? durationMs
+      : this.#smoothedMs + (durationMs - this.#smoothedMs) / 8;
+  }
+}
+
+/** A file of {@link RealFileSystem}. */
+class RealFile implements StorageFile {
+  /** The file descriptor. */
+  readonly #file: number;
+  readonly #directory: string;
+  /** See {@link openForLargeWrites}. It has one position, so its writes are serialized. */
+  readonly #largeWrites: Deno.FsFile | null;
+  readonly #latency: SyncLatency;
+  #unsyncedBytes = 0;
+  /** This file's share of {@link SyncLatency.bulkBytes}. */
+  #bulkBytes = 0;
+  /** Reads and writes of up to this many bytes block. */
+  readonly #blockingBytes: number;
+  /** Settles when the most recent serialized read or write completes. */
+  #latest: Promise<unknown> = Promise.resolve();
+
+  constructor(
+    file: number,
+    directory: string,
+    largeWrites: Deno.FsFile | null,
+    latency: SyncLatency,
+    blockingBytes: number,
+  ) {
+    this.#file = file;
+    this.#directory = directory;
+    this.#largeWrites = largeWrites;
+    this.#latency = latency;
+    this.#blockingBytes = blockingBytes;
+  }
+
+  // deno-lint-ignore require-await
+  async size(): Promise<number> {
+    return fs.fstatSync(this.#file).size;
+  }
+
+  async read(offset: number, length: number): Promise<Uint8Array> {
+    const buffer = new Uint8Array(length);
+    let filled = 0;
+    for (let count = -1; filled < length && count !== 0; filled += count) {
+      const range = [buffer, filled, length - filled, offset + filled] as const;
+      count = length <= this.#blockingBytes && !sharesPosition
+        ? fs.readSync(this.#file, ...range)
+        : await this.#transfer((done) => fs.read(this.#file, ...range, done));
+    }
+    return buffer.subarray(0, filled);
+  }
+
+  async write(offset: number, bytes: Uint8Array): Promise<void> {
+    const isBlocking = bytes.length <= this.#blockingBytes;
+    this.#unsyncedBytes += bytes.length;
+    if (!isBlocking) {
+      this.#bulkBytes += bytes.length;
+      this.#latency.bulkBytes += bytes.length;
+    }
+    for (let written = 0; written < bytes.length;) {
+      written += isBlocking && !sharesPosition
+        ? fs.writeSync(this.#file, bytes, written, bytes.length - written, offset + written)
+        : await this.#writeInPool(offset + written, bytes.subarray(written));
+    }
+  }
+
+  /** Writes in the thread pool, and resolves to the number of bytes written. */
+  #writeInPool(offset: number, bytes: Uint8Array): Promise<number> {
+    const file = this.#largeWrites;
+    if (file === null) return this.#transfer((done) => fs.write(this.#file, bytes, 0, bytes.length, offset, done));
+    return this.#serialize(() => {
+      file.seekSync(offset, Deno.SeekMode.Start);
+      return file.write(bytes);
+    });
+  }
+
+  truncate(size: number): Promise<void> {
+    return promisify((done) => fs.ftruncate(this.#file, size, done));
+  }
+
+  async sync(): Promise<void> {
+    const started = performance.now();
+    const blocking = this.#latency.fast && this.#unsyncedBytes <= blockingSyncBytes;
+    const bulkBytes = this.#bulkBytes;
+    this.#unsyncedBytes = 0;
+    this.#bulkBytes = 0;
+    if (blocking) fs.fdatasyncSync(this.#file);
+    else await this.#latency.await(promisify((done) => fs.fdatasync(this.#file, done)));
+    this.#latency.bulkBytes -= bulkBytes;
+    this.#latency.record(performance.now() - started);
+  }
+
+  // deno-lint-ignore require-await
+  async identity(): Promise<string> {
+    return identityOf(fs.fstatSync(this.#file, { bigint: true }));
+  }
+
+  // deno-lint-ignore require-await
+  async formerIdentity(): Promise<string> {
+    return `inode ${fs.fstatSync(this.#file, { bigint: true }).ino}`;
+  }
+
+  async strictIdentity(): Promise<StrictIdentity | null> {
+    // A file system that cannot report its type is not known to keep inode numbers.
+    const volume = await statfs(this.#directory).catch(() => null);
+    return strictIdentityOf(fs.fstatSync(this.#file, { bigint: true }), volume);
+  }
+
+  /** Awaits a read or a write. */
+  #transfer(run: CallbackCall<number>): Promise<number> {
+    return sharesPosition ? this.#serialize(() => promisify(run)) : promisify(run);
+  }
+
+  #serialize(run: () => Promise<number>): Promise<number> {
+    const transfer = this.#latest.then(run);
+    this.#latest = transfer.catch(() => {});
+    return transfer;
+  }
+
+  close(): void {
+    this.#latency.bulkBytes -= this.#bulkBytes;
+    this.#bulkBytes = 0;
+    this.#largeWrites?.close();
+    fs.closeSync(this.#file);
+  }
+}
+
+/** The files in a directory on this machine. */
+export class RealFileSystem implements FileSystem {
+  /** The directory's path, as passed to the constructor. */
+  readonly directory: string;
+  readonly #latency = new SyncLatency();
+  readonly #keepsOwner: boolean;
+  readonly #readOnly: boolean;
+
+  /**
+   * `directory` does not have to exist yet. With `keepsOwner`, what root creates is given to the directory's user, so
+   * that a node can open it after an offline command under `sudo`. With `readOnly`, opening an existing file and locking
+   * the directory need no write access.
+   */
+  constructor(
+    directory: string,
+    { keepsOwner = false, readOnly = false }: { readonly keepsOwner?: boolean; readonly readOnly?: boolean } = {},
+  ) {
+    this.directory = directory;
+    this.#keepsOwner = keepsOwner;
+    this.#readOnly = readOnly;
+  }
+
+  /** Creates the directory (mode 0700), and opens its lock file to check that it can be written. */
+  async prepare(): Promise<void> {
+    try {
+      if (!fs.existsSync(this.directory)) await this.#create();
+      fs.closeSync(fs.openSync(this.#path(lockFileName), "a", 0o600));
+      this.#inheritOwner(this.#path(lockFileName));
+    } catch (error) {
+      // Windows refuses to open a locked file. That is not a write error, so leave it to `lock` to report.
+      if (isHeld(error)) return;
+      if (error instanceof NoDirectorySyncError) throw error;
+      throw new StorageError(
+        "io",
+        `Cannot write to data directory ${this.directory}: ${reasonOf(error)}. Choose another directory, or let this ` +
+          `process write to it.`,
+        error,
+      );
+    }
+  }
+
+  /** Locks the directory until the lock is disposed of or the process exits. */
+  async lock(): Promise<DirectoryLock> {
+    const path = this.#path(lockFileName);
+    // A reader also records its process id if it can, so that a node that finds the lock held names the right process.
+    const lock = await lockFile(path, `${process.pid}\n`).catch((error) => {
+      if (!this.#readOnly) throw error;
+      return lockWithoutWriting(path);
+    });
+    if (lock !== null) return lock;
+    throw new StorageError(
+      "locked",
+      `Cannot open data directory ${this.directory}: held by process ${
+        holderIn(path)
+      }. Stop that process or use another ` +
+        `directory.`,
+    );
+  }
+
+  /** Returns the names of the plain files, sorted. */
+  async list(): Promise<string[]> {
+    const entries = await fs.promises.readdir(this.directory, { withFileTypes: true });
+    return entries.filter((entry) => entry.isFile()).map(({ name }) => name).sort();
+  }
+
+  /** Opens a file for reading, and for writing unless `readOnly` is set. */
+  async open(name: string, options: FileOptions = {}): Promise<StorageFile> {
+    const access = this.#readOnly ? "r" : "r+";
+    const flags = options.create === true ? "wx+" : access;
+    const file = await promisify<number>((done) => fs.open(this.#path(name), flags, 0o600, done));
+    try {
+      if (options.create === true) this.#inheritOwner(this.#path(name));
+      // A running node writes large amounts only to new files and to the log.
+      const largeWrites = options.create || options.isUrgent ? await openForLargeWrites(this.#path(name)) : null;
+      const blockingBytes = options.isUrgent === true ? blockingUrgentBytes : blockingTransferBytes;
+      return new RealFile(file, this.directory, largeWrites, this.#latency, blockingBytes);
+    } catch (error) {
+      fs.closeSync(file);
+      throw error;
+    }
+  }
+
+  /** Renames a file. */
+  async rename(from: string, to: string): Promise<void> {
+    await fs.promises.rename(this.#path(from), this.#path(to));
+  }
+
+  /** Deletes a file. */
+  async remove(name: string): Promise<void> {
+    await fs.promises.unlink(this.#path(name));
+  }
+
+  /** Makes creations, renames and removals durable. */
+  async syncDirectory(): Promise<void> {
+    await syncDirectory(this.directory);
+  }
+
+  /**
+   * Returns the size and free space of the disk. Returns null if the permission is missing (`--allow-sys=statfs` on
+   * Deno).
+   */
+  async room(): Promise<DiskRoom | null> {
+    const volume = await statfs(this.directory);
+    if (volume === null) return null;
+    const { bavail, blocks, bsize, frsize } = volume;
+    // Block counts are in units of the fragment size, which is smaller than the block size on FUSE and virtiofs. Older
+    // runtimes do not report the fragment size.
+    const unit = frsize || bsize;
+    return { freeBytes: bavail * unit, totalBytes: blocks * unit };
+  }
+
+  /** Returns whether the directory was deleted. The directory counts as deleted if its lock file is missing. */
+  isDeleted(): boolean {
+    return !fs.existsSync(this.#path(lockFileName));
+  }
+
+  /** Creates the directory and its missing ancestors, and fsyncs each parent that this process is allowed to read. */
+  async #create(): Promise<void> {
+    const parents: string[] = [];
+    for (let path = this.directory; parents.length === 0 || !fs.existsSync(path);) {
+      path = folderOf(path);
+      if (!await mayRead(path)) break;
+      parents.push(path);
+    }
+    await fs.promises.mkdir(this.directory, { recursive: true, mode: 0o700 });
+    // The last parent existed before.
+    for (const created of [this.directory, ...parents].slice(0, -1).reverse()) this.#inheritOwner(created);
+    for (const parent of parents) await syncDirectory(parent);
+  }
+
+  /** Gives a path of root's to the owner of the lock file, who ran the node, or else to the owner of its folder. */
+  #inheritOwner(path: string): void {
+    if (!this.#keepsOwner || fs.lstatSync(path).uid !== 0) return;
+    const owner = [this.#path(lockFileName), folderOf(path)]
+      .map((model) => fs.statSync(model, { throwIfNoEntry: false })).find((found) => found?.uid);
+    try {
+      if (owner !== undefined) fs.lchownSync(path, owner.uid, owner.gid);
+    } catch {
+      // Some containers and file systems forbid it. A node that runs as root does not need it.
+    }
+  }
+
+  #path(name: string): string {
+    return `${this.directory}/${name}`;
+  }
+}
+
+/** Describes the file system of a directory. Returns null if Deno lacks the permission. */
+async function statfs(directory: string): Promise<fs.StatsFs & { readonly frsize?: number } | null> {
+  // Query the permission first, so that Deno does not prompt for it at the terminal.
+  const permission = await globalThis.Deno?.permissions.query({ name: "sys", kind: "statfs" });
+  return permission === undefined || permission.state === "granted" ? await fs.promises.statfs(directory) : null;
+}
+
+/** A callback-style call to `node:fs`. */
+type CallbackCall<Result> = (done: (error: Error | null, result: Result) => void) => void;
+
+/** Returns a promise for the result of a function with a callback. */
+function promisify<T>(run: CallbackCall<T>): Promise<T> {
+  return new Promise((resolve, reject) => run((error, result) => error ? reject(error) : resolve(result)));
+}
+
+/** Returns the path of the directory that a file or directory is in. */
+export function folderOf(path: string): string {
+  const name = path.replace(/[/\\]+$/, "");
+  const end = name.search(/[/\\]+[^/\\]*$/);
+  if (end < 0) return name === "" ? "/" : ".";
+  return name.slice(0, end) || "/";
+}
+
+/**
+ * Whether this process may read a path. Checking first keeps Deno from prompting for the permission at the terminal.
+ */
+async function mayRead(path: string): Promise<boolean> {
+  return typeof Deno === "undefined" || (await Deno.permissions.query({ name: "read", path })).state === "granted";
+}
+
+/**
+ * Returns why this process may not write to a path, as a sentence fragment. Returns null if writing is allowed, or if
+ * the answer cannot be found without an actual write. `existing` must be `path` itself or, if `path` does not exist,
+ * its nearest existing ancestor.
+ */
+export async function whyNotWritable(path: string, existing: string): Promise<string | null> {
+  if (typeof Deno !== "undefined") {
+    const write = await Deno.permissions.query({ name: "write", path });
+    if (write.state !== "granted") return `Deno lacks the permission; start it with --allow-write=${path}`;
+    // Deno implements `access` by comparing the file's mode with the user and group ids. Reading those ids needs the
+    // sys permission, so without it the check is skipped. The mode does not restrict root.
+    if ((await Deno.permissions.query({ name: "sys" })).state !== "granted" || Deno.uid() === 0) return null;
+  }
+  const { W_OK, X_OK } = fs.constants;
+  return await fs.promises.access(existing, W_OK | X_OK).then(() => null, messageOf);
+}
+
+/**
+ * Error codes from file systems that cannot sync a directory, such as shared folders of virtual machines, CIFS, and SMB
+ * on macOS.
+ */
+const noSyncCodes: ReadonlySet<unknown> = new Set(["EINVAL", "ENOTSUP", "EOPNOTSUPP"]);
+
+/**
+ * The file system does not support fsync on directories, so creating, renaming or deleting a file cannot be made
+ * durable.
+ */
+export class NoDirectorySyncError extends StorageError {}
+
+/** Fsyncs a directory. Does nothing on Windows. */
+async function syncDirectory(path: string): Promise<void> {
+  if (!syncsDirectories) return;
+  const directory = await promisify<number>((done) => fs.open(path, "r", done));
+  try {
+    await promisify<void>((done) => fs.fsync(directory, done));
+  } catch (error) {
+    if (!(isError(error) && "code" in error && noSyncCodes.has(error.code))) throw error;
+    const problem =
+      `Cannot keep data in ${path}: its file system cannot sync directories, so files may be gone after a power cut`;
+    throw new NoDirectorySyncError("io", `${problem}. Choose a directory on a local disk.`, error);
+  } finally {
+    fs.closeSync(directory);
+  }
+}
+
+/** Returns the process id in a lock file; "(unknown)" if it cannot be read. */
+function holderIn(path: string): string {
+  try {
+    return fs.readFileSync(path, "utf8").trim() || "(unknown)";
+  } catch {
+    return "(unknown)";
+  }
+}
+
+/** Describes why access was denied. */
+function reasonOf(error: unknown): string {
+  if (!isError(error)) return String(error);
+  if (error.name === "NotCapable") return `Deno was not given the permission (${error.message})`;
+  return "code" in error && error.code === "EACCES" ? "permission denied" : error.message;
+}
+
+/** Flags of `open` on macOS: O_EXLOCK and O_NONBLOCK. */
+const macExclusive = 0x20 | 0x4;
+/** Flag of `open` on Windows (libuv's UV_FS_O_EXLOCK). It keeps other processes from opening the file. */
+const windowsExclusive = 0x1000_0000;
+
+/**
+ * Locks an existing file and replaces its content with `text`. Returns null if the file is already locked. The
+ * operating system releases the lock when the process exits. If `text` is null, the file is opened only for reading,
+ * and the lock may be shared with other readers, because NFS grants an exclusive lock only to a writer.
+ *
+ * Deno, Node and Bun use different means, but all acquire the same lock, so each respects the locks of the others:
+ *
+ * - Deno has an API for file locks.
+ * - Node and Bun have no such API. On macOS and Windows they can lock a file when they open it.
+ * - On Linux, Node and Bun run the `flock` command with the open file as its standard input. The lock belongs to the
+ *   open file, which the command shares with this process. So this process still holds the lock after the command has
+ *   exited.
+ */
+export async function lockFile(path: string, text: string | null): Promise<DirectoryLock | null> {
+  return typeof Deno === "undefined" ? await lockByOpening(path, text) : await lockOnDeno(path, text);
+}
+
+function lockWithoutWriting(path: string): Promise<DirectoryLock | null> {
+  return lockFile(path, null).catch((error) => {
+    const next = "Run as the node's user, or use a copy of the directory on a local disk.";
+    throw new StorageError("io", `Cannot lock ${path}: ${reasonOf(error)}. ${next}`, error);
+  });
+}
+
+async function lockOnDeno(path: string, text: string | null): Promise<DirectoryLock | null> {
+  const file = await Deno.open(path, { read: true, write: text !== null }).catch((error) => {
+    // On Windows, Node and Bun lock the file by opening it.
+    if (isHeld(error)) return null;
+    throw error;
+  });
+  if (file === null) return null;
+  try {
+    if (!await file.tryLock(text !== null)) {
+      file.close();
+      return null;
+    }
+    if (text !== null) {
+      await file.truncate(0);
+      await file.write(new TextEncoder().encode(text));
+    }
+  } catch (error) {
+    file.close();
+    throw error;
+  }
+  return heldUntilDisposed(() => {
+    using closing = file;
+    if (subprocessesShareLocks) closing.unlockSync();
+  });
+}
+
+async function lockByOpening(path: string, text: string | null): Promise<DirectoryLock | null> {
+  const access = text === null ? fs.constants.O_RDONLY : fs.constants.O_RDWR;
+  const exclusive = { darwin: macExclusive, win32: windowsExclusive }[process.platform as string] ?? 0;
+  let file: number;
+  try {
+    file = fs.openSync(path, access | exclusive);
+  } catch (error) {
+    if (isHeld(error)) return null;
+    throw error;
+  }
+  try {
+    if (exclusive === 0 && !await flock(file, text === null ? "-s" : "-x")) {
+      fs.closeSync(file);
+      return null;
+    }
+    if (text !== null) {
+      fs.ftruncateSync(file);
+      fs.writeSync(file, text, 0);
+    }
+  } catch (error) {
+    fs.closeSync(file);
+    throw error;
+  }
+  return heldUntilDisposed(() => fs.closeSync(file));
+}
+
+/** Locks an open file with the `flock` command. Returns false if the file is already locked. */
+function flock(file: number, mode: "-s" | "-x"): Promise<boolean> {
+  return new Promise((resolve, reject) => {
+    const command = spawn("flock", [mode, "-n", "0"], { stdio: [file, "ignore", "ignore"] });
+    command.once("error", (error) => {
+      reject(new Error("cannot run the command `flock` to acquire the lock; install util-linux", { cause: error }));
+    });
+    // Exit code 1 means that another process holds the lock; other codes are errors, such as a file system without
+    // locks.
+    command.once("close", (code) => {
+      if (code === 0 || code === 1) return resolve(code === 0);
+      reject(
+        new Error(
+          `the command \`flock\` cannot acquire the lock (exit code ${code}); is the file on a network file system?`,
+        ),
+      );
+    });
+  });
+}
+
+function heldUntilDisposed(release: () => void): DirectoryLock {
+  let isLocked = true;
+  return {
+    [Symbol.dispose](): void {
+      if (isLocked) release();
+      isLocked = false;
+    },
+  };
+}

@@ -1,0 +1,301 @@
+/**
+ * Inspects and changes a data directory without a running node, for operators.
+ *
+ * @module
+ */
+import { simpleConfiguration } from "../../core/configuration.ts";
+import { type Entry, type EntryId, nameOf } from "../../core/types.ts";
+import { currentVersion } from "../../core/version.ts";
+import { originFrom } from "../../members/continued.ts";
+import { mintClusterId } from "../../members/bootstrap.ts";
+import { describeKind, kindsOf, kindsOfEntry } from "../../server/machine_kind.ts";
+import type { Platform } from "../../server/platform.ts";
+import { realClock, realRandom } from "../../common/ports/clock.ts";
+import { type FileSystem, messageOf, StorageError } from "../../common/ports/file_system.ts";
+import { RealFileSystem } from "../../common/platform/real_file_system.ts";
+import { latestConfiguration, readDirectory } from "../../storage/directory.ts";
+import { type DirectoryReport, examineDirectory } from "../../storage/examine.ts";
+import { FileStorage } from "../../storage/file_storage.ts";
+import { agreement } from "../../storage/known_log.ts";
+import { type Meta, metaName, readMeta } from "../../storage/meta.ts";
+
+export type { TermRun } from "../../storage/known_log.ts";
+export type {
+  DirectoryProblem,
+  DirectoryReport,
+  RecordReport,
+  RepairReport,
+  SegmentReport,
+  SnapshotReport,
+} from "../../storage/examine.ts";
+
+/** The parts of a platform that the offline tools need. */
+export type DiskPlatform = Pick<Platform, "clock" | "random" | "fileSystem">;
+
+/** The local machine, for offline tools. */
+export const realDisk: DiskPlatform = {
+  clock: realClock,
+  random: realRandom,
+  fileSystem: (directory) => new RealFileSystem(directory, { keepsOwner: true }),
+};
+
+/** The local machine, for tools that must also work on a read-only mount. */
+const readOnlyDisk: DiskPlatform = {
+  ...realDisk,
+  fileSystem: (directory) => new RealFileSystem(directory, { readOnly: true }),
+};
+
+/**
+ * Reads all files of a directory and verifies all checksums. Modifies no file. Rejects if a node has the directory
+ * open. `platform` defaults to the local machine.
+ */
+export function inspectDataDirectory(
+  directory: string,
+  platform: Pick<Platform, "fileSystem"> = readOnlyDisk,
+): Promise<DirectoryReport> {
+  return examineDirectory(platform.fileSystem(directory));
+}
+
+/** The directory with the newest state, and how the other directories compare with it. */
+export interface DirectoryChoice {
+  /** The directory from which to recover. */
+  readonly newest: DirectoryReport;
+  /** Human-readable sentences that explain the choice, and say which entries the chosen directory may lack. */
+  readonly reasons: readonly string[];
+}
+
+/**
+ * Chooses the directory from which to recover a cluster. The best log is the one whose last entry has the highest term,
+ * even if other logs are longer. That log contains every entry that was committed in an earlier term (Raft paper,
+ * section 5.4.1). If several logs end in that term, the longest of them contains the others. Returns an error message
+ * if no directory is intact, or if the directories belong to different clusters.
+ */
+export function chooseDirectory(reports: readonly DirectoryReport[]): DirectoryChoice | string {
+  const intact = reports.flatMap((report) => report.state === null ? [] : [{ report, state: report.state }]);
+  const clusters = [...new Set(intact.map(({ report }) => report.meta?.clusterId ?? ""))];
+  if (clusters.length > 1) {
+    const parts = intact.map(({ report }) => `${report.directory} in ${report.meta?.clusterId || "none"}`);
+    return `Cannot compare the directories: they are in different clusters, ${parts.join(", ")}`;
+  }
+  const [newest, ...others] = intact.sort((one, other) => compareLastEntries(other.state.last, one.state.last));
+  if (newest === undefined) return "No directory is intact; each line above says what can be done";
+  const { report: { directory }, state: { last, terms } } = newest;
+  const reasons = [`Use ${directory}: its log ends with ${describeEntry(last)}`];
+  for (const { report, state } of others) {
+    const agreed = agreement(terms, state.terms);
+    const isPart = state.last.index <= agreed || compareLastEntries(state.last, last) === 0;
+    reasons.push(
+      `${report.directory} ends with ${describeEntry(state.last)}${
+        isPart
+          ? ", and has no additional entries"
+          : `. Its entries from ${
+            agreed + 1
+          } on are not in ${directory}: they were never committed, as the cluster continued ` +
+            `without them in term ${last.term}`
+      }`,
+    );
+  }
+  for (const { directory: damaged, state, repair } of reports) {
+    if (state !== null) continue;
+    const isLater = repair === null || compareLastEntries(repair.last, last) > 0;
+    reasons.push(
+      `${damaged} is damaged${
+        isLater ? `, and may have entries that ${directory} lacks` : ", and its log ends earlier"
+      }`,
+    );
+  }
+  reasons.push(`Members whose directories are not listed may hold committed entries after ${describeEntry(last)}`);
+  return { newest: newest.report, reasons };
+}
+
+function compareLastEntries(one: EntryId, other: EntryId): number {
+  return one.term - other.term || one.index - other.index;
+}
+
+function describeEntry({ index, term }: EntryId): string {
+  return `entry ${index} of term ${term}`;
+}
+
+/** Describes the directory that {@link adoptDataDirectory} or {@link recoverDataDirectory} has processed. */
+export interface DecidedDirectory {
+  /** Name of the node that owns the directory. */
+  readonly name: string;
+  /** Name of the node's cluster. */
+  readonly clusterName: string;
+  /** Names of the other members, according to the node's log. */
+  readonly others: readonly string[];
+  /** Names of the non-voters, which may include this node. Absent if there are none. */
+  readonly nonVoters?: readonly string[];
+  /** Last index of the node's log. */
+  readonly lastIndex: number;
+}
+
+/** Whether the other members, if there are any, are all non-voters. */
+export function decidesAlone({ others, nonVoters = [] }: DecidedDirectory): boolean {
+  return others.every((name) => nonVoters.includes(name));
+}
+
+/**
+ * Lets a node start from a copy of its data directory. A node normally refuses a copy, because the copy may lack votes
+ * and entries that the node has acknowledged since. By calling this function, the operator confirms that the copy is
+ * the node's newest state, and that no process uses the original or another copy. A non-voter stays a non-voter. If the
+ * cluster has no other members, or only non-voters, this is the same as {@link recoverDataDirectory}.
+ */
+export async function adoptDataDirectory(
+  directory: string,
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  await using storage = await openOffline(directory, "adopt", platform);
+  // No other member can reveal that the copy is outdated. The original may since have issued ids, which must not be
+  // issued again, and added members, which must not count the copy's votes. Non-voters cannot keep an outdated copy from
+  // leading, and it would then write other entries under the terms and indexes that they hold.
+  if (decidesAlone(storage.decided)) await startSingleNodeCluster(storage.opened, platform);
+  else await storage.opened.meta.update(({ successorId }) => successorId === "" ? null : { successorId: "" });
+  return storage.decided;
+}
+
+/**
+ * Turns a stopped node's directory into a single-node cluster with a new cluster id. Use it when a majority of the
+ * members have lost their disks. Keeps all entries of the node's log; entries that only other nodes had are lost. The
+ * node becomes the only voter, even if it was a non-voter, whose log may lag by any amount. The change is one atomic
+ * write: a crash leaves either the old cluster or the new one.
+ */
+export async function recoverDataDirectory(
+  directory: string,
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  await using storage = await openOffline(directory, "recover", platform);
+  if (storage.decided.lastIndex === 0) {
+    throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
+  }
+  await startSingleNodeCluster(storage.opened, platform);
+  return storage.decided;
+}
+
+/**
+ * Finds the commands that another kind of server has logged, as it could before release 0.4. Such a server stopped at
+ * the owner's first command, so it acknowledged nothing. A custom machine's commands may merely look foreign, so the
+ * operator decides. Returns null if there are none.
+ */
+export async function findForeignCommands(
+  directory: string,
+  platform: DiskPlatform = readOnlyDisk,
+): Promise<{ readonly owner: string; readonly indexes: readonly number[] } | null> {
+  const fileSystem = platform.fileSystem(directory);
+  const meta = await metaOf(fileSystem, "read");
+  if (meta.machineKind === "log") return null;
+  const content = await readDirectory(fileSystem, meta);
+  const [owner] = await kindsOf(content).finally(() => content.found.intact.forEach((file) => file.close()));
+  if (owner === undefined) return null;
+  const commands = content.state.suffix.map(({ entry }) => entry).filter(({ kind }) => kind === "command");
+  // The entries of a term are from one leader, so they are all foreign or none is.
+  const foreign = [...Map.groupBy(commands, ({ term }) => term).values()].filter((entries) => {
+    const kinds = entries.map(kindsOfEntry).filter(({ length }) => length === 1).flat();
+    return kinds.length > 0 && !kinds.includes(owner) && !kinds.includes("custom");
+  });
+  const indexes = foreign.flat().map(({ index }) => index);
+  return indexes.length === 0 ? null : { owner: describeKind(owner, meta.clusterName), indexes };
+}
+
+/** Like {@link recoverDataDirectory}, and replaces the commands at `indexes` with no-ops. After a crash, run it again. */
+export async function recoverWithout(
+  directory: string,
+  indexes: readonly number[],
+  platform: DiskPlatform = realDisk,
+): Promise<DecidedDirectory> {
+  // Leave the cluster first, so that no former member can meet the changed log.
+  const decided = await recoverDataDirectory(directory, platform);
+  const [first] = indexes;
+  if (first === undefined) return decided;
+  await using storage = await openOffline(directory, "recover", platform);
+  const { initial, meta } = storage.opened;
+  // An index and a term identify an entry, so the new entries get the new cluster's term.
+  const term = meta.meta.firstEntry?.term ?? 0;
+  const entries = initial.entries.filter(({ index }) => index >= first).map((entry): Entry =>
+    indexes.includes(entry.index) ? { ...entry, term, kind: "noop" } : { ...entry, term }
+  );
+  await storage.opened.write({ hardState: { currentTerm: term, votedFor: null }, logStart: null, entries });
+  return decided;
+}
+
+/**
+ * Gives a directory a new cluster id, and stores a configuration entry that makes this node the only member. The entry
+ * goes into the meta file, and the node appends it to its log at the next start.
+ */
+async function startSingleNodeCluster(storage: FileStorage, { clock, random }: DiskPlatform): Promise<void> {
+  const { initial, meta } = storage;
+  const { memberId } = meta.meta;
+  const last = initial.entries.at(-1) ?? initial.snapshot.last;
+  const before = configurationOf(storage);
+  const address = before.addresses.get(memberId) ?? "";
+  await meta.update(() => ({
+    clusterId: mintClusterId(random),
+    // `origin` lists the clusters that the new cluster replaces. An earlier restore or recovery may already have
+    // replaced the old cluster with a successor. The new cluster replaces that successor too, because the operator has
+    // now chosen to continue from this directory.
+    origin: originFrom([...meta.meta.origin?.formerIds ?? [], meta.meta.clusterId, meta.meta.successorId]),
+    successorId: "",
+    firstEntry: {
+      kind: "configuration",
+      isRecovery: true,
+      recoveredAtMs: Math.max(0, Math.floor(clock.wallMs())),
+      index: last.index + 1,
+      term: Math.max(initial.hardState.currentTerm, last.term) + 1,
+      clusterTimeMs: 0,
+      configuration: simpleConfiguration([memberId], [], {
+        addresses: new Map([[memberId, address]]),
+        formerAddresses: [...before.addresses.values(), ...before.formerAddresses].filter((other) => other !== address),
+        // Older releases would skip other sequence numbers at this entry, or could not read it.
+        version: Math.max(before.version, currentVersion),
+      }),
+    },
+  }));
+}
+
+interface OfflineDirectory extends AsyncDisposable {
+  readonly opened: FileStorage;
+  readonly decided: DecidedDirectory;
+}
+
+/** Opens an existing, intact directory. `attempt` is the verb used in error messages, such as "adopt". */
+async function openOffline(
+  directory: string,
+  attempt: string,
+  { clock, fileSystem: open }: DiskPlatform,
+): Promise<OfflineDirectory> {
+  const fileSystem = open(directory);
+  const { memberId, clusterName } = await metaOf(fileSystem, attempt);
+  const opened = await FileStorage.open({ fileSystem, clusterName, newMemberId: memberId, clock, acceptsCopy: true });
+  const { initial } = opened;
+  const { voters, outgoing, learners, nonVoters } = configurationOf(opened);
+  const others = [...new Set([...voters, ...outgoing, ...learners].filter((id) => id !== memberId).map(nameOf))].sort();
+  const last = initial.entries.at(-1) ?? initial.snapshot.last;
+  return {
+    opened,
+    decided: {
+      name: nameOf(memberId),
+      clusterName,
+      others,
+      lastIndex: last.index,
+      ...(nonVoters !== undefined && { nonVoters: nonVoters.map(nameOf) }),
+    },
+    [Symbol.asyncDispose]: () => opened[Symbol.asyncDispose](),
+  };
+}
+
+/** Reads the meta file. `attempt` is the verb used in error messages. */
+export async function metaOf(fileSystem: FileSystem, attempt: string): Promise<Meta> {
+  const { directory } = fileSystem;
+  const names = await fileSystem.list().catch((error) => {
+    throw new StorageError("io", `Cannot ${attempt} data directory ${directory}: ${messageOf(error)}`);
+  });
+  if (names.includes(metaName)) return (await readMeta(fileSystem)).meta;
+  throw new StorageError(
+    "io",
+    `Cannot ${attempt} ${directory}: it is not a data directory, as it has no file "${metaName}"`,
+  );
+}
+
+function configurationOf({ initial }: FileStorage): ReturnType<typeof latestConfiguration> {
+  return latestConfiguration(initial);
+}

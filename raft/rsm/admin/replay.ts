@@ -1,0 +1,128 @@
+/**
+ * Rebuilds a past state from the data directory of a stopped node, without changing any file. A directory keeps two
+ * snapshots and the log since the older one, so the past reaches back to that snapshot. Before the second snapshot is
+ * taken, it reaches back to the first entry.
+ *
+ * @module
+ */
+import { emptyConfiguration } from "../../core/configuration.ts";
+import { type Entry, type EntryId, zeroEntryId } from "../../core/types.ts";
+import { currentVersion } from "../../core/version.ts";
+import { openSnapshot } from "../../common/encoding/snapshot_header.ts";
+import { cborCodec, type StateMachine } from "../machine/state_machine.ts";
+import { Timeline } from "../machine/timeline.ts";
+import { type FileSystem, StorageError } from "../../common/ports/file_system.ts";
+import { readDirectory } from "../../storage/directory.ts";
+import { lockToRead } from "../../storage/examine.ts";
+import type { SnapshotFile } from "../../storage/snapshot_file.ts";
+import { metaOf } from "./disk.ts";
+
+type AnyMachine = StateMachine<unknown, unknown, never, unknown>;
+
+/** The first entry to leave out: the one with this index, or the first one at or after this cluster time. */
+export type ReplayLimit = { readonly index: number } | { readonly clusterTimeMs: number };
+
+/** The state after a log entry. */
+export interface LogPoint {
+  /** The entry. */
+  readonly last: EntryId;
+  /** Its cluster time, in milliseconds since the Unix epoch; 0 before the first command. */
+  readonly clusterTimeMs: number;
+}
+
+/** The result of {@link replayDataDirectory}. */
+export interface Replay<Machine> {
+  /** The machine, in the state at {@link reached}. */
+  readonly machine: Machine;
+  /** The last entry before the limit; null if the limit is older than {@link oldest}, so nothing was rebuilt. */
+  readonly reached: LogPoint | null;
+  /** The oldest state that the directory can rebuild. */
+  readonly oldest: LogPoint;
+  /** The end of the log. Its last entries may be uncommitted, because a node does not store its commit index. */
+  readonly newest: LogPoint;
+}
+
+/** Applies the directory's entries before `limit` to the machine that `create` returns for the directory's cluster. */
+export async function replayDataDirectory<Machine extends AnyMachine>(
+  fileSystem: FileSystem,
+  limit: ReplayLimit,
+  create: (clusterName: string) => Machine,
+): Promise<Replay<Machine>> {
+  const meta = await metaOf(fileSystem, "read");
+  using _lock = await lockToRead(fileSystem);
+  const { found, log, state } = await readDirectory(fileSystem, meta, { keepsPast: true });
+  try {
+    const starts: Start[] = [];
+    for (const file of [...found.intact, null]) {
+      const snapshot = file?.snapshot ?? { last: zeroEntryId, configuration: emptyConfiguration };
+      const continuation = log.image.continuationOf(snapshot);
+      // The newest snapshot is a valid state even if it came from the leader and has replaced the log.
+      if (continuation.kind !== "continues" && starts.length > 0) break;
+      const entries = (continuation.kind === "continues" ? continuation.suffix : []).map(({ entry }) => entry);
+      starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
+    }
+    const [latest = emptyStart, oldest = emptyStart] = [starts[0], starts.at(-1)];
+    const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
+    const machine = create(meta.clusterName);
+    const reached = start === undefined ? null : await replay(machine, start, limit, fileSystem.directory);
+    const clusterTimeMs = latest.entries.reduce((ms, entry) => Math.max(ms, entry.clusterTimeMs), latest.clusterTimeMs);
+    const last = idOf(latest.entries.at(-1) ?? state.snapshot.last);
+    return { machine, reached, oldest: pointOf(oldest), newest: { last, clusterTimeMs } };
+  } finally {
+    for (const file of found.intact) file.close();
+  }
+}
+
+/** A snapshot, or the empty state, with the entries after it. */
+interface Start extends LogPoint {
+  readonly file: SnapshotFile | null;
+  readonly entries: readonly Entry[];
+}
+
+const emptyStart: Start = { file: null, last: zeroEntryId, clusterTimeMs: 0, entries: [] };
+
+function idOf({ index, term }: EntryId): EntryId {
+  return { index, term };
+}
+
+function pointOf({ last, clusterTimeMs }: LogPoint): LogPoint {
+  return { last, clusterTimeMs };
+}
+
+function isBefore(limit: ReplayLimit, index: number, clusterTimeMs: number): boolean {
+  return "index" in limit ? index < limit.index : clusterTimeMs < limit.clusterTimeMs;
+}
+
+async function timeOf(file: SnapshotFile | null): Promise<number> {
+  return file === null ? 0 : (await openSnapshot(file.chunks())).header.clusterTimeMs;
+}
+
+async function replay(
+  machine: AnyMachine,
+  start: Start,
+  limit: ReplayLimit,
+  directory: string,
+): Promise<LogPoint> {
+  const checkVersion = (version: number): void => {
+    if (version <= currentVersion) return;
+    throw new StorageError("io", `Cannot read ${directory}: it uses cluster version ${version}; use a newer Balsa`);
+  };
+  const timeline = new Timeline(machine);
+  if (start.file !== null) {
+    const { version } = start.file.snapshot.configuration;
+    checkVersion(version);
+    await machine.restore((await openSnapshot(start.file.chunks())).chunks);
+    timeline.restored(start.clusterTimeMs, version);
+  }
+  const codec = machine.commandCodec ?? cborCodec<unknown>();
+  let { last } = start;
+  for (const entry of start.entries) {
+    if (!isBefore(limit, entry.index, entry.clusterTimeMs)) break;
+    if (entry.kind === "configuration") checkVersion(entry.configuration.version);
+    timeline.enter(entry);
+    last = idOf(entry);
+    if (entry.kind !== "command") continue;
+    machine.apply(codec.decode(entry.data), { ...last, clusterTimeMs: timeline.clusterTimeMs });
+  }
+  return { last, clusterTimeMs: timeline.clusterTimeMs };
+}

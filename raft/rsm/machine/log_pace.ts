@@ -1,0 +1,134 @@
+/**
+ * Bounds the log while a snapshot is being written.
+ *
+ * @module
+ */
+import type { MachineContext } from "./context.ts";
+import type { LogQuota } from "../../node/options.ts";
+import { pinBoundBytes } from "../../node/pinned_log.ts";
+
+/** The *log bound* (the maximum size of a leader's log) is at least this many times `maxRaftState`. */
+const boundFactor = 4;
+/** Minimum log bound. It exceeds the space that the log needs for the hard state and any Raft configuration. */
+const minBoundBytes = 4096;
+/** A follower's log may grow to this many times the log bound. */
+const followerFactor = 2;
+
+/** Returns the upper bound on the log size, in bytes. */
+export function logBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
+  return Math.max(boundFactor * maxRaftStateBytes, snapshotBytes, minBoundBytes);
+}
+
+/** Returns the log size in bytes above which a snapshot is taken without a pause. */
+export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
+  return logBoundBytes(maxRaftStateBytes, snapshotBytes) / 2;
+}
+
+/**
+ * A burst of commands may use at most this fraction of the headroom (the log bound minus the log size), no matter how
+ * long the leader was idle.
+ */
+const burstShare = 1 / 8;
+
+/** The progress of a machine's snapshots. */
+interface SnapshotPace {
+  /** Whether a snapshot is being written. */
+  readonly isRunning: boolean;
+  /** Expected duration of the current or next snapshot, in milliseconds. */
+  readonly expectedMs: number;
+}
+
+/**
+ * Applies backpressure to the log: bounds its size, and limits its growth rate while a snapshot is being written.
+ *
+ * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. For a large state,
+ * the log may grow to the size of the state. A larger state is thus snapshotted less often, which amortizes the cost
+ * (thesis section 5.1.2). Let L be `maxRaftStateBytes`, S the size of the newest snapshot, and T the snapshot
+ * threshold, which is at most max(L, S / 4). The sizes of the log and of the data directory are bounded as follows:
+ *
+ *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
+ *
+ *     leader:    log <= bound + one command
+ *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
+ *     directory: 3 S + urgent + bound + two log segments (the log reaches back to the older of the two snapshots)
+ *
+ * While followers catch up, a leader's directory also holds their snapshots, and up to S + 2 T of older commands
+ * (`catch_ups.ts`).
+ *
+ * Once the log exceeds `urgent`, snapshots are taken without a pause between them, and a leader limits the rate at
+ * which it appends commands to:
+ *
+ *     d log / dt = (bound - log) / duration of the snapshot
+ *
+ * The headroom (bound - log) thus shrinks exponentially. The snapshot's duration is estimated from the previous
+ * snapshot. If the estimate is right, about a third (1/e) of the headroom is still unused when the snapshot ends. If
+ * the snapshot takes longer, commands are throttled progressively, but never stopped abruptly. Excess commands are
+ * queued in order. Accepted commands are still replicated, written and applied, and reads and heartbeats continue.
+ * Throttling also gives the snapshot time to finish.
+ *
+ * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
+ * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
+ * in transit. It later receives either those entries again or a snapshot.
+ *
+ * `urgent` is at least 2 T, so no command waits for a snapshot that the log is still too short for. Throttling cannot
+ * deadlock, because a log beyond `urgent` shrinks without further commands. Each of its entries is either applied
+ * already, or will be applied once a quorum has stored it. The size of the applied entries then exceeds T / 2, which
+ * makes a snapshot due (see `snapshots.ts`).
+ */
+export class LogPace implements LogQuota {
+  readonly #machine: MachineContext;
+  readonly #snapshots: SnapshotPace;
+  /**
+   * The token bucket for throttling: the bytes that may be appended now, while the log is beyond `urgent`. Negative
+   * after a command that was larger than the credit.
+   */
+  #creditBytes = 0;
+  /** Whether the log was beyond `urgent` at the last call of {@link bytes}. #lastMs is the time of that call. */
+  #isPaced = false;
+  #lastMs: number;
+
+  /** Starts without credit. The machine's `maxRaftStateBytes` must not be -1. */
+  constructor(machine: MachineContext, snapshots: SnapshotPace) {
+    this.#machine = machine;
+    this.#snapshots = snapshots;
+    this.#lastMs = machine.clock.monotonicMs();
+  }
+
+  /** See {@link LogQuota.bytes}. */
+  bytes(unwrittenBytes: number): number {
+    const { maxRaftStateBytes, clock, node } = this.#machine;
+    const { snapshotBytes, logBytes: writtenBytes } = node().storageSizes();
+    const logBytes = writtenBytes + unwrittenBytes;
+    const urgentBytes = urgentLogBytes(maxRaftStateBytes, snapshotBytes);
+    const nowMs = clock.monotonicMs();
+    const elapsedMs = nowMs - this.#lastMs;
+    this.#lastMs = nowMs;
+    this.#isPaced = logBytes >= urgentBytes;
+    if (!this.#isPaced) {
+      this.#creditBytes = 0;
+      return urgentBytes - logBytes;
+    }
+    const headroomBytes = Math.max(0, logBoundBytes(maxRaftStateBytes, snapshotBytes) - logBytes);
+    this.#creditBytes += headroomBytes * elapsedMs / this.#snapshots.expectedMs;
+    this.#creditBytes = Math.min(this.#creditBytes, headroomBytes * burstShare);
+    return this.#creditBytes;
+  }
+
+  /** See {@link LogQuota.fill}. */
+  fill(bytes: number): void {
+    if (this.#isPaced) this.#creditBytes -= bytes;
+  }
+
+  /** See {@link LogQuota.maxPinnedBytes}. */
+  get maxPinnedBytes(): number {
+    return pinBoundBytes(this.#machine, this.#machine.node().storageSizes().snapshotBytes);
+  }
+
+  /** See {@link LogQuota.isExceeded}. */
+  get isExceeded(): boolean {
+    if (!this.#snapshots.isRunning) return false;
+    const { maxRaftStateBytes, node } = this.#machine;
+    const { logBytes, snapshotBytes } = node().storageSizes();
+    return logBytes > followerFactor * logBoundBytes(maxRaftStateBytes, snapshotBytes);
+  }
+}

@@ -1,0 +1,33 @@
+/**
+ * The options of a replicated state machine.
+ *
+ * @module
+ */
+import type { ReplicaOptions } from "../../node/options.ts";
+import type { StateMachine } from "./state_machine.ts";
+
+/** The options of a replicated state machine, excluding the options of its node. */
+export interface MachineOptions<Command, Result, Query = never, Answer = never> extends ReplicaOptions {
+  /**
+   * The machine, in its initial state. At startup, the node restores the machine's state from the snapshot and the log.
+   */
+  readonly machine: StateMachine<Command, Result, Query, Answer>;
+  /**
+   * Snapshot threshold, in bytes. A snapshot is taken when the *log tail* (the entries on disk after the newest
+   * snapshot) exceeds this size, and -1 disables snapshots. By default, the threshold is a quarter of the newest
+   * snapshot's size, but at least 32 MiB, so that the cost of a write does not grow with the state.
+   *
+   * The leader throttles commands to bound the log tail. The bound is the size of the state, but at least four times
+   * this threshold (see `log_pace.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
+   * log entries between them, and a fixed overhead of 20 to 28 KiB. While a follower catches up, the leader also keeps
+   * the snapshot that it is sending, and more log: at most the size of the state plus twice this threshold.
+   */
+  readonly maxRaftState?: number | undefined;
+  /**
+   * Returns how long all members must have supported `version` before a command that needs it may raise the cluster
+   * version, in milliseconds. Until then the command is refused. There is no delay by default.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
+}

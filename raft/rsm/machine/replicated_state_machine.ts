@@ -1,0 +1,313 @@
+/**
+ * Replicates a state machine: commands go through the log, every node applies them in the same order, and the caller of
+ * each command gets its result.
+ *
+ * @module
+ */
+import type { LogIndex, NodeId } from "../../core/types.ts";
+import { setStateGauges } from "../../common/monitoring/state_metrics.ts";
+import { Commands, type SubmitCallback } from "../../node/commands.ts";
+import type { ReadOutcome } from "../../node/errors.ts";
+import type { RaftNode } from "../../node/node.ts";
+import type { MembersPort, VersionObstacle } from "../../node/members_port.ts";
+import type { MachineOptions } from "./options.ts";
+import type { NodePorts } from "../../node/options.ts";
+import type { NodeStatus } from "../../node/status.ts";
+import { slowestBytesPerMs } from "../../node/timing.ts";
+import type { ReadIndexOutcome } from "../../node/reads.ts";
+import type { SnapshotView } from "./snapshots.ts";
+import { cborCodec, type CommandCodec } from "./state_machine.ts";
+import { type SnapshotPolicy, snapshotPolicyOf } from "../../node/snapshot_threshold.ts";
+import { StateMachineDriver } from "./state_machine_driver.ts";
+import type { NodeOptions } from "../../server/open.ts";
+import { Replica, startReplica, type SubmitOptions } from "../../server/replica.ts";
+
+/** How fresh a read must be. */
+export type Consistency =
+  /** Sees every command that completed on any node before the read started. Costs one round of messages. */
+  | "linearizable"
+  /**
+   * Like "linearizable", but skips the round of messages if the leader has recently heard from a quorum. Relies on
+   * bounded clock drift; see `Timing.clockDriftBound`.
+   */
+  | "lease"
+  /** Sees what this node has applied, however old. Sends no messages. */
+  | "stale";
+
+/** Options of {@link ReplicatedStateMachine.read}. */
+export interface ReadOptions extends SubmitOptions {
+  /** How fresh the read must be. Defaults to "linearizable". */
+  readonly consistency?: Consistency;
+}
+
+/** The status of a node and its state machine. */
+export interface ReplicatedStatus extends NodeStatus {
+  /**
+   * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
+  readonly clusterTimeMs: number;
+  /** Number of commands submitted on this node whose outcome is still pending. */
+  readonly pendingCommands: number;
+  /** Whether a snapshot is being written. */
+  readonly isTakingSnapshot: boolean;
+}
+
+/** A replicated state machine. Each instance is one member of the cluster. */
+export class ReplicatedStateMachine<Command, Result, Query = never, Answer = never> implements AsyncDisposable {
+  /** The underlying Raft node, for configuration changes and leadership transfer. */
+  readonly node: RaftNode;
+  readonly #replica: Replica<Result, Command>;
+  readonly #codec: CommandCodec<Command>;
+  readonly #commands: Commands<Result, Command>;
+  readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
+  readonly #raiseVersion: MembersPort["raiseVersion"];
+  readonly #featureDelayMs: (version: number) => number;
+  /** The resources that {@link start} opened. They are closed when this object is disposed of. */
+  #opened: AsyncDisposable | null = null;
+
+  private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
+    const policy = checkedPolicyOf(ports.id, options);
+    this.#codec = options.machine.commandCodec ?? cborCodec();
+    this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
+    this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
+    this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
+    this.#driver = new StateMachineDriver({
+      machine: options.machine,
+      codec: this.#codec,
+      commands: this.#commands,
+      ...policy,
+      clock: ports.clock,
+      node: () => this.node,
+    });
+    ports.metrics?.onRead((instruments) => setStateGauges(instruments, options.machine.figures?.()));
+    this.#replica = new Replica(ports, options, {
+      commands: this.#commands,
+      applier: this.#driver,
+      logQuota: this.#driver.logQuota,
+      maxRaftStateBytes: policy.maxRaftStateBytes,
+      onStopped: () => this.#driver.stop(),
+    });
+    this.node = this.#replica.node;
+  }
+
+  /**
+   * Starts one member of a cluster: opens its data directory and port, restores its state, and connects to the others.
+   * Resolves once the node is running, which may be before the cluster has a leader; {@link submit} waits for a leader.
+   */
+  static async start<Command, Result, Query = never, Answer = never>(
+    options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
+  ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
+    checkedPolicyOf(options.id, options);
+    return await startReplica(options, async (opened) => {
+      const machine = await ReplicatedStateMachine.attach(opened, options);
+      machine.#opened = opened;
+      return machine;
+    });
+  }
+
+  /**
+   * Starts a member with the caller's storage, transport and clock. The caller opens and closes these resources.
+   * Servers and tests use this instead of {@link start}.
+   */
+  static async attach<Command, Result, Query = never, Answer = never>(
+    ports: NodePorts,
+    options: MachineOptions<Command, Result, Query, Answer>,
+  ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
+    const machine = new ReplicatedStateMachine(ports, options);
+    await machine.node.run();
+    return machine;
+  }
+
+  /** This node's member id. Pass it to `nameOf` to get the node's name. */
+  get id(): NodeId {
+    return this.node.id;
+  }
+
+  /** The leader if known, otherwise null. May be this node. */
+  get leader(): NodeId | null {
+    return this.node.leader;
+  }
+
+  /** Index of the last entry applied to the machine. */
+  get appliedIndex(): LogIndex {
+    return this.node.appliedIndex;
+  }
+
+  /**
+   * Like {@link appliedIndex}, but in the callback of an executed command it is the index of that command.
+   *
+   * @internal
+   */
+  get currentIndex(): LogIndex {
+    return this.#driver.currentIndex;
+  }
+
+  /**
+   * Cluster time as of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
+  get clusterTimeMs(): number {
+    return this.#driver.clusterTimeMs;
+  }
+
+  /** Whether a snapshot is being written. */
+  get isTakingSnapshot(): boolean {
+    return this.#driver.isTakingSnapshot;
+  }
+
+  /**
+   * Executes a command on every node, and resolves with its result on this node. Works only on the leader. If no leader
+   * is known, it first waits for an election.
+   *
+   * Rejects with {@link NotDoneError} if the command was not executed and never will be, and with
+   * {@link UnknownOutcomeError} if the outcome is unknown.
+   */
+  async submit(command: Command, options: SubmitOptions = {}): Promise<Result> {
+    return await this.#replica.submit(this.#codec.encode(command), options);
+  }
+
+  /**
+   * A variant of {@link submit} for high throughput, on the order of 100,000 commands a second. It takes encoded bytes,
+   * creates no promise, and does not wait for a leader. The caller must not modify the bytes afterwards. The callback
+   * must not throw.
+   */
+  submitWith(
+    command: Uint8Array,
+    callback: SubmitCallback<Result>,
+    timeoutMs: number = this.#replica.timeoutMs,
+  ): void {
+    this.#replica.submitWith(command, undefined, callback, timeoutMs);
+  }
+
+  /**
+   * A variant of {@link submitWith} for servers that have already decoded the command. It avoids decoding the command
+   * again. `command` must equal the result of decoding `encoded`, and must not change afterwards. The outcome is
+   * reported as unknown as soon as this node loses its quorum, so that clients can retry on another node. The timeout
+   * grows with the command's size, because a premature timeout would make the client resend the whole command.
+   */
+  submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
+    const since = this.#codec.sinceOf?.(command) ?? 0;
+    // A command that will be refused must not raise the version.
+    if (since > this.node.clusterVersion && !this.#replica.isTooLarge(encoded)) {
+      return void this.raiseVersionForCommand(since).then((reason) => {
+        if (reason === null) this.submitDecoded(command, encoded, callback);
+        else callback({ kind: "notDone", reason, leader: this.node.leader });
+      });
+    }
+    this.#replica.submitWith(encoded, command, callback, this.#replica.timeoutMs + encoded.length / slowestBytesPerMs);
+  }
+
+  /**
+   * Raises the cluster version to `version` (see `core/version.ts`). All members must support that version. In
+   * addition, at least `understoodForMs` milliseconds must have passed since this node first saw that they all support
+   * it. Resolves to null on success, or to the reason for the failure. Works only on the leader.
+   */
+  async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
+    return version <= this.node.clusterVersion ? null : await this.#raiseVersion(version, understoodForMs);
+  }
+
+  /**
+   * Like {@link raiseVersion}, for a command that needs `version`; see `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  raiseVersionForCommand(version: number): Promise<VersionObstacle | null> {
+    return this.#raiseVersion(version, this.#featureDelayMs(version));
+  }
+
+  /**
+   * Checks whether this node's state at `index` matches the state of a majority, by comparing digests (checksums of the
+   * state). Returns true if a match is already known. Also returns true if no comparison is possible, because this node
+   * has no digest or the cluster has only one voter. Otherwise requests the other members' digests and returns false;
+   * call it again later.
+   */
+  isAgreed(index: LogIndex): boolean {
+    const { agreedIndex, configuration: { voters, outgoing } } = this.node.status();
+    if (agreedIndex >= index || !this.#driver.isComparable) return true;
+    if (voters.length === 1 && outgoing.length === 0) return true;
+    this.node.askDigests(index);
+    return false;
+  }
+
+  /**
+   * Queries the machine. Works on every node that knows a leader. Rejects with {@link NotDoneError} if no leader
+   * confirmed the read in time. If the machine's `query` throws, rejects with that error.
+   */
+  async read(query: Query, options: ReadOptions = {}): Promise<Answer> {
+    const { consistency = "linearizable" } = options;
+    return await this.#replica.read<Answer>(
+      (callback, timeoutMs) => this.readWith(query, consistency, callback, timeoutMs),
+      { timeoutMs: options.timeoutMs, signal: options.signal, needsLeader: consistency !== "stale" },
+    );
+  }
+
+  /** Like {@link read}, but creates no promise and does not wait for a leader. The callback must not throw. */
+  readWith(
+    query: Query,
+    consistency: Consistency,
+    callback: (outcome: ReadOutcome<Answer>) => void,
+    timeoutMs: number = this.#replica.timeoutMs,
+  ): void {
+    if (consistency === "stale") {
+      return this.#driver.whenReadable(() => {
+        if (this.node.state !== "running") callback({ kind: "notDone", reason: "stopped", leader: null });
+        else if (this.node.hasCaughtUp) callback(this.#query(query));
+        else callback({ kind: "notDone", reason: "notCaughtUp", leader: this.node.leader });
+      });
+    }
+    const onIndex = (outcome: ReadIndexOutcome): void => {
+      callback(outcome.kind === "ready" ? this.#query(query) : this.#replica.failedRead(outcome));
+    };
+    if (consistency === "lease") this.node.readLease(onIndex, timeoutMs);
+    else this.node.readIndex(onIndex, timeoutMs);
+  }
+
+  /**
+   * Returns a view of the current state in the snapshot format, for use as a backup. The caller must release the view.
+   *
+   * @internal
+   */
+  view(): SnapshotView {
+    return this.#driver.view();
+  }
+
+  /** Returns the status of this member. */
+  status(): ReplicatedStatus {
+    return {
+      ...this.node.status(),
+      clusterTimeMs: this.#driver.clusterTimeMs,
+      pendingCommands: this.#commands.size,
+      isTakingSnapshot: this.#driver.isTakingSnapshot,
+    };
+  }
+
+  /**
+   * Stops this member: transfers leadership, waits briefly for pending commands, stops the node, settles all pending
+   * calls, and closes the resources that `start` opened.
+   */
+  async close(): Promise<void> {
+    await this.#replica.stop();
+    await this.#opened?.[Symbol.asyncDispose]();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #query(query: Query): ReadOutcome<Answer> {
+    try {
+      return { kind: "done", answer: this.#driver.query(query) };
+    } catch (error) {
+      return { kind: "failed", error };
+    }
+  }
+}
+
+/** Returns the snapshot policy. Throws a RangeError if `maxRaftState` is invalid. */
+function checkedPolicyOf(id: NodeId, options: Pick<MachineOptions<never, unknown>, "maxRaftState">): SnapshotPolicy {
+  const { maxRaftState } = options;
+  if (maxRaftState === undefined || maxRaftState === -1 || maxRaftState >= 1) return snapshotPolicyOf(maxRaftState);
+  throw new RangeError(
+    `Cannot start node ${id}: maxRaftState is ${maxRaftState}; set it to a number of bytes, or to -1 for no snapshots`,
+  );
+}

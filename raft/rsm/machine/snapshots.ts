@@ -1,0 +1,223 @@
+/**
+ * Decides when a node takes a snapshot, and streams it to storage.
+ *
+ * @module
+ */
+import type { LogIndex, SnapshotMeta } from "../../core/types.ts";
+import { Backoff, sleep, type Timer } from "../../common/ports/clock.ts";
+import type { MachineContext } from "./context.ts";
+import { urgentLogBytes } from "./log_pace.ts";
+import { thresholdBytes } from "../../node/snapshot_threshold.ts";
+import type { SnapshotSource } from "./state_machine.ts";
+
+/** A snapshot to be streamed. */
+export interface SnapshotView {
+  /** Index, term and configuration of the snapshot. */
+  readonly snapshot: SnapshotMeta;
+  /** The snapshot header, which precedes the state machine's data. */
+  readonly header: Uint8Array;
+  /** The state machine's data. */
+  readonly source: SnapshotSource;
+}
+
+/** The state that snapshots are taken of. */
+interface SnapshottedState {
+  /** Takes a consistent view of the current state. */
+  view(): SnapshotView;
+  /**
+   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot is
+   * due as long as no saved snapshot covers this entry.
+   */
+  readonly snapshotDue: LogIndex;
+  /** Index of the last entry that shrank the state substantially, or 0 if there is no such entry. */
+  readonly shrunkAt: LogIndex;
+  /** The current size of the state, or Infinity if it is unknown. */
+  readonly stateBytes: number;
+}
+
+/** The heap that a log entry takes besides its command, rounded up. A small put takes only 50 bytes on disk. */
+const entryHeapBytes = 256;
+/** Minimum expected duration of a snapshot, in milliseconds. */
+const minExpectedMs = 100;
+/**
+ * Delay, in milliseconds, before a snapshot that failed on a full disk is retried. The delay normally doubles with each
+ * retry. While the log exceeds the snapshot threshold, the delay stays at this value, because throttled commands may be
+ * waiting for the snapshot.
+ */
+const retryMs = 1000;
+const maxRetryMs = 10 * 60 * 1000;
+/** The pause after a snapshot is the snapshot's duration multiplied by this factor. */
+const pauseFactor = 2;
+/** Maximum time, in milliseconds, for which streaming may block the event loop. */
+const sliceMs = 5;
+
+/**
+ * Takes the snapshots of one node, one at a time, and streams them to storage without blocking the event loop.
+ *
+ * A snapshot is due when the log on disk exceeds the threshold (`snapshot_threshold.ts`). Two rules prevent
+ * back-to-back snapshots when the state is large or the threshold is tiny. First, a snapshot is taken only if the
+ * applied entries that it replaces amount to at least half the threshold. Second, each snapshot is followed by a pause
+ * of twice its duration. A snapshot that becomes due during the pause is taken when the pause ends.
+ *
+ * A proportional threshold follows the newest snapshot, or the state if that has since become smaller. The log is also
+ * in memory, where small entries take several times their size on disk. So once it exceeds `maxRaftStateBytes`, a
+ * snapshot is also due when the entries' overhead on the heap reaches the threshold.
+ *
+ * The pause is skipped once the log has reached half the *log bound*, the maximum log size that `log_pace.ts` allows.
+ * Skipping the pause cannot cause excessive writes. The log bound is at least the size of the state, so the log is by
+ * then at least half as large as the state. At most two bytes of snapshot are therefore written for each byte of log.
+ *
+ * Storage keeps the two newest snapshots. When the state has shrunk substantially, both are still as large as the old
+ * state, so two new snapshots are taken to free the disk space. The first is taken immediately, and the second when the
+ * log reaches an eighth of `maxRaftStateBytes`.
+ */
+export class Snapshotter {
+  readonly #machine: MachineContext;
+  readonly #state: SnapshottedState;
+  /**
+   * The last log indexes covered by the newest and the second-newest snapshot on disk. #olderIndex never exceeds
+   * #savedIndex.
+   */
+  #savedIndex: LogIndex = 0;
+  #olderIndex: LogIndex = 0;
+  #running: Promise<void> | null = null;
+  /** Prevents snapshots from starting. Set while the state is being replaced, and after the node has stopped. */
+  #isHeld = false;
+  #isStopped = false;
+  #pauseUntilMs = -Infinity;
+  /** Start time of the current or most recent snapshot. */
+  #startedMs = -Infinity;
+  #lastDurationMs = 0;
+  /** Set while a due snapshot waits for the end of the pause. */
+  #pause: Timer | null = null;
+  /** Set while waiting to retry. */
+  #retry: Timer | null = null;
+  readonly #retryPauses = new Backoff(retryMs, maxRetryMs);
+
+  constructor(machine: MachineContext, state: SnapshottedState) {
+    this.#machine = machine;
+    this.#state = state;
+  }
+
+  /** Whether a snapshot is being written. */
+  get isRunning(): boolean {
+    return this.#running !== null;
+  }
+
+  /**
+   * Expected duration of the current or next snapshot, in milliseconds. The estimate is based on the previous snapshot.
+   */
+  get expectedMs(): number {
+    const elapsedMs = this.#running === null ? 0 : this.#machine.clock.monotonicMs() - this.#startedMs;
+    return Math.max(minExpectedMs, this.#lastDurationMs, elapsedMs);
+  }
+
+  /** Waits for the current snapshot to finish, and prevents new snapshots until {@link restored} is called. */
+  async hold(): Promise<void> {
+    this.#isHeld = true;
+    await this.#running;
+  }
+
+  /** Allows snapshots again after {@link hold}. Call it once the state has been replaced by a snapshot at `index`. */
+  restored(index: LogIndex): void {
+    this.#isHeld = false;
+    this.#savedIndex = this.#olderIndex = index;
+  }
+
+  /** Cancels the current snapshot and prevents new snapshots. */
+  stop(): void {
+    this.#isHeld = true;
+    this.#isStopped = true;
+    this.#pause?.cancel();
+    this.#retry?.cancel();
+  }
+
+  /** Takes a snapshot if one is due, now or at the end of the pause. Call it after applying entries. */
+  check(): void {
+    if (this.#running !== null || this.#isHeld || this.#retry !== null || !this.#isDue()) return;
+    const { maxRaftStateBytes, clock, node } = this.#machine;
+    const { logBytes, snapshotBytes } = node().storageSizes();
+    const pauseMs = this.#pauseUntilMs - clock.monotonicMs();
+    if (pauseMs <= 0 || logBytes > urgentLogBytes(maxRaftStateBytes, snapshotBytes)) return this.#start();
+    // Set a timer, because there may be no further entry to trigger check().
+    this.#pause ??= clock.after(pauseMs, () => {
+      this.#pause = null;
+      this.check();
+    });
+  }
+
+  #isDue(): boolean {
+    const { maxRaftStateBytes: limit, node } = this.#machine;
+    const { snapshotDue, shrunkAt } = this.#state;
+    if (limit < 0) return false;
+    if (Math.max(snapshotDue, shrunkAt) > this.#savedIndex || this.#isLogLong()) return true;
+    return shrunkAt > this.#olderIndex && node().logBytesThrough(node().appliedIndex) * 8 >= limit;
+  }
+
+  #isLogLong(): boolean {
+    const { maxRaftStateBytes, node } = this.#machine;
+    if (!this.#logExceeds(maxRaftStateBytes)) return false;
+    const stateBytes = Math.min(node().storageSizes().snapshotBytes, this.#state.stateBytes);
+    const limit = thresholdBytes(this.#machine, stateBytes);
+    const heapBytes = (node().appliedIndex - this.#savedIndex) * entryHeapBytes;
+    return this.#logExceeds(limit) || heapBytes > limit;
+  }
+
+  /** Whether the log exceeds `bytes`, and a snapshot would free at least half as many. */
+  #logExceeds(bytes: number): boolean {
+    const node = this.#machine.node();
+    return node.storageSizes().logBytes > bytes && node.logBytesThrough(node.appliedIndex) * 2 >= bytes;
+  }
+
+  #start(): void {
+    const { clock, node } = this.#machine;
+    const onFailed = (error: unknown): void => node().fail(error);
+    this.#startedMs = clock.monotonicMs();
+    let view: SnapshotView;
+    try {
+      view = this.#state.view();
+    } catch (error) {
+      // Stop the node here, because this method may have been called from a timer, where nothing would catch the error.
+      return onFailed(error);
+    }
+    this.#running = node().saveSnapshot(view.snapshot, this.#stream(view)).finally(() => {
+      view.source.release();
+      const endedMs = clock.monotonicMs();
+      this.#lastDurationMs = endedMs - this.#startedMs;
+      this.#pauseUntilMs = endedMs + pauseFactor * this.#lastDurationMs;
+      this.#running = null;
+    }).then((isSaved) => {
+      if (!isSaved) return this.#retryLater();
+      this.#olderIndex = this.#savedIndex;
+      this.#savedIndex = view.snapshot.last.index;
+      this.#retryPauses.reset();
+      this.check();
+    }).catch(onFailed);
+  }
+
+  /**
+   * Schedules a retry. A timer is needed because commands may be blocked on this snapshot, in which case no new entry
+   * would trigger check().
+   */
+  #retryLater(): void {
+    if (this.#isStopped) return;
+    if (this.#isLogLong()) this.#retryPauses.reset();
+    this.#retry = this.#machine.clock.after(this.#retryPauses.next(), () => {
+      this.#retry = null;
+      this.check();
+    });
+  }
+
+  async *#stream({ header, source }: SnapshotView): AsyncGenerator<Uint8Array> {
+    const { clock } = this.#machine;
+    yield header;
+    let sliceEndMs = clock.monotonicMs() + sliceMs;
+    for await (const chunk of source.chunks()) {
+      yield chunk;
+      if (this.#isStopped) throw new Error("Cannot finish the snapshot: the node has stopped");
+      if (clock.monotonicMs() < sliceEndMs) continue;
+      await sleep(clock, 0);
+      sliceEndMs = clock.monotonicMs() + sliceMs;
+    }
+  }
+}

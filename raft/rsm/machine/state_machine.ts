@@ -1,0 +1,170 @@
+/**
+ * The interface of a deterministic state machine. Every node applies the same commands in the same order.
+ *
+ * @module
+ */
+import type { LogIndex, Term } from "../../core/types.ts";
+import { type CborValue, decodeCbor, encodeCbor } from "../../common/encoding/cbor.ts";
+import type { StateFigures } from "../../common/monitoring/state_metrics.ts";
+
+// Re-exported so that users of a node can compare these constants with the node's cluster version.
+export { currentVersion, timeStepsSince } from "../../core/version.ts";
+
+/** The log position and cluster time of a command. They are the same on every node. */
+export interface ApplyContext {
+  /** Index of the command's entry. */
+  readonly index: LogIndex;
+  /** Term of the command's entry. */
+  readonly term: Term;
+  /** Cluster time in milliseconds since the Unix epoch. Never decreases. */
+  readonly clusterTimeMs: number;
+}
+
+/** A consistent view of the state. It is streamed while the machine continues to apply commands. */
+export interface SnapshotSource {
+  /**
+   * Returns the view's bytes. Chunks should be about 64 KiB, so that producing a chunk does not block the event loop.
+   */
+  chunks(): AsyncIterable<Uint8Array>;
+  /** Releases the view. Called once, even if the view was never read. */
+  release(): void;
+}
+
+/**
+ * Returns a view that yields `slices`. If the view is released before reading starts, it yields nothing. `slices` is
+ * iterated once.
+ */
+export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
+  let held: Iterable<Uint8Array> | null = slices;
+  return {
+    async *chunks() {
+      if (held !== null) yield* held;
+    },
+    release() {
+      held = null;
+    },
+  };
+}
+
+/** Turns commands into bytes and back. `decode(encode(command))` must equal the command. */
+export interface CommandCodec<Command> {
+  /** Encodes a command. */
+  encode(command: Command): Uint8Array;
+  /** Decodes a command. Throws on invalid bytes. It may keep a reference to `bytes`, but must not modify them. */
+  decode(bytes: Uint8Array): Command;
+  /**
+   * Returns the first cluster version that supports a command (see `core/version.ts`). If this method is omitted, every
+   * version supports every command.
+   */
+  sinceOf?(command: Command): number;
+}
+
+/**
+ * A deterministic state machine: the same commands in the same order give the same state and results. So it must not
+ * use clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
+ */
+export interface StateMachine<Command, Result, Query = never, Answer = never> {
+  /** Encodes and decodes commands. Without a codec, commands must be CBOR values (see `encoding/cbor.ts`). */
+  readonly commandCodec?: CommandCodec<Command>;
+  /**
+   * Executes a command synchronously. If this method throws, the node stops. The same command then fails on every node.
+   */
+  apply(command: Command, context: ApplyContext): Result;
+  /**
+   * Called on every node when it applies the entry that marks a disaster recovery. A recovery creates a new cluster
+   * from a surviving log. Commands that the old cluster executed beyond the end of that log are lost. Clients may have
+   * seen their results, so do not reuse the ids or versions that those commands issued. `recoveredAtMs` is the
+   * wall-clock time of the recovery, so it differs between recoveries. It is undefined before cluster version 7.
+   */
+  recovered?(clusterTimeMs: number, recoveredAtMs?: number): void;
+  /**
+   * Called on every node before the first command of a new cluster with cluster version 7 or later. An earlier cluster
+   * may have run at the same addresses, and clients may still hold ids or versions that it issued. Avoid issuing those
+   * values again.
+   */
+  bootstrapped?(clusterTimeMs: number): void;
+  /**
+   * Called on every node when cluster time jumps from `fromMs` to `toMs`, before the entry with the new time is
+   * applied. A jump occurs when a clock was set, the leader changed, or the cluster was down, so it may not correspond
+   * to real time. If the machine measures durations in cluster time, it should postpone its deadlines by
+   * `toMs - fromMs`. Never called before cluster version 7.
+   */
+  timeStepped?(fromMs: number, toMs: number): void;
+  /**
+   * Called after each configuration entry and each restore, with the cluster version under which the following commands
+   * run.
+   *
+   * @internal
+   */
+  usesVersion?(clusterVersion: number): void;
+  /** Answers a query without changing the state. */
+  query?(query: Query): Answer;
+  /**
+   * Returns a 32-bit digest of the whole state. Replicas with equal states must return equal digests. This method is
+   * called every 256 entries and at each snapshot, so update the digest incrementally to keep the call cheap. The
+   * digest lets replicas detect promptly that their states differ. Without it, they notice a difference only when a
+   * command returns different results. A restored state must have the same digest as when the snapshot was taken, even
+   * on a node that runs another release of the machine's code.
+   */
+  digest?(): number;
+  /**
+   * Returns a digest of the new parts of the state, meaning those that earlier releases of the machine do not have.
+   * Returns 0 while those parts are empty. Replicas compare this value along with {@link digest}. The two are separate
+   * because `digest` is stored in snapshots and checked after a restore. If `digest` covered the new parts, an earlier
+   * release would fail that check and could not open new backups.
+   */
+  newerDigest?(): number;
+  /**
+   * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. (For example, a
+   * newer program might execute the entry differently.) A snapshot that covers this entry is taken immediately.
+   */
+  readonly snapshotDue?: LogIndex;
+  /**
+   * Index of the last entry that shrank the state substantially, or 0 if there is no such entry. The two snapshots on
+   * disk are then still as large as the old state, so the node soon replaces both to free the space.
+   */
+  readonly shrunkAt?: LogIndex;
+  /**
+   * Approximate size of the state in bytes. A state that has shrunk then need not wait for a log in proportion to its
+   * last snapshot. It is read after each batch of entries, so it must be cheap.
+   *
+   * @internal
+   */
+  readonly stateBytes?: number | undefined;
+  /**
+   * Requests an extra comparison of the replicas' digests. While applying an entry, set this property to the entry's
+   * index. The replicas then compare their digests right after that entry. The initial value is 0.
+   */
+  readonly compareAt?: LogIndex;
+  /** Returns the size of the state, for metrics. */
+  figures?(): StateFigures;
+  /**
+   * Returns a 32-bit digest of a result. Implement this method if you can compute a digest more cheaply than the
+   * default implementation, which hashes each property.
+   */
+  digestOfResult?(result: Result): number;
+  /** Takes a consistent view of the whole current state. */
+  snapshot(): SnapshotSource;
+  /**
+   * Frees the current state, so that the old and the restored state are not in memory at the same time. The node calls
+   * this just before {@link restore}. The node does not query the machine until the restore has finished, and stops if
+   * the restore fails.
+   */
+  discard?(): void;
+  /**
+   * Replaces the whole state with the state in a snapshot. The bytes may be split into chunks differently than when
+   * they were written.
+   */
+  restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+}
+
+/**
+ * Returns the default codec, which requires commands to be CBOR values. The encoder checks this when a command is
+ * submitted. Decoding yields a value equal to the original command, so the cast to `Command` is safe.
+ */
+export function cborCodec<Command>(): CommandCodec<Command> {
+  return {
+    encode: (command) => encodeCbor(command as CborValue),
+    decode: (bytes) => decodeCbor(bytes) as Command,
+  };
+}

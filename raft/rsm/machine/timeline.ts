@@ -1,0 +1,58 @@
+/**
+ * What the log tells a state machine besides its commands: cluster time, the cluster version, and the events of a
+ * cluster's life. A running node and an offline replay (`admin/replay.ts`) must report them alike.
+ *
+ * @module
+ */
+import type { Entry } from "../../core/types.ts";
+import { scopedIdsSince } from "../../core/version.ts";
+import type { StateMachine } from "./state_machine.ts";
+
+type Listener = Pick<StateMachine<never, unknown>, "bootstrapped" | "recovered" | "timeStepped" | "usesVersion">;
+
+/** Tracks cluster time and the cluster version along the log, and notifies a machine. */
+export class Timeline {
+  readonly #machine: Listener;
+  #clusterTimeMs = 0;
+  /** The cluster version in the last configuration entry. */
+  #clusterVersion = 0;
+
+  /** Starts before the first entry. */
+  constructor(machine: Listener) {
+    this.#machine = machine;
+  }
+
+  /** The latest timestamp of any entry so far, in milliseconds since the Unix epoch; 0 if there is none. */
+  get clusterTimeMs(): number {
+    return this.#clusterTimeMs;
+  }
+
+  /** Advances to the next entry. Call it before the entry's command is applied. */
+  enter(entry: Entry): void {
+    if (entry.clusterTimeMs > this.#clusterTimeMs) this.#advanceTime(entry);
+    if (entry.kind !== "configuration") return;
+    this.#useVersion(entry.configuration.version);
+    if (entry.isRecovery) this.#machine.recovered?.(this.#clusterTimeMs, entry.recoveredAtMs);
+  }
+
+  /** Continues from a snapshot that the machine has restored. */
+  restored(clusterTimeMs: number, clusterVersion: number): void {
+    this.#clusterTimeMs = clusterTimeMs;
+    this.#useVersion(clusterVersion);
+  }
+
+  #advanceTime({ clusterTimeMs, elapsedMs = Infinity }: Entry): void {
+    // The bootstrap configuration entry has no timestamp, but every command has one. So the first timestamp in the log
+    // comes no later than the first command, which makes it the right moment to call `bootstrapped`.
+    const isFirst = this.#clusterTimeMs === 0;
+    const measuredMs = this.#clusterTimeMs + elapsedMs;
+    if (!isFirst && measuredMs < clusterTimeMs) this.#machine.timeStepped?.(measuredMs, clusterTimeMs);
+    this.#clusterTimeMs = clusterTimeMs;
+    if (isFirst && this.#clusterVersion >= scopedIdsSince) this.#machine.bootstrapped?.(clusterTimeMs);
+  }
+
+  #useVersion(clusterVersion: number): void {
+    this.#clusterVersion = clusterVersion;
+    this.#machine.usesVersion?.(clusterVersion);
+  }
+}

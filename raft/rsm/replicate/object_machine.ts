@@ -1,0 +1,280 @@
+/**
+ * Adapts a state and its commands to the state machine interface of the service layer.
+ *
+ * The leader runs each command once, on a speculative copy of the state ({@link ObjectMachine.running}), and all
+ * replicas replay its changes. Until all members support speculative execution (`raft/core/version.ts`), the log
+ * contains the commands themselves, and every replica runs them ({@link ObjectMachine.apply}).
+ *
+ * The initial state is set by the first command in the log. If each node took the initial state from its own program, a
+ * new version of the program could start from a different state.
+ *
+ * @module
+ */
+import { currentVersion } from "../../core/version.ts";
+import { digestOf } from "../machine/value_digest.ts";
+import { type Clock, type Random, realClock, realRandom } from "../../common/ports/clock.ts";
+import type { CommandContext, Protocol, RepeatContext, Restoring, ServedMachine } from "../service/served_machine.ts";
+import { type Alteration } from "./state/copy.ts";
+import { Feed } from "./feed/feed.ts";
+import type { FeedAnswer, FeedQuery } from "./feed/feed_protocol.ts";
+import { encodedUndefined, type ObjectCommand, objectProtocol, type ObjectResult } from "./program/object_protocol.ts";
+import { newFieldFigures } from "./new_fields.ts";
+import { type CommandSources, sourcesOf } from "./legacy_member_programs.ts";
+import { refusalOfOldCommand, runOldCommand } from "./legacy_commands.ts";
+import {
+  isStepBlocking,
+  migratingCounter,
+  Program,
+  type ProgramOptions,
+  type ReplicatedCommand,
+  requiredVersion,
+  versionCounter,
+} from "./program/program.ts";
+import { overdueMs, retryingCounter } from "./program/job_record.ts";
+import { pageOfJobs } from "./jobs/listing.ts";
+import { hasRecurring } from "./jobs/schedule.ts";
+import { SpeculativeObject } from "./speculative_object.ts";
+import { StateReader } from "./state/slices.ts";
+import { maxEntries, PlainState } from "./state/state.ts";
+import { hasSystemWrites, splitChanges, SystemArea, SystemAreaReader, tables } from "./program/system_area.ts";
+
+/** A state with its commands. */
+export class ObjectMachine<State extends object>
+  implements ServedMachine<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer> {
+  /** Encodes commands and results. */
+  readonly protocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, FeedAnswer> = objectProtocol;
+  /** The replicated state. */
+  readonly state: PlainState<State>;
+  /** Checksums of the source code of the commands. */
+  readonly sources: CommandSources;
+  /** Publishes the changes of the state. */
+  readonly waiting: Feed;
+  /** The program of this node. */
+  readonly program: Program<State>;
+  /** Pending warnings about values in the initial state that behave differently once stored (`alterations.ts`). */
+  readonly initialAlterations: Alteration[] = [];
+  /** Called after a log entry has changed the system area ({@link system}). */
+  onSystemChange: () => void = () => {};
+  /** Whether every node gives a new field the same initial value; see `new_fields.ts`. */
+  isConstant: (field: string) => boolean = () => true;
+  /** Why the trial of the migration has not passed; see `migration_trial.ts`. */
+  trialProblem: string | null = null;
+  /** The state of this process's own trial; null if it has made none and plans none. */
+  trial: "pending" | "failed" | "passed" | null = null;
+  readonly #clock: Clock;
+  readonly #random: Random;
+  #system = new SystemArea();
+  #isInitialized = false;
+
+  /** Throws a `StateError` if `initial` contains a value that the state cannot store, or an option is invalid. */
+  constructor(
+    initial: State,
+    commands: Readonly<Record<string, ReplicatedCommand<State>>>,
+    clock: Clock = realClock,
+    random: Random = realRandom,
+    options: ProgramOptions<State> = {},
+  ) {
+    this.state = new PlainState(initial, (alteration) => this.initialAlterations.push(alteration));
+    this.program = new Program(this.state.copy(), commands, options);
+    this.#clock = clock;
+    this.#random = random;
+    this.waiting = new Feed(clock, random, () => this.#isInitialized ? this.state.freeze() : null);
+    this.sources = sourcesOf(commands);
+  }
+
+  /** Whether the initial state is set. */
+  get isInitialized(): boolean {
+    return this.#isInitialized;
+  }
+
+  /** Whether there is a stored state, and its migration to this program's version has not begun. */
+  get needsMigration(): boolean {
+    return this.#isInitialized && requiredVersion(this.#system) < this.program.version;
+  }
+
+  /** Whether the migration is unfinished, and a trial may have changed the variables that it uses in this process. */
+  get hasTriedMigration(): boolean {
+    const hasRun = this.trial === "passed" || this.trial === "failed";
+    return hasRun && this.#system.number(versionCounter) < this.program.version;
+  }
+
+  /**
+   * The committed *system area*. It holds Balsa's own records, such as the state's version, timers and idempotency
+   * keys. Restoring a snapshot replaces this object.
+   */
+  get system(): SystemArea {
+    return this.#system;
+  }
+
+  /**
+   * Whether the committed state matches this program. The state must have the program's version, the program's
+   * top-level fields, and the recurring jobs that the `every` option declares.
+   */
+  get isPrepared(): boolean {
+    const { program } = this;
+    if (!this.#isInitialized) return !program.needsSystemArea;
+    return requiredVersion(this.#system) === program.version && program.absentFields(this).length === 0 &&
+      hasRecurring(this.#system, program) && !isStepBlocking(this.#system);
+  }
+
+  /**
+   * Executes a command from a log entry that predates cluster version 4; see `legacy_commands.ts`.
+   */
+  apply(command: ObjectCommand, context: CommandContext): ObjectResult {
+    if (command.kind === "initialize") {
+      if (!this.#isInitialized) this.state.decode(command.state);
+      this.#isInitialized = true;
+      this.waiting.publish(0, null);
+      return { kind: "done", value: encodedUndefined };
+    }
+    const result = runOldCommand(this, command, context);
+    if (result.kind === "done") this.waiting.publish(0, null);
+    return result;
+  }
+
+  /** See {@link ServedMachine.running}. */
+  running(isChecked: boolean): SpeculativeObject<State> {
+    const state = this.state.copy();
+    const system = this.#system.speculativeCopy();
+    return new SpeculativeObject({ state, system }, this.program, this.#random, this.#isInitialized, isChecked);
+  }
+
+  /**
+   * See {@link ServedMachine.whyNotReady}. A cluster version that is too low does not count, or no upgrade could end.
+   */
+  whyNotReady(): string | null {
+    const problem = this.unavailableReason(currentVersion);
+    if (problem !== null) return problem;
+    if (!isStepBlocking(this.#system)) return this.needsMigration ? this.trialProblem : null;
+    return `calls wait until the migration to version ${requiredVersion(this.#system)} has ended`;
+  }
+
+  /** See {@link ServedMachine.unavailableReason}. */
+  unavailableReason(clusterVersion: number): string | null {
+    const { program } = this;
+    return program.versionProblem(this.#system, clusterVersion) ??
+      (program.failure === null || this.isPrepared ? null : program.failure);
+  }
+
+  /**
+   * Reads the committed state. Top-level fields that are new in this program have their initial values if those are
+   * constants, even if the leader has not added them to the stored state yet.
+   */
+  read<Answer>(selector: (state: State) => Answer, clusterVersion: number): Answer {
+    const { program } = this;
+    const isOutdated = program.version < requiredVersion(this.#system);
+    const fields = isOutdated ? [] : program.newFields(this, clusterVersion).filter(this.isConstant);
+    return (fields.length === 0 ? this.state : this.state.withFieldsOf(program.initial, fields)).read(selector);
+  }
+
+  /** Rejects an unknown command before it enters the log. A replica would stop if it had to apply such a command. */
+  refusalOf(command: ObjectCommand): ObjectResult | null {
+    return refusalOfOldCommand(this.program, command);
+  }
+
+  /** Returns the command that sets the initial state, or null if it is already set. */
+  firstCommand(): ObjectCommand | null {
+    return this.#isInitialized ? null : { kind: "initialize", state: this.state.encode() };
+  }
+
+  /**
+   * Returns statistics for the node's status. Other nodes read them to learn this program's commands and version.
+   * Counters that are 0 are omitted.
+   */
+  figures(): Readonly<Record<string, number | string>> {
+    const system = this.#system;
+    const counts = {
+      programVersion: this.program.version,
+      stateVersion: system.number(versionCounter),
+      migratingTo: system.number(migratingCounter),
+      timers: system.count(tables.timers),
+      effects: system.count(tables.effects),
+      retrying: system.number(retryingCounter),
+      failedJobs: system.count(tables.failed),
+      overdueMs: overdueMs(system, this.#clock.wallMs()),
+      idempotencyKeys: system.count(tables.results),
+    };
+    // A blocking step does not count, because a leader that cannot run it must find a successor that can.
+    const programProblem = this.unavailableReason(currentVersion);
+    return {
+      commands: JSON.stringify(this.sources),
+      entries: this.state.entries,
+      maxEntries,
+      ...Object.fromEntries(Object.entries(counts).filter(([, count]) => count > 0)),
+      ...this.#isInitialized && newFieldFigures(this.program, this),
+      ...this.trial !== null && counts.stateVersion < counts.programVersion && { migrationTrial: this.trial },
+      ...programProblem !== null && { programProblem },
+    };
+  }
+
+  /** See {@link ServedMachine.repeat}. */
+  repeat(changes: Uint8Array, { id }: RepeatContext): boolean {
+    if (!hasSystemWrites(changes)) return this.#repeatOnState(changes, id);
+    const parts = splitChanges(changes);
+    if (parts === null) return false;
+    if (parts.ofState.length > 0 && !this.#repeatOnState(parts.ofState, id)) return false;
+    const { trialBatch } = this.program;
+    const awaitsTriedStep = trialBatch !== null && requiredVersion(this.#system) < trialBatch.version;
+    for (const [key, value] of parts.writes) this.#system.write(key, value);
+    const beginsTriedStep = awaitsTriedStep && requiredVersion(this.#system) === trialBatch.version;
+    if (beginsTriedStep && this.state.digest() === trialBatch.digest) this.program.trialBatch = null;
+    this.onSystemChange();
+    return true;
+  }
+
+  /**
+   * Replays changes to the program's state, and publishes them to `connect()` clients. Writes to the system area are
+   * not published, because clients of older releases could not replay them.
+   */
+  #repeatOnState(changes: Uint8Array, id: number): boolean {
+    if (!this.state.repeat(changes)) return false;
+    this.#isInitialized = true;
+    this.waiting.publish(id, changes);
+    return true;
+  }
+
+  /** Answers the queries of `connect()` clients. */
+  query(query: FeedQuery): FeedAnswer {
+    return query.kind === "jobs" ? { kind: "jobs", page: pageOfJobs(this.#system, query) } : this.waiting.answer(query);
+  }
+
+  /**
+   * Returns a digest of the whole state, so that the next checkpoint detects a replica that restored or computed a
+   * different state.
+   */
+  digest(): number {
+    return this.#system.digestWith(this.state.digest());
+  }
+
+  /**
+   * Returns a digest of a result. Error messages are left out, because some come from the JavaScript engine and differ
+   * between engine versions.
+   */
+  digestOfResult(result: ObjectResult): number {
+    return digestOf(result.kind === "done" ? result.value : result.kind);
+  }
+
+  /** Returns the encoded state in slices. There are no slices if the initial state is not set yet. */
+  snapshot(): Iterable<Uint8Array> {
+    return this.#isInitialized ? this.#system.slicesBefore(this.state.slices()) : [];
+  }
+
+  /** See {@link ServedMachine}. */
+  restoring(): Restoring {
+    let reader: StateReader | null = null;
+    const system = new SystemAreaReader((bytes) => {
+      reader ??= new StateReader();
+      reader.push(bytes);
+    });
+    return {
+      push: (bytes) => system.push(bytes),
+      end: (_sequence, id = 0) => {
+        system.end();
+        if (reader !== null) this.state.restore(reader);
+        this.#system = system.area;
+        this.#isInitialized = reader !== null;
+        this.waiting.publish(id, null);
+      },
+    };
+  }
+}

@@ -1,0 +1,157 @@
+/**
+ * The caller's side of commands: the `call` object of `replicate()` and `connect()`.
+ *
+ * @module
+ */
+import { systemAreaSince } from "../../../core/version.ts";
+import { AlterationFinder, warnOnce } from "../state/alterations.ts";
+import { decodeOrdinary, encodeArgument } from "../state/codec.ts";
+import { StateError } from "../state/copy.ts";
+import { errorFrom, type ThrownError } from "./error_details.ts";
+import { keyProblem } from "../../service/idempotency.ts";
+import { needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
+import { CallError, isUndecodable } from "../../service/client/call_error.ts";
+import {
+  consistencies,
+  invalidCall,
+  serviceCallKinds,
+  type ServiceCallOptions,
+  type ServiceReadOptions,
+} from "../../service/client/options.ts";
+import { isRecord, OptionsCheck, TolerantKind, warnAbout } from "../../../common/arguments.ts";
+import { shareAcrossCopies } from "../../../common/ports/errors.ts";
+import { inSpan, type TracingOptions } from "../../service/client/tracing.ts";
+
+/** Thrown to the caller when a command threw an error. The state is unchanged. */
+export class CommandError extends Error {
+  /** The class name, for logs. */
+  override readonly name = "CommandError";
+  /** The `code` of the error that the command threw, if it is a string or a number. */
+  readonly code: string | number | undefined;
+  /**
+   * A copy of the error that the command threw, with its `name`, `stack`, `cause` and plain properties. It is absent if
+   * the command threw something other than an object, or if the cluster version is below 7.
+   */
+  declare cause?: ThrownError;
+
+  /** Creates the error. */
+  constructor(message?: string, options?: ErrorOptions & { readonly code?: string | number | undefined }) {
+    super(message, options);
+    this.code = options?.code;
+  }
+
+  static {
+    shareAcrossCopies(this, "CommandError");
+  }
+}
+
+/** Options of one call of a command. */
+export interface ReplicatedCallOptions extends ServiceCallOptions {
+  /**
+   * Identifies a request across processes and retries: 1 to 256 characters, or null for none. A later call with the
+   * same key gets the first call's result or error, and does not run the command. See `ProgramOptions.idempotency`.
+   */
+  readonly idempotencyKey?: string | null | undefined;
+}
+
+const callCheck = new OptionsCheck<ReplicatedCallOptions>(invalidCall, {
+  ...serviceCallKinds,
+  idempotencyKey: "unchecked",
+}, { ignored: ["consistency"] });
+
+/** Checks the arguments of `read`. */
+export const readCheck: OptionsCheck<ServiceReadOptions> = new OptionsCheck<ServiceReadOptions>(invalidCall, {
+  ...serviceCallKinds,
+  // An unknown value is treated as "linearizable".
+  consistency: new TolerantKind(consistencies),
+});
+
+/** A command as callers see it. Per-call options can follow the argument. */
+export interface ReplicatedCall<Argument extends readonly unknown[], Result> {
+  (argument: Argument[0], options: ReplicatedCallOptions): Promise<Result>;
+  (...argument: Argument): Promise<Result>;
+}
+
+/** The commands as callers see them. */
+export type ReplicatedCalls<Commands> = {
+  readonly [Name in keyof Commands]: Commands[Name] extends (...values: infer Values) => infer Result
+    ? ReplicatedCall<ReplicatedArgument<Values>, Result>
+    : never;
+};
+
+/** A command's parameters without the state. An argument that accepts undefined can be omitted. */
+export type ReplicatedArgument<Values extends readonly unknown[]> = Values extends
+  readonly [unknown, infer Argument, ...unknown[]]
+  ? (undefined extends Argument ? [argument?: Argument] : [argument: Argument])
+  : Values extends readonly [] | readonly [unknown] ? []
+  : [argument?: Values[1]];
+
+type Execute = (call: ObjectCall, options: ServiceCallOptions) => Promise<ObjectResult>;
+
+/**
+ * Sends a call with the field `key`. A call with this field requires cluster version 7. `key` is the idempotency key.
+ * It is "" if the call has no such key, but needs version 7 because the command uses timers.
+ */
+async function executeWithKey(
+  execute: Execute,
+  call: ObjectCall,
+  key: string,
+  options: ServiceCallOptions,
+): Promise<ObjectResult> {
+  try {
+    return await execute({ ...call, key }, options);
+  } catch (cause) {
+    // A leader of an earlier release reports only that it cannot decode the call. Replace its message with a useful
+    // one.
+    if (!(cause instanceof CallError) || !isUndecodable(cause.message)) throw cause;
+    const feature = key === "" ? "A command that uses timers" : "An idempotency key";
+    const message = `${feature} requires cluster version ${systemAreaSince}: start all members with a newer Balsa`;
+    throw new CallError(cause.outcome, cause.reason, message, { cause });
+  }
+}
+
+/**
+ * Returns the options of a call, which are its second argument. Warns if that argument is not an options object, unless
+ * the command seems to be used as a callback.
+ */
+function optionsOf(name: string, second: unknown, third: unknown): ReplicatedCallOptions {
+  if (isRecord(second)) return second;
+  // `numbers.map(app.call.add)` passes an index and the array.
+  if (second !== undefined && second !== null && typeof third !== "object") {
+    const advice = "a command takes one argument, and then options; give several values in one object";
+    warnAbout(`command ${name}`, `${name}() ignores its second argument: ${advice}`);
+  }
+  return {};
+}
+
+/** Returns the commands as callers see them. */
+export function callsOf<Commands>(execute: Execute, tracing: TracingOptions = {}): ReplicatedCalls<Commands> {
+  // Warnings about arguments go to the console, because the caller's process may have no node and so no event log.
+  const observer = new AlterationFinder(warnOnce((_, message) => console.warn(message)), false);
+  const untraced = async (name: string, argument: unknown, options: ReplicatedCallOptions): Promise<unknown> => {
+    callCheck.assert("a command", options);
+    const command = { kind: "call", name, argument: encodeArgument(argument, observer) } as const;
+    const key = options.idempotencyKey ?? null;
+    const problem = key === null ? null : keyProblem(key);
+    if (problem !== null) throw new StateError(`Cannot use the idempotency key: ${problem}`);
+    let result = await (key === null ? execute(command, options) : executeWithKey(execute, command, key, options));
+    if (result.kind === "wrong" && result.code === needsUpgrade.code) {
+      result = await executeWithKey(execute, command, key ?? "", options);
+    }
+    if (result.kind === "done") return decodeOrdinary(result.value);
+    const { message, code, details } = result;
+    if (result.kind === "wrong") throw new StateError(message);
+    const cause = details && errorFrom(details);
+    throw new CommandError(message, { code, ...cause && { cause } });
+  };
+  const call: typeof untraced = tracing.tracer
+    ? (name, ...rest) => inSpan(tracing, name, () => untraced(name, ...rest))
+    : untraced;
+  return new Proxy({}, {
+    // "then" is not a command, because `await` would otherwise treat this object as a promise.
+    get: (_, name) =>
+      typeof name === "string" && name !== "then"
+        ? (argument: unknown, second?: unknown, third?: unknown) => call(name, argument, optionsOf(name, second, third))
+        : undefined,
+  }) as ReplicatedCalls<Commands>;
+}

@@ -1,0 +1,381 @@
+/**
+ * Replicates your own state: an object, and functions that change it.
+ *
+ * @example A bank on one node; add more peers to survive failures
+ * ```ts
+ * import { replicate } from "@balsa/balsa";
+ *
+ * interface Transfer {
+ *   from: string;
+ *   to: string;
+ *   amount: number;
+ * }
+ *
+ * await using bank = await replicate({
+ *   id: "n1",
+ *   listen: "127.0.0.1:7001",
+ *   peers: { n1: "127.0.0.1:7001" },
+ *   dataDir: await Deno.makeTempDir(),
+ *   state: () => ({ accounts: { ann: 10, bob: 0 } as Record<string, number> }),
+ *   commands: {
+ *     transfer({ accounts }, { from, to, amount }: Transfer) {
+ *       accounts[from] = (accounts[from] ?? 0) - amount;
+ *       accounts[to] = (accounts[to] ?? 0) + amount;
+ *       if (accounts[from] < 0) throw new Error("not enough money");
+ *     },
+ *   },
+ * });
+ * await bank.call.transfer({ from: "ann", to: "bob", amount: 4 });
+ * await bank.call.transfer({ from: "ann", to: "bob", amount: 40 })
+ *   .catch((error) => console.log(error.message)); // not enough money
+ * console.log(await bank.read(({ accounts }) => accounts.bob)); // 4
+ * ```
+ *
+ * @module
+ */
+import { speculativeEntriesSince } from "../../core/version.ts";
+import { assignedVariable } from "./state/assigned_variable.ts";
+import { callsOf, readCheck, type ReplicatedCalls } from "./program/calls.ts";
+import { ContactMonitor } from "./feed/contact_monitor.ts";
+import { StateError, withPrototypes } from "./state/copy.ts";
+import { Follow, type FollowOptions } from "./feed/follow.ts";
+import { claimProcess, closeWithServer } from "./host_process.ts";
+import type { CheckedEffect } from "./jobs/job_types.ts";
+import { type Jobs, jobsOf } from "./jobs/listing.ts";
+import { tryMigration } from "./migration_trial.ts";
+import { constantFields } from "./new_fields.ts";
+import { ObjectMachine } from "./object_machine.ts";
+import { MemberPrograms } from "./legacy_member_programs.ts";
+import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program/program.ts";
+import { Readiness } from "./readiness.ts";
+import { type ObjectService, Scheduler } from "./scheduler.ts";
+import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
+import { Viewers } from "./feed/viewers.ts";
+import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
+import { EventLog, type NodeEvent } from "../../common/monitoring/events.ts";
+import { systemAreaSince } from "../../core/version.ts";
+import { defaultUpgradeAfterMs } from "../../node/members_port.ts";
+import { invalidNodeOption, realPlatform } from "../../server/open.ts";
+import type { Clock } from "../../common/ports/clock.ts";
+import { CallError } from "../service/client/call_error.ts";
+import type { ServiceReadOptions } from "../service/client/options.ts";
+import { Service, type ServiceRules } from "../service/server/server.ts";
+import { serviceKinds, type ServiceOptions } from "../service/server/serving_node.ts";
+import type { ClusterStatus, ServiceStatus } from "../../server/status.ts";
+import { OptionsCheck, tolerantNumber } from "../../common/arguments.ts";
+import { traceMethods, type Tracer } from "../service/client/tracing.ts";
+
+export {
+  CommandError,
+  type ReplicatedArgument,
+  type ReplicatedCall,
+  type ReplicatedCallOptions,
+  type ReplicatedCalls,
+} from "./program/calls.ts";
+export type {
+  CommandState,
+  CopiedAnswer,
+  IsUntyped,
+  ReadFunction,
+  ReadonlyState,
+  Scalar,
+  StorableState,
+  UntypedList,
+} from "./state/state_types.ts";
+export type {
+  CommandResult,
+  EffectContext,
+  MigrationStep,
+  NotAPromise,
+  ProgramOptions,
+  ReplicatedCommand,
+  ReplicatedContext,
+  ReplicatedEffect,
+} from "./program/program.ts";
+export { ReplicatedMap, type ReplicatedRange } from "./state/replicated_map.ts";
+export { type LargeCollection, StateError } from "./state/copy.ts";
+export type {
+  CheckedCommand,
+  CheckedCommands,
+  CheckedContext,
+  CheckedEffect,
+  CheckedEvery,
+  JobArgument,
+  JobName,
+} from "./jobs/job_types.ts";
+export type { JobInfo, JobListOptions, Jobs, JobState } from "./jobs/listing.ts";
+export type { ThrownError } from "./program/error_details.ts";
+export type { Follow, FollowOptions } from "./feed/follow.ts";
+export { CallError, type CallErrorReason } from "../service/client/call_error.ts";
+
+/** Options of {@link replicate}: the node, the state and its commands. */
+export interface ReplicateOptions<State extends object, Commands>
+  extends ServiceOptions, ProgramOptions<NoInfer<State>> {
+  /**
+   * Returns the initial state of a new cluster. If a later version of your program returns additional top-level fields,
+   * they are added to the stored state.
+   */
+  readonly state: () => State;
+  /**
+   * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. A command
+   * must mutate the state object: assigning to a destructured variable, as in `({ visits }, by) => visits += by`, has
+   * no effect.
+   */
+  readonly commands: Commands;
+  /**
+   * Delay, in milliseconds, between the upgrade of the last member and the switch to this release's cluster version.
+   * Until then, members can go back to the older release. Defaults to 10 minutes; `Infinity` waits for
+   * `MembersClient.finishUpgrade`. See docs/upgrades.md for the features that switch earlier.
+   */
+  readonly upgradeAfterMs?: number | undefined;
+  /** Saves backups periodically; off by default. */
+  readonly backups?: BackupSchedule | undefined;
+  /** Records an OpenTelemetry span for each call; see docs/frameworks.md. */
+  readonly tracer?: Tracer | undefined;
+}
+
+const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(invalidNodeOption, {
+  ...serviceKinds,
+  state: "unchecked",
+  commands: "unchecked",
+  upgradeAfterMs: tolerantNumber,
+  backups: backupsKind,
+  tracer: "tracer",
+  version: "unchecked",
+  migrations: "unchecked",
+  migrate: "unchecked",
+  effects: "unchecked",
+  effectTimeoutMs: "unchecked",
+  every: "unchecked",
+  idempotency: new OptionsCheck<ProgramOptions<object>["idempotency"]>(invalidNodeOption, {
+    retentionMs: "unchecked",
+    maxBytes: "unchecked",
+  }),
+});
+
+/** One node of a replicated state. */
+export interface Replicated<State, Commands> extends AsyncDisposable {
+  /**
+   * Executes a command exactly once, and resolves with its result. It can be called on any node.
+   *
+   * Rejects with a {@link CommandError} if the command throws. Rejects with a {@link StateError} if the command does
+   * something that is not allowed, such as storing a class instance in the state, or running for so long that the
+   * cluster elects a new leader. Rejects with a {@link CallError} if the call times out.
+   */
+  readonly call: ReplicatedCalls<Commands>;
+  /**
+   * Reads the state with the selector function `look`, on any node. The read sees everything that was acknowledged
+   * before it, and the answer is a copy. Rejects with the error that `look` throws, or with a `NotDoneError` if no
+   * leader confirms the read in time.
+   */
+  read<Answer>(look: ReadFunction<State, Answer>, options?: ServiceReadOptions): Promise<CopiedAnswer<Answer>>;
+  /**
+   * Yields the current answer, as {@link read} returns it, and a new answer after each change that affects the answer.
+   * Several changes in quick succession may produce only one answer. Rejects with a {@link CallError} when the node has
+   * been partitioned for longer than the call timeout, unless `onStale` is given. Finishes when the node is closed or
+   * `signal` is aborted. If several iterators use the same `look` function, it is evaluated once for all of them.
+   */
+  follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
+  /** Lists, cancels and retries the cluster's timers and effects. */
+  readonly jobs: Jobs;
+  /** The node's status. */
+  status(): ServiceStatus;
+  /** Stops the node, as `await using` does. */
+  close(): Promise<void>;
+}
+
+/**
+ * Starts one node of a replicated state. Resolves when the node is running, possibly before the cluster has a leader.
+ * Calls wait for a leader.
+ */
+export async function replicate<
+  State extends object,
+  // Both records are needed for a compile error to point at the faulty command.
+  Commands extends
+    & Record<string, ReplicatedCommand<CommandState<State>>>
+    & { readonly [Name in CommandName]?: ReplicatedCommand<CommandState<State>> },
+  // The names let `every` have an interface as its type, which a record would reject.
+  CommandName extends string = string,
+  EffectName extends string = never,
+>(
+  options: Omit<ReplicateOptions<State, Commands>, "effects" | "every"> & {
+    readonly state: () => StorableState<State>;
+    /**
+     * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
+     * type.
+     */
+    readonly commands: ThisType<Commands> & { readonly [Name in CommandName]?: unknown };
+    /** See {@link ProgramOptions.effects}. */
+    readonly effects?:
+      | (
+        & Record<string, CheckedEffect>
+        & { readonly [Name in EffectName]?: unknown }
+        & ThisType<Readonly<Record<string, ReplicatedEffect>>>
+      )
+      | undefined;
+    /** See {@link ProgramOptions.every}. */
+    readonly every?:
+      | Readonly<Record<string, number>>
+      | NoInfer<string extends CommandName ? never : { readonly [Name in CommandName | EffectName]?: number }>
+      | undefined;
+  },
+): Promise<Replicated<State, Commands>> {
+  replicateCheck.assert("replicate()", options);
+  const { state, commands, platform } = options;
+  if (typeof state !== "function" || typeof commands !== "object" || commands === null) {
+    throw new StateError(
+      "Cannot replicate: `state` must be a function that returns an object, and `commands` an object of functions",
+    );
+  }
+  const functions = commands as Record<string, ReplicatedCommand<State>>;
+  const machine = new ObjectMachine(
+    (state as () => State)(),
+    functions,
+    platform?.clock,
+    platform?.random,
+    options as ProgramOptions<State>,
+  );
+  for (const [name, command] of Object.entries(commands)) {
+    const variable = assignedVariable(String(command));
+    if (variable === null) continue;
+    console.warn(
+      `The command ${name} assigns to its variable ${variable}, which does not change the state. Replace the parameter ` +
+        `{ ${variable} } with state, and assign to state.${variable}`,
+    );
+  }
+  const claim = platform === undefined ? claimProcess(options) : undefined;
+  try {
+    const node = await serveObject<State, Commands>(machine, options, claim);
+    if (platform === undefined) closeWithServer(node);
+    return traceMethods(node, ["read"], options);
+  } catch (error) {
+    claim?.[Symbol.dispose]();
+    throw error;
+  }
+}
+
+function upgradeRules(
+  { upgradeAfterMs }: { readonly upgradeAfterMs?: number | undefined },
+): Pick<ServiceRules<never, never>, "upgradeAfterMs" | "featureDelayMs"> {
+  return {
+    upgradeAfterMs: upgradeAfterMs ?? defaultUpgradeAfterMs,
+    // Programs rely on timers and idempotency keys working at once, whatever the delay.
+    featureDelayMs: (version) => version > systemAreaSince ? upgradeAfterMs ?? 0 : 0,
+  };
+}
+
+/** Starts one node. `machine` must be in its initial state. Closing the node also disposes of `claim`. */
+export async function serveObject<State extends object, Commands>(
+  machine: ObjectMachine<State>,
+  options:
+    & ServiceOptions
+    & Partial<Pick<ReplicateOptions<State, Commands>, "state" | "upgradeAfterMs" | "backups" | "tracer">>,
+  claim?: Disposable,
+): Promise<Replicated<State, Commands>> {
+  const { id, onStopped = (error) => logStop(id, error), timeoutMs = 10_000 } = options;
+  const { platform: { clock } = realPlatform } = options;
+  if (options.backups) validateSchedule(options.backups);
+  let scheduler: Scheduler<State> | null = null;
+  const service = await Service.start(machine, {
+    ...options,
+    machineKind: "program",
+    onStatus(status) {
+      scheduler?.onStatus();
+      return options.onStatus?.(status);
+    },
+    onStopped(error) {
+      scheduler?.[Symbol.dispose]();
+      return onStopped(error);
+    },
+  }, upgradeRules(options));
+  machine.program.emit = service.tell ?? new EventLog({ node: id, clock, onEvent: warnOnConsole }).tell;
+  machine.initialAlterations.splice(0).forEach(machine.program.warn);
+  const backups = options.backups && new BackupScheduler(options.backups, options, service);
+  const client = service.client({ timeoutMs });
+  const jobs = jobsOf(client);
+  scheduler = new Scheduler(machine, service, jobs);
+  measureJobs(service);
+  const closing = new AbortController();
+  tryMigration(machine, service, closing.signal).catch((error) => service.node.fail(error));
+  const clusterStatus = (): Promise<ClusterStatus> => service.clusterStatus(closing.signal);
+  if (options.state) machine.isConstant = constantFields(machine.program, options.state, clusterStatus);
+  const programs = new MemberPrograms({
+    sources: machine.sources,
+    clusterStatus,
+    warn: (message) => service.tell === undefined ? console.warn(message) : service.tell("commandDiffers", message),
+  });
+  const contact = contactOf(service, clock, timeoutMs);
+  const readiness = new Readiness(machine, service, client, timeoutMs);
+  const read = <Answer>(selector: ReadFunction<State, Answer>): never =>
+    machine.read(selector as (state: State) => never, service.node.clusterVersion);
+  const viewers = new Viewers({
+    clock,
+    closed: closing.signal,
+    catchUp: (signal) => readiness.upToDate({ signal }),
+    read: (selector) => read(selector as ReadFunction<State, unknown>),
+    nextChange: (signal) => contact.during(machine.waiting.changed, signal),
+  });
+
+  // Initialize eagerly, because `connect()` clients cannot set the initial state.
+  void readiness.initialize({ timeoutMs: Infinity, signal: closing.signal }).catch(() => {});
+  const close = async (): Promise<void> => {
+    closing.abort(new Error("the node was closed"));
+    scheduler?.[Symbol.dispose]();
+    await client[Symbol.asyncDispose]();
+    if (backups) await backups.close();
+    await service[Symbol.asyncDispose]();
+    claim?.[Symbol.dispose]();
+  };
+  return {
+    call: callsOf(async (call, callOptions) => {
+      const { name } = call;
+      await readiness.initialize(callOptions);
+      if (service.node.clusterVersion < speculativeEntriesSince && !programs.isShared(name)) await programs.check(name);
+      return await client.execute(call, callOptions);
+    }, options),
+    async read(selector, readOptions) {
+      readCheck.assert("read()", readOptions ?? {}, { selector: [selector, "function"] });
+      await readiness.upToDate(readOptions);
+      return withPrototypes(read(selector));
+    },
+    follow: (selector, followOptions) => new Follow(viewers, selector, followOptions),
+    jobs,
+    status: () => service.status(),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+function contactOf(service: ObjectService, clock: Clock, limitMs: number): ContactMonitor {
+  return new ContactMonitor({
+    clock,
+    limitMs,
+    isLost: () => service.node.activeLeader === null,
+    error: () =>
+      new CallError(
+        "notDone",
+        "timeout",
+        `${service.id} is cut off; ${service.unavailableReason || "it has no leader"}`,
+      ),
+  });
+}
+
+function measureJobs(service: ObjectService): void {
+  service.metrics?.onRead(({ jobs, jobsRetrying, jobsOverdue }) => {
+    const { timers = 0, effects = 0, failedJobs = 0, retrying = 0, overdueMs = 0 } = service.status().figures;
+    jobs.set(Number(timers), { kind: "timer" });
+    jobs.set(Number(effects), { kind: "effect" });
+    jobs.set(Number(failedJobs), { kind: "failed" });
+    jobsRetrying.set(Number(retrying));
+    jobsOverdue.set(Number(overdueMs) / 1000);
+  });
+}
+
+/** Reports the program's problems if there is no `onEvent`. */
+function warnOnConsole({ level, message }: NodeEvent): void {
+  if (level !== "info") console.warn(message);
+}
+
+function logStop(id: string, error: unknown): void {
+  if (error !== null && error !== undefined) console.error(`Node ${id} has stopped:`, error);
+}

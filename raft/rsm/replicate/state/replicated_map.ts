@@ -1,0 +1,462 @@
+/**
+ * An ordered map for large collections in a replicated state.
+ *
+ * The entries are in a copy-on-write tree (`OrderedMap`), so a copy takes constant time, whether the map has ten
+ * entries or a million. A command works on a copy, so a command that throws leaves the old tree in place. A snapshot is
+ * simply a copy that is read later. Values are stored in encoded form (`codec.ts`), so they are immutable and ready for
+ * snapshots.
+ *
+ * The program gets decoded copies of the values, which are frozen. Maps, Sets, Dates and Uint8Arrays cannot be frozen,
+ * so a command could change them. A value that contains such an object is therefore *lent* to the running command: the
+ * command gets the same object each time it reads the key, and changes to that object are written back to the map.
+ *
+ * @module
+ */
+import { inspect } from "node:util";
+import { OrderedMap } from "../../../common/collections/ordered_map.ts";
+import { finishMix, mixText } from "../../../common/encoding/checksums.ts";
+import { describeNumber } from "../../../common/encoding/fields.ts";
+import { closeCopy, lateChange } from "./closed_copies.ts";
+import { bytesOfText, decodeOrdinary, decodePlain, encodePlain, textOfBytes } from "./codec.ts";
+import { entriesOf } from "./container.ts";
+import { current, isOldRun, LargeCollection, type Place, rewordedError, StateError } from "./copy.ts";
+import { frozenValue, isFreezable, mutableValue } from "./map_values.ts";
+import { OptionsCheck, tolerantBoolean } from "../../../common/arguments.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
+
+// An order-preserving encoding of keys as strings. Numbers sort before strings. A number becomes the 8 bytes of its
+// float64, one per character, with bits flipped so that greater numbers have greater bytes.
+
+/** Maximum length of a string key. */
+const maxKeyLength = 1000;
+
+const numberMark = "n";
+const stringMark = "t";
+
+const signBit = 1 << 31;
+
+const float = new DataView(new ArrayBuffer(8));
+const floatBytes = new Uint8Array(float.buffer);
+
+/** Encodes a key. Throws a {@link StateError} on an invalid key. */
+export function encodeKey(key: unknown): string {
+  if (typeof key === "string" && key.length <= maxKeyLength && key.isWellFormed()) return stringMark + key;
+  if (typeof key === "number" && !Number.isNaN(key)) return numberMark + encodeNumber(key);
+  const found = typeof key === "string" ? `a string of ${key.length} characters` : `a ${typeof key}`;
+  throw rewordedError(
+    replicatedMessages.invalidMapKey(key, maxKeyLength),
+    `Cannot use ${found} as a key of a ReplicatedMap: keys must be numbers or well-formed strings of at most ${maxKeyLength} ` +
+      "characters",
+  );
+}
+
+/** Decodes a key. */
+export function decodeKey(text: string): string | number {
+  if (text.startsWith(stringMark)) return text.slice(1);
+  for (let at = 0; at < 8; at++) floatBytes[at] = text.charCodeAt(at + 1);
+  flipBits(float.getInt32(0) < 0 ? 0 : -1);
+  return float.getFloat64(0);
+}
+
+function encodeNumber(number: number): string {
+  float.setFloat64(0, number === 0 ? 0 : number); // -0 and 0 are the same key.
+  flipBits(float.getInt32(0) < 0 ? -1 : 0);
+  return textOfBytes(floatBytes);
+}
+
+/** Flips the sign bit. If `mask` is -1, which is used for negative numbers, it also flips all other bits. */
+function flipBits(mask: 0 | -1): void {
+  float.setInt32(0, float.getInt32(0) ^ (mask | signBit));
+  float.setInt32(4, float.getInt32(4) ^ mask);
+}
+
+/** Maximum size of a value, in bytes. A snapshot must be able to store each value in one frame. */
+const maxValueBytes = 1024 * 1024;
+
+/**
+ * Maximum number of entries that one command can change. A CBOR array holds at most 65,536 items, and each changed
+ * entry takes two.
+ */
+const maxRecorded = 30_000;
+
+type AnyMap = ReplicatedMap<string | number, unknown>;
+
+/** Yields the current encoded entries for a snapshot, in ascending order from the encoded key `from`. */
+export let encodedEntries: (map: AnyMap, from: string) => IterableIterator<readonly [text: string, value: string]>;
+
+/** Stores an entry in the encoded form that {@link encodedEntries} yields. */
+export let putEncoded: (map: AnyMap, text: string, value: string) => void;
+
+/**
+ * Closes `map`, so that any later attempt to change it throws. Call it when the command that read the map has ended.
+ * `place` is the map's position in the state, for the error message.
+ */
+export let closeMap: (map: AnyMap, place: Place) => void;
+
+/** A value that the running command may change. */
+interface Loan {
+  readonly value: unknown;
+  /** The value as it is stored. */
+  encoded: string;
+}
+
+/** Maximum number of entries that `console.log` shows. */
+const maxInspected = 100;
+
+/** A range of entries of a {@link ReplicatedMap}. The default range covers all entries in ascending order. */
+export interface ReplicatedRange<Key> {
+  /** The start of the range (inclusive). */
+  readonly from?: Key;
+  /** The end of the range (exclusive). */
+  readonly to?: Key;
+  /** Restricts the range to the string keys that start with this prefix. */
+  readonly prefix?: Key & string;
+  /** Whether the order is descending. */
+  readonly reverse?: boolean;
+  /** Maximum number of entries, counted in the order of the iteration. */
+  readonly limit?: number;
+}
+
+const rangeCheck = new OptionsCheck<ReplicatedRange<string>>((message) => new StateError(message), {
+  prefix: "unchecked",
+  from: "unchecked",
+  to: "unchecked",
+  reverse: tolerantBoolean,
+  limit: "unchecked",
+});
+
+/**
+ * An ordered map for a replicated state. It scales to a million entries. Number keys sort before string keys. Keys of
+ * the same type are ordered as by `<`, so strings are ordered by their UTF-16 code units.
+ *
+ * {@link get} returns a copy whose objects and arrays are frozen. Change a value with {@link update}, or replace it
+ * with {@link set}.
+ *
+ * @example A shop that stores its orders by order number
+ * ```ts
+ * import { replicate, ReplicatedMap } from "@balsa/balsa";
+ *
+ * interface Order {
+ *   item: string;
+ *   isPaid: boolean;
+ * }
+ *
+ * await using shop = await replicate({
+ *   id: "n1",
+ *   listen: "127.0.0.1:7001",
+ *   peers: { n1: "127.0.0.1:7001" },
+ *   dataDir: await Deno.makeTempDir(),
+ *   state: () => ({ last: 0, orders: new ReplicatedMap<number, Order>() }),
+ *   commands: {
+ *     order(state, item: string) {
+ *       state.orders.set(++state.last, { item, isPaid: false });
+ *       return state.last;
+ *     },
+ *     pay({ orders }, number: number) {
+ *       orders.update(number, (order) => void (order.isPaid = true));
+ *     },
+ *   },
+ * });
+ * for (const item of ["tea", "rice", "salt"]) await shop.call.order(item);
+ * await shop.call.pay(2);
+ * console.log(await shop.read(({ orders }) => orders.get(2))); // { item: "rice", isPaid: true }
+ * console.log(await shop.read(({ orders }) => [...orders.keys({ from: 2 })])); // [ 2, 3 ]
+ * ```
+ */
+export class ReplicatedMap<Key extends string | number, Value> extends LargeCollection {
+  /** Encoded values by encoded key. */
+  #entries = new OrderedMap<string>();
+  // The next two properties are enumerable on purpose. `isDeepStrictEqual` sees `digest`, and so in effect compares the
+  // contents. `structuredClone` cannot clone the function `toJSON`, and so throws instead of returning `{}`.
+  /** The sum of the digests of all entries, modulo 2^32; see {@link LargeCollection.digest}. */
+  readonly digest: number = 0;
+  /** Returns the entries as `[key, value]` pairs, which the constructor accepts. */
+  readonly toJSON: () => [Key, Readonly<Value>][] = entriesAsJson as never;
+  /**
+   * The changes since {@link record} was called. Each encoded key maps to its new value, or to undefined if the entry
+   * was removed.
+   */
+  #changes: Map<string, string | undefined> | null = null;
+  /** Whether the map was emptied before the changes in {@link #changes} were made. */
+  #isReplaced = false;
+  /** The values that are lent to the running command, by encoded key. */
+  #loans: Map<string, Loan> | null = null;
+  /** The map's position in the state, for error messages. Set by `closeMap`; null while the map can be changed. */
+  #closedAt: Place | null = null;
+
+  /** Creates a map with these entries. */
+  constructor(entries: Iterable<readonly [Key, Value]> = []) {
+    super();
+    if (isOldRun()) Object.defineProperties(this, { digest: { enumerable: false }, toJSON: { enumerable: false } });
+    for (const [key, value] of entries) this.set(key, value);
+  }
+
+  /** Number of entries. */
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  /** Returns the value of a key, or undefined. */
+  get(key: Key): Readonly<Value> | undefined {
+    const text = encodeKey(key);
+    const value = this.#entries.get(text);
+    return value === undefined ? undefined : this.#valueOf(text, value);
+  }
+
+  /** Whether the map has a key. */
+  has(key: Key): boolean {
+    return this.#entries.get(encodeKey(key)) !== undefined;
+  }
+
+  /** Sets the value of a key to a copy of `value`, which must be plain and at most 1 MiB. */
+  set(key: Key, value: Value): this {
+    this.#assertOpen();
+    const encoded = encodeValue(key, value);
+    const text = encodeKey(key);
+    const loan = this.#loans?.get(text);
+    if (loan !== undefined && loan.value === value) loan.encoded = encoded;
+    else this.#loans?.delete(text);
+    this.#put(text, encoded);
+    return this;
+  }
+
+  /**
+   * Changes the value of a key, and returns the new value. `change` gets a mutable copy of the value, and either
+   * modifies it or returns a replacement. If the key is missing, `change` gets a copy of `initial`. Throws a
+   * {@link StateError} if `initial` is missing too.
+   */
+  update(key: Key, change: (value: Value) => Value | void, initial?: Value): Readonly<Value> {
+    this.#assertOpen();
+    const text = encodeKey(key);
+    this.#writeBackOne(text);
+    const before = this.#entries.get(text) ?? (initial === undefined ? undefined : encodeValue(key, initial));
+    if (before === undefined) {
+      throw new StateError(`Cannot update ${describeKey(key)}: there is no such entry. Pass an initial value`);
+    }
+    const draft = mutableValue(decodeOrdinary(bytesOfText(before))) as Value;
+    const returned = change(draft);
+    const value = returned === undefined ? draft : returned as Value;
+    if (typeof draft === "object" && value !== draft && encodeValue(key, draft) !== before) {
+      throw new StateError(
+        `Cannot update ${describeKey(key)}: the function has both modified the value and returned another one. Put ` +
+          "braces around its body",
+      );
+    }
+    return this.set(key, value).get(key) as Value;
+  }
+
+  /** Removes an entry. Returns whether it existed. */
+  delete(key: Key): boolean {
+    this.#assertOpen();
+    const text = encodeKey(key);
+    this.#loans?.delete(text);
+    return this.#remove(text);
+  }
+
+  /** Removes all entries. */
+  clear(): void {
+    this.assign(new ReplicatedMap<Key, Value>());
+  }
+
+  /** Yields the entries in order, as they were when the iteration started. */
+  *entries(range?: ReplicatedRange<Key>): IterableIterator<[Key, Readonly<Value>]> {
+    for (const [text, value] of this.#range(range)) yield [decodeKey(text) as Key, this.#valueOf(text, value)];
+  }
+
+  /** Yields the keys in order. Faster than {@link entries}. */
+  *keys(range?: ReplicatedRange<Key>): IterableIterator<Key> {
+    for (const [text] of this.#range(range)) yield decodeKey(text) as Key;
+  }
+
+  /** Yields the values in the order of their keys. */
+  *values(range?: ReplicatedRange<Key>): IterableIterator<Readonly<Value>> {
+    for (const [text, value] of this.#range(range)) yield this.#valueOf(text, value);
+  }
+
+  /** See {@link entries}. */
+  [Symbol.iterator](): IterableIterator<[Key, Readonly<Value>]> {
+    return this.entries();
+  }
+
+  /** Returns a map with the same entries, in constant time. */
+  copy(): ReplicatedMap<Key, Value> {
+    const copy = new ReplicatedMap<Key, Value>();
+    copy.assign(this);
+    return copy;
+  }
+
+  /** Replaces all entries with those of another map, in constant time. */
+  assign(other: ReplicatedMap<Key, Value>): void {
+    this.#assertOpen();
+    other.#writeBack();
+    if (other !== this) this.#loans?.clear();
+    if (this.#changes !== null) {
+      assertRecordable(other.size);
+      this.#isReplaced = true;
+      this.#changes = new Map(other.#range());
+    }
+    this.#entries = other.#entries.copy();
+    this.#setDigest(other.digest);
+  }
+
+  /** See {@link LargeCollection.record}. */
+  record(): void {
+    this.#changes = new Map();
+  }
+
+  /** See {@link LargeCollection.recorded}. */
+  recorded(): readonly unknown[] {
+    const changes = this.#changes ?? new Map<string, string | undefined>();
+    if (changes.size === 0 && !this.#isReplaced) return [];
+    assertRecordable(changes.size);
+    const recorded: unknown[] = [this.#isReplaced];
+    for (const [text, value] of changes) {
+      recorded.push(text, value === undefined ? undefined : bytesOfText(value).slice());
+    }
+    return recorded;
+  }
+
+  /** See {@link LargeCollection.repeat}. */
+  repeat(recorded: readonly unknown[]): void {
+    if (recorded[0] === true) this.clear();
+    for (let at = 1; at < recorded.length; at += 2) {
+      const [text, value] = [recorded[at] as string, recorded[at + 1] as Uint8Array | undefined];
+      if (value === undefined) this.#remove(text);
+      else this.#put(text, textOfBytes(value));
+    }
+  }
+
+  #range(range: ReplicatedRange<Key> = {}): Iterable<readonly [text: string, value: string]> {
+    // Earlier releases did not validate the range. Skip the check for their log entries, which must replay unchanged.
+    if (!isOldRun()) rangeCheck.assert("entries(), keys() or values()", range);
+    const { reverse = false, limit = Infinity } = range;
+    const [first, end] = boundsOf(range);
+    const entries = this.#entries.snapshotView();
+    const all = reverse ? entries.rangeBack(first, end) : entries.range(first, end);
+    if (limit === Infinity || isOldRun()) return all;
+    if (Number.isSafeInteger(limit) && limit >= 0) return Iterator.from(all).take(limit);
+    throw new StateError(`The limit of a range is ${describeNumber(limit)}: give an integer of 0 or more`);
+  }
+
+  #assertOpen(): void {
+    if (this.#closedAt !== null) throw lateChange(this.#closedAt);
+  }
+
+  /**
+   * Decodes a value for the program, and lends it if it cannot be frozen. During an iteration, `encoded` is outdated if
+   * the entry has been replaced since the iteration started. An outdated value is not lent.
+   */
+  #valueOf(text: string, encoded: string): Readonly<Value> {
+    const loan = this.#loans?.get(text);
+    if (loan?.encoded === encoded) return loan.value as Value;
+    const { run } = current;
+    const decoded = (run?.kind === "oldCommand" ? decodePlain : decodeOrdinary)(bytesOfText(encoded));
+    const isLendable = run?.kind === "command" && !isFreezable(decoded);
+    const value = frozenValue(decoded);
+    if (!isLendable || this.#entries.get(text) !== encoded) return value as Value;
+    if (this.#loans === null) run.onEnd(() => this.#writeBack(), () => this.#endLoans());
+    this.#loans ??= new Map();
+    this.#loans.set(text, { value, encoded });
+    return value as Value;
+  }
+
+  /** Writes back the changes to lent values. */
+  #writeBack(): void {
+    if (this.#loans === null) return;
+    for (const text of this.#loans.keys()) this.#writeBackOne(text);
+  }
+
+  #writeBackOne(text: string): void {
+    const loan = this.#loans?.get(text);
+    if (loan === undefined) return;
+    const encoded = encodeValue(decodeKey(text), loan.value);
+    if (encoded === loan.encoded) return;
+    this.#assertOpen();
+    this.#put(text, loan.encoded = encoded);
+  }
+
+  #endLoans(): void {
+    const parent = this.#closedAt ?? { parent: "map", depth: 1 };
+    for (const [text, { value }] of this.#loans ?? []) closeValue(value, { parent, key: decodeKey(text), depth: 0 });
+    this.#loans = null;
+  }
+
+  #setDigest(digest: number): void {
+    (this as { digest: number }).digest = digest | 0;
+  }
+
+  #remove(text: string): boolean {
+    const removed = this.#entries.delete(text);
+    if (removed === undefined) return false;
+    this.#changes?.set(text, undefined);
+    this.#setDigest(this.digest - digestOf(text, removed));
+    return true;
+  }
+
+  #put(text: string, value: string): void {
+    this.#changes?.set(text, value);
+    const replaced = this.#entries.set(text, value);
+    this.#setDigest(this.digest - (replaced === undefined ? 0 : digestOf(text, replaced)) + digestOf(text, value));
+  }
+
+  static {
+    encodedEntries = (map, from) => map.#entries.snapshotView().range(from, undefined);
+    putEncoded = (map, text, value) => map.#put(text, value);
+    closeMap = (map, place) => map.#closedAt = place;
+    Object.defineProperty(this.prototype, Symbol.for("nodejs.util.inspect.custom"), { value: inspectMap });
+  }
+}
+
+function entriesAsJson(this: AnyMap): object {
+  return isOldRun() ? {} : [...this];
+}
+
+/** Formats a map for `console.log`, in the style of a Map. */
+function inspectMap(this: AnyMap, depth: number | null, options: object): string {
+  const name = `ReplicatedMap(${this.size})`;
+  if (depth !== null && depth < 0) return `[${name}]`;
+  const shown = inspect(new Map(this.entries({ limit: maxInspected })), { ...options, depth });
+  const more = this.size > maxInspected ? ` and ${this.size - maxInspected} more` : "";
+  return name + shown.slice(shown.indexOf(" ")) + more;
+}
+
+/** Returns the first encoded key of a range, and the encoded key at which it ends. */
+function boundsOf({ from, to, prefix }: ReplicatedRange<string | number>): readonly [string, string | undefined] {
+  const [first, end] = [from === undefined ? "" : encodeKey(from), to === undefined ? undefined : encodeKey(to)];
+  if (prefix === undefined || isOldRun()) return [first, end];
+  if (typeof prefix !== "string") throw new StateError(`The prefix of a range is a ${typeof prefix}: give a string`);
+  const start = stringMark + prefix;
+  let last = start.length - 1;
+  while (start.charCodeAt(last) === 0xffff) last--;
+  const after = start.slice(0, last) + String.fromCharCode(start.charCodeAt(last) + 1);
+  return [first > start ? first : start, end !== undefined && end < after ? end : after];
+}
+
+function describeKey(key: string | number): string {
+  return `the entry ${typeof key === "string" ? JSON.stringify(key) : key} of a ReplicatedMap`;
+}
+
+function encodeValue(key: string | number, value: unknown): string {
+  const bytes = encodePlain(value, "value", { observer: current.run?.valueObserver }) as Uint8Array;
+  if (bytes.length <= maxValueBytes) return textOfBytes(bytes);
+  throw new StateError(replicatedMessages.mapValueTooLarge(key, bytes.length, maxValueBytes));
+}
+
+function assertRecordable(entries: number): void {
+  if (entries <= maxRecorded) return;
+  throw new StateError(
+    `A command can change ${maxRecorded} entries of a ReplicatedMap at once, not ${entries}: divide the work between ` +
+      "several calls",
+  );
+}
+
+function digestOf(text: string, value: string): number {
+  return finishMix(mixText(mixText(text.length, text), value));
+}
+
+function closeValue(value: unknown, place: Place): void {
+  // Do not recurse into Maps. The command may have put its own objects or proxies there, which must not be closed.
+  if (typeof value !== "object" || value === null) return;
+  if (!Object.isFrozen(value)) return closeCopy(value, place);
+  for (const [key, inner] of entriesOf(value)) closeValue(inner, { parent: place, key, depth: 0 });
+}

@@ -1,0 +1,193 @@
+/**
+ * Fetches a view (`service/views.ts`) from one node. The client prefers a follower, to spare the leader. The leader
+ * then only has to confirm that the follower is up to date.
+ *
+ * @module
+ */
+import { excerptsSince } from "../../../core/version.ts";
+import type { CborValue } from "../../../common/encoding/cbor_value.ts";
+import type { Clock } from "../../../common/ports/clock.ts";
+import { messageOf } from "../../../common/ports/file_system.ts";
+import type { Network } from "../../../common/ports/network.ts";
+import { slowLookupMs } from "../../../common/platform/resolver.ts";
+import type { BodyWriter } from "../../../wire/rpc.ts";
+import { RpcClient, RpcConnectError } from "../../../wire/rpc_client.ts";
+import { viewRequest } from "../protocol.ts";
+import { askStatus, type ServiceStatus } from "../../../server/status.ts";
+import { holdMs, readChunk, type ViewChunk } from "../views.ts";
+
+/** The options of {@link fetchView}. */
+interface FetchOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** The cluster's name; any name is accepted if omitted. */
+  readonly clusterName?: string;
+  /** An access token. A view of the whole state requires the `admin` right. See `ServiceClientOptions.token`. */
+  readonly token?: string | undefined;
+  /**
+   * Returns the body of a request for the next chunk of a view. The id 0 opens a new view. Defaults to
+   * {@link viewRequest}.
+   */
+  readonly request?: (view: number) => CborValue;
+  /** How long the node may be silent, in milliseconds; default 15,000. */
+  readonly timeoutMs?: number;
+  /** Aborts the fetch. */
+  readonly signal?: AbortSignal | undefined;
+  /**
+   * Returns the request for the next chunk of a partial view (see `excerptRequest`). The id 0 opens a new view. If a
+   * node does not support partial views, the client asks it for the whole state.
+   */
+  readonly excerpt?: (view: number) => BodyWriter;
+}
+
+/** Thrown if no node provides a view, or if the node stops sending the view. */
+export class FetchError extends Error {
+  override readonly name = "FetchError";
+  /** Whether the access token lacks the required right. */
+  readonly isForbidden: boolean;
+
+  /** `message` describes what failed. */
+  constructor(message: string, isForbidden = false) {
+    super(message);
+    this.isForbidden = isForbidden;
+  }
+}
+
+/** Thrown if every address rejects the client, as for a wrong cluster name. */
+export class FetchRefusedError extends FetchError {}
+
+/** A view that is being fetched. */
+interface FetchedView {
+  /** The node that holds the view. */
+  readonly node: ServiceStatus;
+  /** Whether the view covers the whole state. */
+  readonly isWhole: boolean;
+  /**
+   * The bytes of the view. They can be read only once. Reading throws a {@link FetchError} if the node stops sending.
+   */
+  readonly chunks: AsyncIterable<Uint8Array>;
+}
+
+/** How long to wait for a node's status, and for its name to resolve, in milliseconds. */
+const statusTiming = { timeoutMs: 2_000, lookupTimeoutMs: slowLookupMs };
+
+/**
+ * Asks a node for a view of the state. The view is a point-in-time copy that includes everything acknowledged before the
+ * call. `addresses` are nodes of the cluster. Rejects with a {@link FetchError} that lists each node's answer.
+ */
+export async function fetchView(addresses: readonly string[], options: FetchOptions): Promise<FetchedView> {
+  const failures: Failure[] = [];
+  const { excerpt, request: whole = viewRequest } = options;
+  const supportsExcerpts = ({ version }: ServiceStatus): number =>
+    excerpt !== undefined && version >= excerptsSince ? 1 : 0;
+  const nodes = await findRunningNodes(addresses, options, failures);
+  for (const [address, node] of nodes.toSorted(([, a], [, b]) => supportsExcerpts(b) - supportsExcerpts(a))) {
+    try {
+      const client = await connect(address, options);
+      const request = excerpt !== undefined && supportsExcerpts(node) === 1 ? excerpt : whole;
+      const first = await ask(client, request(0), options).catch((error) => {
+        client.close();
+        throw error;
+      });
+      return { node, isWhole: request === whole, chunks: chunksOf(client, first, request, options) };
+    } catch (error) {
+      options.signal?.throwIfAborted();
+      // Every other node would refuse the token, too.
+      if (error instanceof FetchError && error.isForbidden) throw error;
+      failures.push({ address, reason: error });
+    }
+  }
+  const reasons = failures.map(({ address, reason }) => `${address}: ${messageOf(reason)}`);
+  const message = `no node provides a copy of the state (${reasons.join("; ")})`;
+  throw failures.every(isRefusal) ? new FetchRefusedError(message) : new FetchError(message);
+}
+
+/** Why a node provides no view. */
+interface Failure {
+  readonly address: string;
+  readonly reason: unknown;
+}
+
+function isRefusal({ reason }: Failure): boolean {
+  if (!(reason instanceof RpcConnectError)) return false;
+  return reason.kind === "refused" || reason.isWrongAddress;
+}
+
+/**
+ * Returns the running nodes, followers first. If none of the nodes at `addresses` is a follower, their peers are asked
+ * as well.
+ */
+async function findRunningNodes(
+  addresses: readonly string[],
+  options: FetchOptions,
+  failures: Failure[],
+): Promise<[address: string, status: ServiceStatus][]> {
+  const found = new Map<string, ServiceStatus>();
+  const probe = async (address: string): Promise<void> => {
+    const { clusterName = "", signal = new AbortController().signal } = options;
+    const status = await askStatus(address, { ...options, clusterName, signal, ...statusTiming })
+      .catch((error) => void failures.push({ address, reason: error }));
+    options.signal?.throwIfAborted();
+    if (status?.state === "running") found.set(address, status);
+    else if (status !== undefined) failures.push({ address, reason: status.waiting || `it is ${status.state}` });
+  };
+  const followers = (): [string, ServiceStatus][] => [...found].filter(([, { role }]) => role === "follower");
+  await Promise.all(addresses.map(probe));
+  if (followers().length === 0) {
+    const names = new Set([...found.values()].map(({ id }) => id));
+    const others = [...found.values()].flatMap(({ peers }) => peers).filter(({ id }) => !names.has(id));
+    await Promise.all([...new Set(others.map(({ address }) => address))].map(probe));
+  }
+  return [...followers(), ...[...found].filter(([, { role }]) => role !== "follower")];
+}
+
+async function* chunksOf(
+  client: RpcClient,
+  first: ViewChunk,
+  request: (view: number) => CborValue | BodyWriter,
+  options: FetchOptions,
+): AsyncGenerator<Uint8Array> {
+  try {
+    let chunk = first;
+    let receivedMs = options.clock.monotonicMs();
+    yield chunk.bytes;
+    while (!chunk.isLast) {
+      const pausedMs = options.clock.monotonicMs() - receivedMs;
+      chunk = await ask(client, request(chunk.view), options).catch((error) => {
+        throw error instanceof FetchError && pausedMs >= holdMs ? pauseError(pausedMs) : error;
+      });
+      receivedMs = options.clock.monotonicMs();
+      yield chunk.bytes;
+    }
+  } finally {
+    client.close();
+  }
+}
+
+function pauseError(pausedMs: number): FetchError {
+  return new FetchError(
+    `the reader paused for ${Math.round(pausedMs / 1000)} s, and a server holds unread data for only ` +
+      `${holdMs / 1000} s; start over, and write the data to a file if its consumer is slow`,
+  );
+}
+
+function connect(
+  address: string,
+  { network, clock, clusterName = "", token, signal }: FetchOptions,
+): Promise<RpcClient> {
+  return RpcClient.connect(network, address, { clock, clusterName, token, ...statusTiming, signal });
+}
+
+async function ask(
+  client: RpcClient,
+  request: CborValue | BodyWriter,
+  { clock, timeoutMs = 15_000, signal }: FetchOptions,
+): Promise<ViewChunk> {
+  const outcome = await client.ask(request, readChunk, { clock, timeoutMs, signal });
+  signal?.throwIfAborted();
+  const server = client.server.nodeId;
+  if (outcome.kind !== "reply") throw new FetchError(`${server} stopped sending: ${outcome.reason}`);
+  const { body } = outcome;
+  if (body.kind === "done") return body.done;
+  throw new FetchError("message" in body ? body.message : `it answered ${body.kind}`, body.kind === "forbidden");
+}

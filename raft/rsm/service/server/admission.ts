@@ -1,0 +1,340 @@
+/**
+ * Admission control: limits the requests that a node works on, and refuses those that have waited too long.
+ *
+ * An accepted command cannot be withdrawn, and heartbeats travel behind it. So a node keeps only about 200 ms of work
+ * in progress. Other requests wait here, where refusing them is cheap and certain.
+ *
+ * Rules:
+ * 1. The *idle latency* is the longest gap between answers under light load, but at most any later latency. The *target*
+ *    is twice that, plus 200 ms.
+ * 2. An answer within the target lets the window grow (`window.ts`).
+ * 3. A later answer shrinks the window in proportion. Under light load, it must take twice the target.
+ * 4. A request waits as long as its timeout allows. If it were refused earlier, its client would upload it again, and
+ *    later requests would overtake it.
+ * 5. A few tiny requests bypass the queue, as sparse flows do in FQ-CoDel (RFC 8290), because they add almost no work.
+ *
+ * Invariants:
+ * - A refused request has not started.
+ * - Within a lane, a connection's requests start in order.
+ * - Connections take turns, so one client's import delays another client's call by one batch at most.
+ *
+ * Requests are divided into *lanes*, each with its own limit and queue. Renewals therefore never wait behind writes,
+ * and reads do not wait for a slow disk. A lane's requests must also take about equally long on an idle node, or the
+ * slower ones would all seem late. So lease reads, which need no round trip, have a lane of their own.
+ *
+ * @module
+ */
+import type { Clock, Timer } from "../../../common/ports/clock.ts";
+import { defineThresholds } from "../../../common/hooks/thresholds.ts";
+import { failWith, type Respond, type RpcServerConnection } from "../../../wire/rpc_server.ts";
+import type { ServiceRequest } from "../protocol.ts";
+import { type Refusal, refusalReply } from "../../../wire/reply.ts";
+import type { Protocol } from "../served_machine.ts";
+import { costOf, Window, windowThresholds } from "../window.ts";
+
+const thresholds = defineThresholds("admission", {
+  /** Maximum total cost of the requests that wait in one lane; see {@link costOf}. */
+  maxQueuedCost: { normal: 64 * 1024 * 1024, tiny: 16 * 1024 },
+  /** Maximum total cost of the requests in progress that have bypassed the queue; well below the smallest window. */
+  maxBypassCost: { normal: 4 * 1024, tiny: 300 },
+});
+
+/** Maximum wait, in milliseconds, for a client of a release without progress notices. It would take more for silence. */
+const maxSilentWaitMs = 1_000;
+/** A waiting request is refused when it has this multiple of the target left. */
+const reserveFactor = 1.5;
+/** But it may always wait for this fraction of its timeout. */
+const minQueueShare = 1 / 4;
+
+/** The window aims at twice the latency of an idle node, plus this many milliseconds. */
+const toleranceMs = 200;
+/** Uneven disks alone can stretch a latency to this multiple of the target, so it does not measure the capacity. */
+const jitterFactor = 2;
+/** No request bypasses the queue above this idle latency, in milliseconds. */
+const maxBypassLatencyMs = 100;
+
+/** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
+const noticeMs = 500;
+/** A lane is stuck if its queue has not advanced for this many milliseconds. */
+const stuckMs = 5_000;
+
+/** Interval between checks for requests that have waited too long, in milliseconds. */
+const sweepMs = 20;
+
+/** What a request asks of a node. */
+export interface Demand {
+  readonly lane: "urgent" | "commands" | "reads" | "leaseReads";
+  /** See {@link costOf}. */
+  readonly cost: number;
+  /** How long the client waits for the reply, in milliseconds; Infinity if it did not say. */
+  readonly timeoutMs: number;
+}
+
+/** Returns the demand of a request; null if it needs no admission, because it does not wait for other nodes. */
+export function demandOf<Command, Query>(
+  request: ServiceRequest<Command, Query>,
+  { isUrgent }: Pick<Protocol<Command, unknown, Query, unknown>, "isUrgent">,
+): Demand | null {
+  if (request.kind === "read" && request.consistency !== "stale") {
+    const lane = request.consistency === "lease" ? "leaseReads" : "reads";
+    return { lane, cost: costOf(request.queries.length, 0), timeoutMs: request.timeoutMs ?? Infinity };
+  }
+  if (request.kind !== "execute") return null;
+  const { command, entry, timeoutMs = Infinity } = request;
+  // A renewal may need a new session, and an operator must be able to revoke the token of a client that floods the
+  // node.
+  if (command.kind === "open" || command.kind === "tokens") {
+    return { lane: "urgent", cost: costOf(1, entry.length), timeoutMs };
+  }
+  const lane = command.commands.every((one) => one !== null && isUrgent?.(one)) ? "urgent" : "commands";
+  return { lane, cost: costOf(command.commands.length, entry.length), timeoutMs };
+}
+
+type Client = Pick<RpcServerConnection, "isOpen" | "delayMs" | "notifyProgress">;
+
+/** A request that has not started. */
+interface Ticket {
+  readonly cost: number;
+  /** When it is refused, in monotonic milliseconds. */
+  readonly refuseAtMs: number;
+  readonly respond: Respond;
+  readonly handle: (respond: Respond) => void;
+}
+
+/** When a request started, in monotonic milliseconds, and the window at that time. */
+interface Start {
+  readonly startedMs: number;
+  readonly load: number;
+  readonly limit: number;
+}
+
+/** The admission control of one node. */
+export class Admission {
+  readonly #lanes: Readonly<Record<Demand["lane"], Lane>>;
+
+  /** `onRefused` is called for each request that is refused. */
+  constructor(clock: Clock, onRefused: () => void) {
+    const lane = (): Lane => new Lane(clock, onRefused);
+    this.#lanes = { urgent: lane(), commands: lane(), reads: lane(), leaseReads: lane() };
+  }
+
+  /** Calls `handle`, now or later, or refuses the request. `handle` must call its argument once, with the reply. */
+  admit(demand: Demand, client: Client, respond: Respond, handle: Ticket["handle"]): void {
+    this.#lanes[demand.lane].admit(demand, client, respond, handle);
+  }
+
+  /** Refuses all waiting requests, because the node is stopping. */
+  close(): void {
+    for (const lane of Object.values(this.#lanes)) lane.refuse(Infinity, stopping);
+  }
+}
+
+const overloaded: Refusal = { kind: "overloaded", message: "too many calls are waiting" };
+const stuck: Refusal = { kind: "unavailable", message: "this server has started no call for several seconds" };
+const stopping: Refusal = { kind: "unavailable", message: "this server has stopped" };
+
+class Lane {
+  readonly #clock: Clock;
+  readonly #onRefused: () => void;
+  readonly #window = new Window();
+  /**
+   * The waiting requests of each connection, oldest first. No array is empty. The first connection has the next turn.
+   */
+  readonly #queues = new Map<Client, Ticket[]>();
+  #queuedCost = 0;
+  /** The requests in progress that have bypassed the queue, and their total cost. */
+  readonly #bypassing = new Map<Ticket, Client>();
+  #bypassCost = 0;
+  /** The latency that is due to the disks and the network, in milliseconds. A smaller window would not shorten it. */
+  #idleLatencyMs = 0;
+  /** When a request last started, and when one last ended, in monotonic milliseconds. */
+  #startedAtMs = 0;
+  #endedAtMs = 0;
+  /** How many requests have started, and how many have ended. */
+  #startedCount = 0;
+  #endedCount = 0;
+  /** When the waiting clients last got a progress notice, in monotonic milliseconds. */
+  #notifiedMs = 0;
+  #sweep: Timer | null = null;
+  #isStartDue = false;
+
+  constructor(clock: Clock, onRefused: () => void) {
+    this.#clock = clock;
+    this.#onRefused = onRefused;
+  }
+
+  /** The latency that the window aims at, in milliseconds. */
+  get #targetMs(): number {
+    return 2 * this.#idleLatencyMs + toleranceMs;
+  }
+
+  /** A load below this is light. */
+  get #heavyLoad(): number {
+    return Math.min(this.#window.limit, windowThresholds.initial) / 2;
+  }
+
+  admit({ cost, timeoutMs }: Demand, client: Client, respond: Respond, handle: Ticket["handle"]): void {
+    const nowMs = this.#clock.monotonicMs();
+    const leftMs = timeoutMs - (client.delayMs ?? 0);
+    const maxWaitMs = client.notifyProgress === null ? maxSilentWaitMs : Infinity;
+    // Leave time for executing the request, or for the refusal to reach the client.
+    const spareMs = leftMs - reserveFactor * this.#targetMs;
+    const waitMs = Math.min(Math.max(spareMs, minQueueShare * leftMs), maxWaitMs);
+    const ticket = { cost, refuseAtMs: nowMs + waitMs, respond, handle };
+    if (leftMs > 0 && this.#queues.size === 0 && this.#window.isOpen) return this.#start(ticket, nowMs);
+    if (leftMs > 0 && this.#mayBypass(cost, client)) return this.#bypass(ticket, client);
+    // Each connection may queue one small request, so that a few imports cannot lock everybody else out.
+    const isFirstAndSmall = cost <= windowThresholds.min && !this.#queues.has(client);
+    const fits = isFirstAndSmall || this.#queuedCost < thresholds.maxQueuedCost;
+    if (waitMs <= 0 || !fits) return this.#refuse(ticket, overloaded);
+    const queue = this.#queues.get(client) ?? [];
+    queue.push(ticket);
+    this.#queues.set(client, queue);
+    this.#queuedCost += cost;
+    this.#scheduleSweep();
+  }
+
+  /** Refuses the requests that may not wait beyond `untilMs`, and those of closed connections. */
+  refuse(untilMs: number, refusal: Refusal): void {
+    for (const [client, queue] of this.#queues) {
+      const overdue = queue.filter(({ refuseAtMs }) => refuseAtMs <= untilMs || !client.isOpen);
+      if (overdue.length === queue.length) this.#queues.delete(client);
+      else if (overdue.length > 0) this.#queues.set(client, queue.filter(({ refuseAtMs }) => refuseAtMs > untilMs));
+      for (const ticket of overdue) {
+        this.#queuedCost -= ticket.cost;
+        this.#refuse(ticket, refusal);
+      }
+    }
+    this.#scheduleSweep();
+  }
+
+  /** On slow disks, the request would start an fsync of its own, and all the waiting ones would lose a round. */
+  #mayBypass(cost: number, client: Client): boolean {
+    const fits = this.#bypassCost + cost <= thresholds.maxBypassCost;
+    return fits && !this.#queues.has(client) && this.#idleLatencyMs <= maxBypassLatencyMs;
+  }
+
+  #bypass(ticket: Ticket, client: Client): void {
+    this.#bypassing.set(ticket, client);
+    this.#bypassCost += ticket.cost;
+    this.#scheduleSweep();
+    run(ticket, () => {
+      this.#bypassing.delete(ticket);
+      this.#bypassCost -= ticket.cost;
+      this.#scheduleSweep();
+    });
+  }
+
+  #refuse({ respond }: Ticket, refusal: Refusal): void {
+    this.#onRefused();
+    respond(refusalReply(refusal));
+  }
+
+  /** Keeps a timer running while requests wait. */
+  #scheduleSweep(): void {
+    if (this.#queues.size + this.#bypassing.size === 0) {
+      this.#sweep?.cancel();
+      this.#sweep = null;
+      return;
+    }
+    this.#sweep ??= this.#clock.after(sweepMs, () => {
+      this.#sweep = null;
+      const nowMs = this.#clock.monotonicMs();
+      // A client stays with an overloaded server. If this node is stuck, the client must try another one.
+      const isStuck = nowMs - this.#startedAtMs >= stuckMs;
+      this.refuse(nowMs, isStuck ? stuck : overloaded);
+      if (isStuck || nowMs - this.#notifiedMs < noticeMs) return;
+      this.#notifiedMs = nowMs;
+      for (const client of [...this.#queues.keys(), ...this.#bypassing.values()]) client.notifyProgress?.();
+    });
+  }
+
+  #start(ticket: Ticket, startedMs: number): void {
+    this.#startedAtMs = startedMs;
+    const { limit } = this.#window;
+    // The last request exceeds the limit. If that excess counted, the window might never reach its smallest size.
+    const load = Math.min(this.#window.add(ticket.cost), limit);
+    const earlierCount = this.#startedCount;
+    this.#startedCount++;
+    let isWaiting = false;
+    run(ticket, () => {
+      // A request that ends at once or before earlier ones, such as a forbidden one, says nothing about their latency.
+      const isInTurn = this.#endedCount >= earlierCount;
+      if (isWaiting && isInTurn) this.#measure({ startedMs, load, limit });
+      this.#endedCount++;
+      this.#window.remove(ticket.cost);
+      this.#scheduleStart();
+    });
+    isWaiting = true;
+  }
+
+  /** Updates the idle latency and the window when a request ends. */
+  #measure(start: Start): void {
+    const nowMs = this.#clock.monotonicMs();
+    const tookMs = nowMs - start.startedMs;
+    this.#idleLatencyMs = Math.min(tookMs, Math.max(this.#idleLatencyMs, this.#gapMs(start, nowMs)));
+    this.#endedAtMs = nowMs;
+    this.#resizeWindow(start, tookMs);
+  }
+
+  /**
+   * Returns for how long a request ran under light load while no other one ended. Unlike its latency, this tells a slow
+   * disk from a backlog on a node that is never idle: a backlog ends requests steadily.
+   */
+  #gapMs({ startedMs, load, limit }: Start, nowMs: number): number {
+    const fromMs = Math.max(startedMs, this.#endedAtMs);
+    if (limit <= windowThresholds.min) return nowMs - fromMs;
+    if (load >= this.#heavyLoad) return 0;
+    // If the load has become heavy meanwhile, the time since the last start may be due to that burst.
+    const untilMs = this.#window.inFlight < this.#heavyLoad ? nowMs : this.#startedAtMs;
+    return untilMs - fromMs;
+  }
+
+  #resizeWindow({ load, limit }: Start, tookMs: number): void {
+    const targetMs = this.#targetMs;
+    if (tookMs <= targetMs) return this.#window.grow(load, tookMs, targetMs);
+    const showsCapacity = tookMs > jitterFactor * targetMs;
+    if (!showsCapacity && load < this.#heavyLoad) return;
+    const cost = showsCapacity ? load : limit;
+    this.#window.resize(Math.max(windowThresholds.min, cost * targetMs / tookMs));
+  }
+
+  /** Requests end while the node applies entries, which is no time to start others. */
+  #scheduleStart(): void {
+    if (this.#isStartDue || this.#queues.size === 0) return;
+    this.#isStartDue = true;
+    queueMicrotask(() => this.#startWaiting());
+  }
+
+  #startWaiting(): void {
+    this.#isStartDue = false;
+    const nowMs = this.#clock.monotonicMs();
+    // A connection that is set again goes to the end of the map, where this loop reaches it again.
+    for (const [client, queue] of this.#queues) {
+      if (!this.#window.isOpen) break;
+      const ticket = queue.shift();
+      this.#queues.delete(client);
+      if (queue.length > 0) this.#queues.set(client, queue);
+      if (ticket === undefined) continue;
+      this.#queuedCost -= ticket.cost;
+      if (client.isOpen && ticket.refuseAtMs > nowMs) this.#start(ticket, nowMs);
+      else this.#refuse(ticket, overloaded);
+    }
+    this.#scheduleSweep();
+  }
+}
+
+/** Handles a request, and calls `onEnded` once, before the reply. */
+function run({ handle, respond }: Ticket, onEnded: () => void): void {
+  let hasEnded = false;
+  const end: Respond = (reply) => {
+    if (!hasEnded) onEnded();
+    hasEnded = true;
+    respond(reply);
+  };
+  try {
+    handle(end);
+  } catch (error) {
+    end(failWith(error));
+  }
+}

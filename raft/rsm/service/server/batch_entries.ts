@@ -1,0 +1,93 @@
+/**
+ * Turns a client's batch of commands into log entries. Usually the batch is logged as it arrived, in one entry.
+ *
+ * @module
+ */
+import type { SubmitOutcome } from "../../../node/errors.ts";
+import { defineThresholds } from "../../../common/hooks/thresholds.ts";
+import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
+import type { Refusal } from "../../../wire/reply.ts";
+import type { ServedMachine } from "../served_machine.ts";
+
+const thresholds = defineThresholds("batchEntries", {
+  /** Maximum cost of an entry with several commands; see `Preflight.costOf`. It stands for a few milliseconds. */
+  cost: { normal: 1_000, tiny: 1 },
+});
+
+/** A request with commands for the machine. */
+export type Batch<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
+type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
+
+/**
+ * Submits a command, in several entries if it is a costly batch. A node applies an entry without interruption, but lets
+ * heartbeats and other clients in between two entries.
+ */
+export function submitInParts<Command, Result, Query, Answer>(
+  served: {
+    readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "preflight">;
+    submit(
+      command: SessionCommand<Command>,
+      entry: Uint8Array,
+      callback: (outcome: Outcome<Result>) => void,
+      timeoutMs?: number,
+    ): void;
+  },
+  command: SessionCommand<Command>,
+  entry: Uint8Array,
+  callback: (outcome: Outcome<Result>) => void,
+  timeoutMs?: number,
+): void {
+  const { protocol, preflight } = served.machine;
+  if (preflight === undefined || !isBatch(command)) return served.submit(command, entry, callback, timeoutMs);
+  const starts = partStarts(command.commands, preflight);
+  if (starts.length === 1) return served.submit(command, entry, callback, timeoutMs);
+  const codec = new ServiceProtocol(protocol);
+  const outcomes: Outcome<Result>[] = [];
+  let inFlight = starts.length;
+  for (const [at, start] of starts.entries()) {
+    const part = {
+      ...command,
+      ...command.kind === "batch" && { firstSerial: command.firstSerial + start },
+      commands: command.commands.slice(start, starts[at + 1]),
+    } as Batch<Command>;
+    served.submit(part, codec.encode(part), (outcome) => {
+      outcomes[at] = outcome;
+      inFlight--;
+      if (inFlight === 0) callback(merged(outcomes));
+    }, timeoutMs);
+  }
+}
+
+/** Returns the index of the first command of each entry. */
+function partStarts<Command>(
+  commands: readonly (Command | null)[],
+  costs: { costOf(command: Command): number },
+): number[] {
+  const starts = [0];
+  let sum = 0;
+  for (let at = 0; at < commands.length; at++) {
+    const command = commands[at] ?? null;
+    const cost = command === null ? 0 : costs.costOf(command);
+    if (cost > 0 && sum > 0 && sum + cost > thresholds.cost) {
+      starts.push(at);
+      sum = 0;
+    }
+    sum += cost;
+  }
+  return starts;
+}
+
+/** If only some parts were executed, the outcome is unknown. The client then retries, and its session skips those. */
+function merged<Result>(outcomes: readonly Outcome<Result>[]): Outcome<Result> {
+  const executed = outcomes.flatMap((one) => one.kind === "done" && one.result.kind === "results" ? [one.result] : []);
+  if (executed.length === outcomes.length) {
+    return { kind: "done", result: { kind: "results", results: executed.flatMap(({ results }) => results) } };
+  }
+  const whole = outcomes.find(({ kind }) => kind === "unknown") ?? (executed.length === 0 ? outcomes[0] : undefined);
+  return whole ?? { kind: "done", result: { kind: "unknown", message: "only a part of the batch was executed" } };
+}
+
+/** Whether a request has commands for the machine. */
+export function isBatch<Command>(command: SessionCommand<Command>): command is Batch<Command> {
+  return command.kind === "batch" || command.kind === "plain";
+}

@@ -1,0 +1,214 @@
+/**
+ * Answers clients' requests to a node.
+ *
+ * Any node can hold a long-poll query until an answer is available. Before the query starts waiting, a leader must
+ * confirm that this node has applied everything that was committed when the query arrived. So a partitioned node delays
+ * a client by at most one long poll. When the client sends its next query, the node gets no confirmation and refuses
+ * the query. The client then tries another node. An answer that is already available needs no confirmation from a
+ * leader, because it comes from committed state.
+ *
+ * @module
+ */
+import type { NotDoneReason, ReadOutcome, SubmitOutcome } from "../../../node/errors.ts";
+import type { RaftNode } from "../../../node/node.ts";
+import { currentVersion } from "../../machine/state_machine.ts";
+import type { Consistency } from "../../machine/replicated_state_machine.ts";
+import type { ServedMachine } from "../served_machine.ts";
+import type { ServiceRequest, SessionCommand, SessionResult } from "../protocol.ts";
+import { itemReply, listReply } from "../replies.ts";
+import { doneToCbor, type Refusal, refusalReply } from "../../../wire/reply.ts";
+import { type ServiceStatus, statusToCbor } from "../../../server/status.ts";
+import { tokensResult } from "../tokens.ts";
+import { chunkReply, type ViewChunk, type Views } from "../views.ts";
+import { translated } from "./legacy_clients.ts";
+import { failWith, type Respond, type RpcServerConnection } from "../../../wire/rpc_server.ts";
+
+/** The backend that serves requests. It is either a replicated state machine or a part of one, such as a shard. */
+export interface Served<Command, Result, Query, Answer> {
+  /** The machine on this node. */
+  readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "waiting" | "preflight">;
+  /** Executes a command; `entry` is the encoded command. It need not start after `timeoutMs` milliseconds. */
+  submit(
+    command: SessionCommand<Command>,
+    entry: Uint8Array,
+    callback: (outcome: SubmitOutcome<SessionResult<Result> | Refusal>) => void,
+    timeoutMs?: number,
+  ): void;
+  /** Answers queries once the state is as recent as `consistency` demands. */
+  read(
+    queries: readonly Query[],
+    consistency: Consistency,
+    callback: (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void,
+  ): void;
+  /** The underlying Raft node. */
+  readonly node: Pick<RaftNode, "id" | "leader" | "isOutdated" | "clusterVersion">;
+  /** Returns the reply for a command or query that was not executed. */
+  refusal(reason: NotDoneReason, leader: string | null): Refusal;
+  /** The node's status. */
+  status(): ServiceStatus;
+  /** Adds answered commands or queries to the status. */
+  readonly countCalls?: ((count: number) => void) | undefined;
+  /**
+   * Point-in-time copies of the state, for backups and exports. Undefined if the backend is only a part of a machine.
+   */
+  readonly views?: Pick<Views<Query>, "first" | "next"> | undefined;
+}
+
+type Request<Command, Query, Kind> = Extract<ServiceRequest<Command, Query>, { readonly kind: Kind }>;
+
+/**
+ * Answers a request by calling `respond` once, either now or later. If a long-poll query has to wait, the function
+ * first calls `hold`, which exempts the request from the limit on requests in flight (see `RpcHandler`).
+ */
+export function answerRequest<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  request: ServiceRequest<Command, Query>,
+  respond: Respond,
+  client: Pick<RpcServerConnection, "isOpen" | "version">,
+  hold: () => void = () => {},
+): void {
+  switch (request.kind) {
+    case "badRequest":
+      return respond(refusalReply(refusalOfInvalid(request.problem, served)));
+    case "status":
+      return respond(doneToCbor(statusToCbor(served.status())));
+    case "execute":
+      return execute(served, request, respond, client.version ?? Infinity);
+    case "read":
+      return read(served, request.queries, request.consistency, respond, (answers) => {
+        served.countCalls?.(answers.length);
+        respond(listReply(answers, served.machine.protocol.answer));
+      });
+    case "wait":
+      return wait(served, request, respond, client, hold);
+    case "view":
+      return view(served, request, respond);
+  }
+}
+
+/**
+ * Returns the reply to an invalid request. A follower redirects the client instead of rejecting the request, because
+ * the leader may run a later release that understands the request.
+ */
+export function refusalOfInvalid(
+  message: string,
+  { node, refusal }: Pick<Served<never, never, never, never>, "node" | "refusal">,
+): Refusal {
+  const { id, leader, isOutdated } = node;
+  if (leader !== id) return refusal("notLeader", leader);
+  return isOutdated ? refusal("notLeader", null) : { kind: "badRequest", message };
+}
+
+function view<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  { view: id, query }: Request<Command, Query, "view">,
+  respond: Respond,
+): void {
+  const { views } = served;
+  if (views === undefined) {
+    return respond(refusalReply({ kind: "badRequest", message: "this server has no state that can be backed up" }));
+  }
+  const reply = (chunk: ViewChunk | Refusal): void =>
+    respond("kind" in chunk ? refusalReply(chunk) : chunkReply(chunk));
+  const fail = (error: unknown): void => respond(failWith(error));
+  if (id !== 0) return void views.next(id, query).then(reply, fail);
+  // Do a linearizable read first, so that the view includes every write that was acknowledged before the request.
+  read(served, [], "linearizable", respond, () => void views.first(query).then(reply, fail));
+}
+
+function execute<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  request: Request<Command, Query, "execute">,
+  respond: Respond,
+  clientVersion: number,
+): void {
+  const { command, entry } = translated(served.machine.protocol, request, clientVersion, served.node.clusterVersion);
+  const problem = prematureIn(command, served);
+  if (problem !== null) return respond(refusalReply(refusalOfInvalid(problem, served)));
+  served.submit(command, entry, (outcome) => {
+    if (outcome.kind === "notDone") return respond(refusalReply(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "unknown") {
+      return respond(
+        refusalReply({ kind: "unknown", message: `this server does not know the outcome: ${outcome.reason}` }),
+      );
+    }
+    const { result } = outcome;
+    if (result.kind === "results") {
+      const { result: shape, resultFor } = served.machine.protocol;
+      const results = resultFor === undefined || clientVersion >= served.node.clusterVersion
+        ? result.results
+        : result.results.map((one) => one === null ? null : resultFor(one, clientVersion));
+      served.countCalls?.(results.length);
+      respond(listReply(results, shape));
+    } else if (result.kind === "tokens") respond(listReply(result.results, tokensResult));
+    else if (result.kind === "opened") respond(doneToCbor(result.session));
+    else if (result.kind !== "changes") respond(refusalReply(result));
+  }, request.timeoutMs);
+}
+
+/**
+ * Returns why a request must be refused at the current cluster version, or null. If a command needs a later cluster
+ * version, the leader normally raises the version. But if clients have a fallback for the command (`hasFallback`), the
+ * leader refuses the command and keeps the version, so that a downgrade stays possible.
+ */
+function prematureIn<Command, Result, Query, Answer>(
+  command: SessionCommand<Command>,
+  { machine: { protocol }, node: { clusterVersion } }: Served<Command, Result, Query, Answer>,
+): string | null {
+  if (clusterVersion >= currentVersion || command.kind === "open" || command.kind === "tokens") return null;
+  for (const one of command.commands) {
+    const since = one !== null && protocol.hasFallback?.(one) ? protocol.sinceOf?.(one) ?? 0 : 0;
+    if (since > clusterVersion) return `it needs cluster version ${since}, and the cluster uses ${clusterVersion}`;
+  }
+  return null;
+}
+
+/** Runs queries, and passes their answers to `answered`. If that fails, passes the refusal to `respond`. */
+export function read<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  queries: readonly Query[],
+  consistency: Consistency,
+  respond: Respond,
+  answered: (answers: readonly Answer[]) => void,
+): void {
+  served.read(queries, consistency, (outcome) => {
+    if (outcome.kind === "notDone") return respond(refusalReply(served.refusal(outcome.reason, outcome.leader)));
+    if (outcome.kind === "failed") return respond(failWith(outcome.error));
+    if ("kind" in outcome.answer) return respond(refusalReply(outcome.answer));
+    // The node calls this callback while it processes its events, so an uncaught exception would stop the node.
+    try {
+      answered(outcome.answer);
+    } catch (error) {
+      respond(failWith(error));
+    }
+  });
+}
+
+function wait<Command, Result, Query, Answer>(
+  served: Served<Command, Result, Query, Answer>,
+  { query, waitMs }: Request<Command, Query, "wait">,
+  respond: Respond,
+  client: Pick<RpcServerConnection, "isOpen">,
+  hold: () => void,
+): void {
+  const { waiting, protocol: { answer: shape, waitsAtLeader } } = served.machine;
+  if (waiting === undefined) {
+    return respond(refusalReply({ kind: "badRequest", message: "this machine does not support long-poll queries" }));
+  }
+  const known = waitMs === 0 ? null : waiting.look(query);
+  if (known !== null) return respond(itemReply(known, shape));
+  const { id, leader } = served.node;
+  if (leader !== id && waitsAtLeader?.(query)) return respond(refusalReply(served.refusal("notLeader", leader)));
+  read(served, [query], "linearizable", respond, ([current]) => {
+    const available = waitMs === 0 ? current : waiting.look(query);
+    if (available !== null && available !== undefined) return respond(itemReply(available, shape));
+    const answer = (found: Answer | null): void =>
+      respond(
+        found === null
+          ? refusalReply({ kind: "unavailable", message: "this server no longer serves this query" })
+          : itemReply(found, shape),
+      );
+    if (waiting.wait(query, { waitMs, answer, isWanted: () => client.isOpen })) return hold();
+    respond(refusalReply({ kind: "tooManyWaiting", message: "too many queries are waiting at this server" }));
+  });
+}

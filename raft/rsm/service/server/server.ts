@@ -1,0 +1,436 @@
+/**
+ * The server of a replicated state machine. Every node runs the same server. It executes clients' commands if the node
+ * is the leader. Otherwise it redirects the clients to the leader.
+ *
+ * @module
+ */
+import type { RaftNode } from "../../../node/node.ts";
+import type { VersionObstacle } from "../../../node/members_port.ts";
+import { defaultTiming, electionTimeoutMs } from "../../../node/timing.ts";
+import type { ReadOptions } from "../../machine/replicated_state_machine.ts";
+import { sourceOf } from "../../machine/state_machine.ts";
+import { type OpenedRaft, realPlatform } from "../../../server/open.ts";
+import type { Clock } from "../../../common/ports/clock.ts";
+import { Access, type AccessOptions } from "./access.ts";
+import { demandOf } from "./admission.ts";
+import { ServiceClient } from "../client/client.ts";
+import type { LogCommand, SpeculativeEntry } from "./changes_entry.ts";
+import type { ServiceClientOptions } from "../client/options.ts";
+import { isUnspecified, parseAddress } from "../../../common/ports/network.ts";
+import type { ServedMachine } from "../served_machine.ts";
+import type { ServiceRequest, SessionResult } from "../protocol.ts";
+import { maxSurveyMs, Overruns } from "./overruns.ts";
+import { SpeculativeExecutor } from "./speculation.ts";
+import { type Refusal, refusalReply } from "../../../wire/reply.ts";
+import { answerRequest, type Served } from "./requests.ts";
+import { SpeculativeSessions } from "./speculative_sessions.ts";
+import { type RequestHandler, type ServiceOptions, ServingNode } from "./serving_node.ts";
+import { Sessions } from "./sessions.ts";
+import { askVoters, type ClusterStatus, type ServiceStatus } from "../../../server/status.ts";
+import { type TakenView, Views } from "../views.ts";
+import type { Caller, RpcHandler } from "../../../wire/rpc_server.ts";
+
+/** Restrictions for a service whose clients may not use every feature of its machine. */
+export interface ServiceRules<Command, Query>
+  extends Partial<Pick<AccessOptions<Command, unknown, Query, unknown>, "tokens" | "rights">> {
+  /**
+   * Replaces `Protocol.auditOf`.
+   *
+   * @internal
+   */
+  readonly auditOf?: AccessOptions<Command, unknown, Query, unknown>["auditOf"];
+  /**
+   * Delay before the cluster switches to speculative execution, in milliseconds. The delay starts once all members
+   * support speculative execution, in which only the leader runs commands (`speculation.ts`). This option is ignored
+   * for a machine whose commands run on every replica. Defaults to 0.
+   */
+  readonly upgradeAfterMs?: number | undefined;
+  /**
+   * See `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
+  /**
+   * Validates a request. Returns the reason for refusing it, or null to accept it. If the reason is a string, the
+   * request is permanently rejected as invalid. `clientVersion` is the version that the client announced when it
+   * connected.
+   */
+  readonly objection?: (request: ServiceRequest<Command, Query>, clientVersion?: number) => Refusal | string | null;
+}
+
+/** Like `answerRequest`, with the caller's access control. */
+type AnswerRequest<Command, Result, Query, Answer> = (
+  access: Access<Command, Result, Query, Answer>,
+  ...call: Parameters<RpcHandler<ServiceRequest<Command, Query>>>
+) => void;
+
+type Node<Command, Result, Query, Answer> = ServingNode<
+  LogCommand<Command, Result>,
+  SessionResult<Result>,
+  readonly Query[],
+  readonly Answer[]
+>;
+
+type AnySessions<Command, Result, Query, Answer> =
+  | Sessions<Command, Result, Query, Answer, SpeculativeEntry<Result>>
+  | SpeculativeSessions<Command, Result, Query, Answer>;
+
+const noEntry = new Uint8Array();
+
+/** A running node of a service. */
+export class Service<Command, Result, Query, Answer> implements AsyncDisposable {
+  /** The node's name. */
+  readonly id: string;
+  /**
+   * The address on which the node listens, as `HOST:PORT`. If port 0 was requested, this contains the port that was
+   * assigned.
+   */
+  readonly address: string;
+  /**
+   * Answers the requests that the rules accept. A server replaces it to keep state for each connection.
+   *
+   * @internal
+   */
+  answerRequest: AnswerRequest<Command, Result, Query, Answer> = answerRequest;
+  readonly #options: ServiceOptions;
+  readonly #node: Node<Command, Result, Query, Answer>;
+  readonly #sessions: AnySessions<Command, Result, Query, Answer>;
+  readonly #served: Served<Command, Result, Query, Answer>;
+  /** The authorization state of each connected caller. */
+  readonly #access = new WeakMap<Caller, Access<Command, Result, Query, Answer>>();
+  readonly #views: Views<Query>;
+  /** Runs commands speculatively on the leader. Null if every replica runs the machine's commands itself. */
+  readonly #executor: SpeculativeExecutor<Command, Result, Query, Answer> | null;
+  readonly #overruns: Overruns;
+  readonly #rules: ServiceRules<Command, Query>;
+
+  private constructor(
+    options: ServiceOptions,
+    rules: ServiceRules<Command, Query>,
+    sessions: AnySessions<Command, Result, Query, Answer>,
+    node: Node<Command, Result, Query, Answer>,
+  ) {
+    const { opened, replica } = node;
+    this.id = options.id;
+    this.address = opened.address;
+    this.#options = options;
+    this.#rules = rules;
+    this.#sessions = sessions;
+    this.#node = node;
+    const { clock, random } = options.platform ?? realPlatform;
+    this.#views = new Views({
+      clock,
+      random,
+      take: (query) => query === undefined ? replica.view() : excerptOf(sessions.inner, query),
+    });
+    this.#overruns = new Overruns({
+      clock,
+      electionTimeoutMs: electionTimeoutMs({ ...defaultTiming, ...options.timing }),
+      emit: opened.tell,
+      askVoters: (signal) =>
+        askVoters(opened, { clusterName: options.clusterName ?? "balsa", timeoutMs: maxSurveyMs, signal }),
+    });
+    this.#executor = sessions instanceof SpeculativeSessions && sessions.inner.running !== undefined
+      ? new SpeculativeExecutor({
+        sessions,
+        replica,
+        clock: opened.clock,
+        random,
+        overruns: this.#overruns,
+        emit: opened.tell,
+        upgradeAfterMs: rules.upgradeAfterMs ?? 0,
+      })
+      : null;
+    this.#served = {
+      machine: sessions.inner,
+      submit: (command, entry, callback, timeoutMs) =>
+        this.#executor === null
+          ? replica.submitDecoded(command, entry, callback)
+          : this.#executor.submitDecoded(command, entry, callback, timeoutMs),
+      read: (queries, consistency, callback) => replica.readWith(queries, consistency, callback),
+      node: replica.node,
+      refusal: (reason, leader) => node.refusal(reason, leader),
+      status: () => this.status(),
+      countCalls: node.countCalls,
+      views: this.#views,
+    };
+  }
+
+  /**
+   * Opens the data directory and the port, restores the stored state and starts the node. Resolves when the node is
+   * running, possibly before the cluster has a leader. Rejects if the options are invalid, the directory belongs to
+   * another node or process, or the port is in use. The error message says what to change.
+   */
+  static async start<Command, Result, Query, Answer>(
+    machine: ServedMachine<Command, Result, Query, Answer>,
+    options: ServiceOptions,
+    rules: ServiceRules<Command, Query> = {},
+  ): Promise<Service<Command, Result, Query, Answer>> {
+    // The leader uses `machine.running` to create speculative entries, and replicas use `machine.repeat` to replay
+    // them. A machine with only `repeat` needs `SpeculativeSessions` too, because its log may contain such entries.
+    const isSpeculative = machine.running !== undefined || machine.repeat !== undefined;
+    const sessions: AnySessions<Command, Result, Query, Answer> = isSpeculative
+      ? new SpeculativeSessions(machine)
+      : new Sessions(machine);
+    const { service } = await ServingNode.start({
+      ...options,
+      onStopped: (reason) => {
+        machine.waiting?.close();
+        options.onStopped?.(reason);
+      },
+    }, {
+      readRequest: (item, offset, isOwn) => sessions.protocol.readRequest(item, offset, isOwn),
+      isCommand: ({ kind }) => kind === "execute",
+      featureDelayMs: rules.featureDelayMs,
+      demandOf: (request) => demandOf(request, machine.protocol),
+      machine: (_clock, emit) => {
+        if (sessions instanceof SpeculativeSessions) sessions.emit = emit;
+        return sessions;
+      },
+      createHandler: (node) => new Service(options, rules, sessions, node).#handler,
+    });
+    return service;
+  }
+
+  get #handler(): RequestHandler<ServiceRequest<Command, Query>> & {
+    readonly service: Service<Command, Result, Query, Answer>;
+  } {
+    return {
+      service: this,
+      handle: (request, respond, client, hold) => {
+        const refusal = this.#rules.objection?.(request, client.version) ?? null;
+        if (typeof refusal === "string") respond(refusalReply({ kind: "badRequest", message: refusal }));
+        else if (refusal !== null) respond(refusalReply(refusal));
+        else this.answerRequest(this.#accessOf(client.caller), request, respond, client, hold);
+      },
+      authorizeOperator: (caller, action) => this.#accessOf(caller).authorizeOperator(action),
+      figures: () => ({
+        sessions: this.#sessions.size,
+        figures: {
+          ...this.#sessions.inner.figures?.(),
+          ...this.#sessions.inner.activity?.(),
+          ...this.#overruns.figures(),
+        },
+      }),
+      onStatus: () => this.#executor?.onStatus(),
+      whyNotReady: () => this.#sessions.inner.whyNotReady?.() ?? null,
+      leaderChecks: {
+        whyUnable: () => Promise.resolve(this.#sessions.inner.unavailableReason?.(this.node.version) ?? null),
+        // A machine that is unavailable chooses its successor itself.
+        isStalled: () => false,
+      },
+    };
+  }
+
+  #accessOf(caller: Caller): Access<Command, Result, Query, Answer> {
+    let access = this.#access.get(caller);
+    if (access === undefined) {
+      const { node } = this.#node.replica;
+      const { tokens = () => this.#sessions.tokens, rights, auditOf } = this.#rules;
+      const options = { served: this.#served, tokens, node, rights, auditOf, audit: this.#node.audit };
+      access = new Access<Command, Result, Query, Answer>(options, caller);
+      this.#access.set(caller, access);
+    }
+    return access;
+  }
+
+  /** The underlying Raft node, for configuration changes and leadership transfer. */
+  get node(): RaftNode {
+    return this.#node.replica.node;
+  }
+
+  /** The node's clock. Its wall time follows the wall time of a majority of the members; see `ClusterClock`. */
+  get clock(): Clock {
+    return this.#node.opened.clock;
+  }
+
+  /**
+   * Cluster time of the last applied entry, in milliseconds since the Unix epoch. It is 0 until an entry is applied.
+   */
+  get clusterTimeMs(): number {
+    return this.#node.replica.clusterTimeMs;
+  }
+
+  /** Whether a snapshot is being written. */
+  get isTakingSnapshot(): boolean {
+    return this.#node.replica.isTakingSnapshot;
+  }
+
+  /** The node's status. */
+  status(): ServiceStatus {
+    return this.#node.status();
+  }
+
+  /**
+   * A function that emits an event to `onEvent`, or undefined if that option is not set.
+   *
+   * @internal
+   */
+  get tell(): OpenedRaft["tell"] {
+    return this.#node.opened.tell;
+  }
+
+  /**
+   * The node's metrics.
+   *
+   * @internal
+   */
+  get metrics(): OpenedRaft["metrics"] {
+    return this.#node.opened.metrics;
+  }
+
+  /**
+   * The id of the node's cluster, and whether that cluster is the successor of another cluster. A successor is a
+   * cluster that was created from the other cluster's backup or data directory.
+   *
+   * @internal
+   */
+  get cluster(): { readonly id: string; readonly isContinuation: boolean } {
+    const { clusterId, isContinuation } = this.#node.opened.members;
+    return { id: clusterId, isContinuation };
+  }
+
+  /**
+   * Why this node cannot serve calls; "" if it has a leader.
+   *
+   * @internal
+   */
+  get unavailableReason(): string {
+    const { members } = this.#node.opened;
+    if (members.waiting !== "" || this.node.leader !== null) return members.waiting;
+    const silent = members.peers().filter(({ connected, isNonVoter }) => !connected && !isNonVoter).map(({ id }) => id);
+    return silent.length === 0
+      ? ""
+      : `no majority: ${silent.join(", ")} ${silent.length > 1 ? "do" : "does"} not answer`;
+  }
+
+  /**
+   * Asks the members for their status, except non-voters: commands may be waiting for the result.
+   *
+   * @internal
+   */
+  clusterStatus(signal: AbortSignal): Promise<ClusterStatus> {
+    return this.#node.clusterStatus(signal, false);
+  }
+
+  /**
+   * Queries this node's own replica directly. The caller must not modify anything that the answer references. Rejects
+   * with a `NotDoneError` if the timeout expires before a leader confirms that the replica is up to date.
+   */
+  async read(query: Query, options?: ReadOptions): Promise<Answer> {
+    const [answer] = await this.#node.replica.read([query], options);
+    return answer as Answer;
+  }
+
+  /**
+   * Resolves once this replica has applied everything that was acknowledged before the call. Rejects with a
+   * `NotDoneError`.
+   */
+  async caughtUp(options?: ReadOptions): Promise<void> {
+    await this.#node.replica.read([], options);
+  }
+
+  /**
+   * If this node is the leader, proposes a command that does not come from a client, for example to expire keys. The
+   * command may never be committed, and is not retried. `onEnded` is called when the proposal completes, whatever the
+   * outcome.
+   */
+  propose(command: Command, onEnded: () => void): void {
+    const plain = { kind: "plain", commands: [command] } as const;
+    this.#node.replica.submitDecoded(plain, this.#sessions.commandCodec.encode(plain), onEnded);
+  }
+
+  /**
+   * Runs an internal command (one that no client sent) on the leader's speculative state. Resolves to the result once
+   * the command's entry is committed, or to null if the command was refused or its outcome is unknown. Call this only
+   * if the cluster version allows speculative execution. At an older version, the log must contain the encoded command.
+   * This method does not encode the command, so the log would get an empty entry.
+   *
+   * @internal
+   */
+  executeOwn(command: Command): Promise<Result | null> {
+    return new Promise((resolve) => {
+      if (this.#executor === null) return resolve(null);
+      this.#executor.submitDecoded({ kind: "plain", commands: [command] }, noEntry, (outcome) => {
+        resolve(
+          outcome.kind === "done" && outcome.result.kind === "results" ? outcome.result.results[0] ?? null : null,
+        );
+      });
+    });
+  }
+
+  /**
+   * Why the last attempt to raise the cluster version failed.
+   *
+   * @internal
+   */
+  get versionProblem(): string {
+    return this.#node.opened.members.versionProblem;
+  }
+
+  /** See `ReplicatedStateMachine.raiseVersion`. */
+  raiseVersion(version: number, understoodForMs: number): Promise<VersionObstacle | null> {
+    return this.#node.replica.raiseVersion(version, understoodForMs);
+  }
+
+  /**
+   * The addresses at which this process reaches its own node. Normally this is only the address on which the node
+   * listens. With TLS, the advertised address comes first, because the certificate may name only the advertised host.
+   * The exception is a node that listens on a wildcard address such as 0.0.0.0, for which clients skip the host name
+   * check.
+   *
+   * @internal
+   */
+  get ownAddresses(): string[] {
+    const isEnough = this.#options.tls === undefined || isUnspecified(parseAddress(this.address).hostname);
+    return isEnough ? [this.address] : [...new Set([this.#node.opened.members.address, this.address])];
+  }
+
+  /**
+   * The network for clients in this process; see `platform/local_connections.ts`.
+   *
+   * @internal
+   */
+  get clientNetwork(): ServiceClientOptions["network"] {
+    return this.#node.opened.clientNetwork;
+  }
+
+  /** Returns a client of this cluster that connects to this node first. */
+  client(options: Partial<ServiceClientOptions> = {}): ServiceClient<Command, Result, Query, Answer> {
+    const { clusterName = "balsa", platform = realPlatform, tls, token } = this.#options;
+    const { clock, random } = platform;
+    const { protocol } = this.#sessions.inner;
+    return new ServiceClient(this.ownAddresses, protocol, {
+      clusterName,
+      network: this.clientNetwork,
+      tls,
+      token,
+      clock,
+      random,
+      unavailableReason: () => this.unavailableReason,
+      ...options,
+    });
+  }
+
+  /** Transfers leadership, stops the node, answers all waiting callers, and closes the port and the directory. */
+  async close(): Promise<void> {
+    this.#views.close();
+    await this.#node[Symbol.asyncDispose]();
+    this.#overruns.stop();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+/** Returns a view of the part of the state that a query selects; null if the machine provides no such view. */
+function excerptOf<Query>(
+  machine: Pick<ServedMachine<never, unknown, Query, unknown>, "excerpt">,
+  query: Query,
+): TakenView | null {
+  const slices = machine.excerpt?.(query) ?? null;
+  return slices === null ? null : { header: new Uint8Array(), source: sourceOf(slices) };
+}

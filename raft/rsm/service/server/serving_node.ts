@@ -1,0 +1,192 @@
+/**
+ * The part of a server that a service and a shard group share: it opens the node and admits requests.
+ *
+ * @module
+ */
+import type { NodeId } from "../../../core/types.ts";
+import type { NotDoneReason } from "../../../node/errors.ts";
+import type { MachineOptions } from "../../machine/options.ts";
+import { ReplicatedStateMachine } from "../../machine/replicated_state_machine.ts";
+import type { StateMachine } from "../../machine/state_machine.ts";
+import { nodeKinds, type NodeOptions, type OpenedRaft, openRaft, type OperatorRefusal } from "../../../server/open.ts";
+import type { Clock } from "../../../common/ports/clock.ts";
+import { Admission, type Demand } from "./admission.ts";
+import { AuditLog } from "./audit.ts";
+import { failureReply, refusalOf } from "../replies.ts";
+import { type Refusal, refusalReply } from "../../../wire/reply.ts";
+import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../../../server/status.ts";
+import type { BodyReader } from "../../../wire/rpc.ts";
+import type { Caller, RpcHandler } from "../../../wire/rpc_server.ts";
+import { type Kinds, tolerantNumber } from "../../../common/arguments.ts";
+import type { LeaderChecks } from "../../../node/members_port.ts";
+
+/** Options of one node of a service; see `NodeOptions` and `MachineOptions`. */
+export type ServiceOptions =
+  & NodeOptions
+  & {
+    /**
+     * The access token for the clients that this node creates. These clients need a token only if they do not connect
+     * with a node's certificate; see `TokensClient`.
+     */
+    readonly token?: string | undefined;
+  }
+  & Pick<MachineOptions<never, unknown>, "maxRaftState" | "timeoutMs" | "onStatus" | "onStopped">;
+
+/** The expected type of each of the {@link ServiceOptions}, for validation at run time. */
+export const serviceKinds: Kinds<ServiceOptions> = {
+  ...nodeKinds,
+  token: "string",
+  maxRaftState: tolerantNumber,
+  timeoutMs: tolerantNumber,
+  onStatus: "function",
+  onStopped: "function",
+};
+
+/** Handles the client requests of a node. */
+export interface RequestHandler<Request> {
+  /** Answers a request. */
+  readonly handle: RpcHandler<Request>;
+  /** Returns why a caller may not change the membership, or null if it may. */
+  authorizeOperator(caller: Caller, action: string): OperatorRefusal | null;
+  /** Returns the machine's part of the node's status. */
+  figures(): Pick<ServiceStatus, "sessions" | "figures">;
+  /** Called when the node's status has changed, for example because the leader has changed. */
+  onStatus(): void;
+  /** See `ServedMachine.whyNotReady`. */
+  whyNotReady?(): string | null;
+  /** What the service needs in order to lead. */
+  readonly leaderChecks: LeaderChecks;
+}
+
+/** The parts of a {@link ServingNode} that differ between a service and a shard group. */
+interface Serving<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>> {
+  /** Decodes the body of a request. */
+  readonly readRequest: BodyReader<Request>;
+  /** Whether a request may change the state. If such a request fails, its outcome is unknown. */
+  readonly isCommand: (request: Request) => boolean;
+  /** See `MachineOptions.featureDelayMs`. */
+  readonly featureDelayMs: ((version: number) => number) | undefined;
+  /** Returns what a request asks of the node; null if it needs no admission. */
+  readonly demandOf: (request: Request) => Demand | null;
+  /** Creates the machine. The wall time of `clock` follows the wall time of a majority of the members. */
+  readonly machine: (clock: Clock, emit: OpenedRaft["tell"]) => StateMachine<Command, Result, Query, Answer>;
+  /** Creates the request handler. Called once, when the machine is running. */
+  readonly createHandler: (node: ServingNode<Command, Result, Query, Answer>) => Handler;
+}
+
+/**
+ * A running node that serves clients, either for a service or for a shard group. This class opens the node, refuses
+ * requests until the machine is running, reports the node's status, and closes everything in the right order.
+ */
+export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposable {
+  /** The node's name. */
+  readonly id: string;
+  /** The resources that `openRaft` opened for the node. */
+  readonly opened: OpenedRaft;
+  /** The replicated machine. */
+  readonly replica: ReplicatedStateMachine<Command, Result, Query, Answer>;
+  /** The node's audit log. */
+  readonly audit: AuditLog;
+  readonly #statistics: RequestHandler<never>["figures"];
+  readonly #admission: Admission;
+  #calls = 0;
+  /** Adds answered commands or queries to the status. */
+  readonly countCalls = (count: number): void => {
+    this.#calls += count;
+  };
+
+  private constructor(
+    options: ServiceOptions,
+    opened: OpenedRaft,
+    replica: ReplicatedStateMachine<Command, Result, Query, Answer>,
+    figures: RequestHandler<never>["figures"],
+  ) {
+    this.id = options.id;
+    this.opened = opened;
+    this.replica = replica;
+    this.#statistics = figures;
+    this.audit = new AuditLog(opened.tell, () => replica.currentIndex);
+    opened.metrics?.onRead(({ calls }) => calls.value = this.#calls);
+    this.#admission = new Admission(opened.clock, () => opened.metrics?.instruments.shedRequests.add());
+  }
+
+  /**
+   * Opens the data directory and the port, restores the state and starts the node; see `Service.start`. Returns the
+   * request handler.
+   */
+  static async start<Request, Command, Result, Query, Answer, Handler extends RequestHandler<Request>>(
+    options: ServiceOptions,
+    { readRequest, isCommand, demandOf, featureDelayMs, machine, createHandler }: Serving<
+      Request,
+      Command,
+      Result,
+      Query,
+      Answer,
+      Handler
+    >,
+  ): Promise<Handler> {
+    let node: ServingNode<Command, Result, Query, Answer> | null = null;
+    let handler: Handler | null = null;
+    const opened = await openRaft<Request>(options, {
+      readRequest,
+      onRequest: (request, respond, client, hold) => {
+        if (node === null || handler === null) {
+          return respond(refusalReply({ kind: "unavailable", message: "this node is starting" }));
+        }
+        const [{ handle }, demand] = [handler, demandOf(request)];
+        if (demand === null) handle(request, respond, client, hold);
+        else node.#admission.admit(demand, client, respond, (end) => handle(request, end, client, hold));
+      },
+      failureReply: (failure) => failureReply(failure, isCommand(failure.request)),
+      authorizeOperator: (caller, action) =>
+        handler === null ? { kind: "busy", reason: "the node is starting" } : handler.authorizeOperator(caller, action),
+      whyNotReady: () => handler?.whyNotReady?.() ?? null,
+      leaderChecks: {
+        whyUnable: () => handler?.leaderChecks.whyUnable() ?? Promise.resolve("it is starting"),
+        isStalled: () => handler?.leaderChecks.isStalled() ?? false,
+      },
+      featureDelayMs,
+      clusterStatus: (signal) => node?.clusterStatus(signal) ?? null,
+    });
+    try {
+      const replica = await ReplicatedStateMachine.attach(opened, {
+        ...options,
+        featureDelayMs,
+        machine: machine(opened.clock, opened.tell),
+        onStatus: (status) => {
+          handler?.onStatus();
+          options.onStatus?.(status);
+        },
+      });
+      node = new ServingNode(options, opened, replica, () => handler?.figures() ?? { sessions: 0, figures: {} });
+      const created = createHandler(node);
+      handler = created;
+      return created;
+    } catch (error) {
+      await opened[Symbol.asyncDispose]();
+      throw error;
+    }
+  }
+
+  /** The node's status. */
+  status(): ServiceStatus {
+    return serviceStatusOf(this.opened, this.replica.status(), { ...this.#statistics(), calls: this.#calls });
+  }
+
+  /** Asks all members for their status. */
+  clusterStatus(signal: AbortSignal, asksNonVoters = true): Promise<ClusterStatus> {
+    return askCluster(this.opened, this.status(), signal, asksNonVoters);
+  }
+
+  /** Returns the reply for a command or query that was not executed. */
+  refusal(reason: NotDoneReason, leader: NodeId | null): Refusal {
+    return refusalOf(reason, leader, this.opened.members);
+  }
+
+  /** Transfers leadership, stops the node, answers all waiting callers, and closes the port and the directory. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.replica[Symbol.asyncDispose]();
+    this.#admission.close();
+    await this.opened[Symbol.asyncDispose]();
+  }
+}

@@ -1,0 +1,267 @@
+/**
+ * Access tokens, which define the rights of callers. The tokens are part of the replicated state, so all nodes have the
+ * same tokens. A node authorizes each call against the tokens in its own replica.
+ *
+ * A token is a string, `NAME.SECRET`. The secret is 256 random bits in hexadecimal. The cluster stores only the SHA-256
+ * hash of the secret, and the command that adds a token contains only that hash. While a cluster has no tokens, every
+ * client that can connect has full access.
+ *
+ * | command | bytes |
+ * |---|---|
+ * | add | `[1, name, hash in hexadecimal, read, write, admin, prefix \| null]` |
+ * | remove | `[2, name]` |
+ * | list | `[3]` |
+ *
+ * Each command is answered with `[problem | null, [[name, read, write, admin, prefix | null], …]]`. The first item is
+ * the reason for a refusal, and the second item lists the current tokens.
+ *
+ * @module
+ */
+import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
+import type { CborValue } from "../../common/encoding/cbor.ts";
+import { type Definition, type Fields, OneOf, record, type Shape } from "../../common/encoding/shape.ts";
+import { ShapeError, type TextLimits } from "../../common/encoding/fields.ts";
+import { formatAddress, isLoopback, parseAddress } from "../../common/ports/network.ts";
+import type { TlsOptions } from "../../common/platform/tls_files.ts";
+import { replicatedMessages } from "./replicated_messages.ts";
+
+/** A token's rights. */
+export interface TokenRights {
+  /** Whether the token allows queries. */
+  readonly read: boolean;
+  /** Whether the token allows commands. Note that the results of commands also reveal some of the state. */
+  readonly write: boolean;
+  /** Whether the token allows changing members and tokens, and downloading snapshots (backups). */
+  readonly admin: boolean;
+  /** Restricts reads and writes to keys with this prefix; null for all keys. */
+  readonly prefix: string | null;
+}
+
+/** An access token as the cluster lists it, without its secret. */
+export interface Token extends TokenRights {
+  /** The token's name, which is unique within the cluster. */
+  readonly name: string;
+}
+
+/** Adds a token. Repeating the command with the same hash has no further effect. */
+interface AddToken extends Token {
+  readonly kind: "add";
+  /** SHA-256 hash of the token's secret, in hexadecimal. */
+  readonly hash: string;
+}
+
+/** Removes a token. */
+interface RemoveToken {
+  readonly kind: "remove";
+  readonly name: string;
+}
+
+/** Returns the tokens. This command goes through the log, which is the simplest way to get an up-to-date answer. */
+interface ListTokens {
+  readonly kind: "list";
+}
+
+/** A command that lists or changes tokens. */
+export type TokenCommand = AddToken | RemoveToken | ListTokens;
+
+/** The result of a {@link TokenCommand}. */
+export interface TokensResult {
+  /** Why the command was refused, as a message for operators; null if the command was executed. */
+  readonly problem: string | null;
+  /** The current tokens. */
+  readonly tokens: readonly Token[];
+}
+
+/** Maximum number of tokens. It affects the replicated state, so it must be the same on all nodes. */
+export const maxTokens = 256;
+
+const nameLimits: TextLimits = { name: "the token's name", least: 1, most: 64 };
+const hashLimits: TextLimits = { name: "the hash", least: 1, most: 64 };
+const prefixLimits: TextLimits = { name: "the prefix", least: 1, most: 1024 };
+const problemLimits: TextLimits = { name: "the problem", least: 0, most: 1024 };
+
+function rightsOf(io: Fields, it: TokenRights): TokenRights {
+  return {
+    read: io.boolean(it.read, "read"),
+    write: io.boolean(it.write, "write"),
+    admin: io.boolean(it.admin, "admin"),
+    prefix: io.textOrNull(it.prefix, prefixLimits),
+  };
+}
+
+const add: Definition<AddToken> = {
+  kind: "add",
+  code: 1,
+  fields: (io, it) => ({
+    kind: "add",
+    name: io.text(it.name, nameLimits),
+    hash: io.text(it.hash, hashLimits),
+    ...rightsOf(io, it),
+  }),
+};
+const remove: Definition<RemoveToken> = {
+  kind: "remove",
+  code: 2,
+  fields: (io, it) => ({ kind: "remove", name: io.text(it.name, nameLimits) }),
+};
+const list: Definition<ListTokens> = { kind: "list", code: 3, fields: () => ({ kind: "list" }) };
+
+/** Encodes {@link TokenCommand}. */
+export const tokenCommands: OneOf<TokenCommand> = new OneOf<TokenCommand>("command", [add, remove, list]);
+
+const tokenShape = record<Token>((io, it) => ({ name: io.text(it.name, nameLimits), ...rightsOf(io, it) }));
+
+/** Encodes {@link TokensResult}. */
+export const tokensResult: Shape<TokensResult> = record<TokensResult>((io, it) => ({
+  problem: io.textOrNull(it.problem, problemLimits),
+  tokens: io.list(it.tokens, tokenShape, { name: "tokens", item: "token", most: maxTokens }),
+}));
+
+/** Returns a message that says why a token is invalid and what to change, or null if the token is valid. */
+export function tokenProblem({ name, read, write, admin, prefix }: Token): string | null {
+  if (!/^[\w-]{1,64}$/.test(name)) return replicatedMessages.invalidName;
+  if (!read && !write && !admin) return replicatedMessages.noRights;
+  if (prefix === "") return replicatedMessages.emptyPrefix;
+  return admin && prefix !== null ? replicatedMessages.adminWithPrefix : null;
+}
+
+/** Returns the reason why a token must not be sent to these servers, or null if sending it is safe. */
+export function exposureProblem(addresses: readonly string[], tls: TlsOptions | undefined): string | null {
+  const exposed = addresses.map(parseAddress).find(({ hostname }) => tls === undefined && !isLoopback(hostname));
+  if (exposed === undefined) return null;
+  return `others could read it on its way to ${formatAddress(exposed)}; tokens beyond this machine need TLS`;
+}
+
+/**
+ * Creates a token for the cluster at `addresses`. Returns the token as `NAME.SECRET`, and the command that adds the
+ * token. If the token is invalid, or sending it to `addresses` is unsafe, returns only the problem.
+ */
+export function newToken(
+  token: Token,
+  addresses: readonly string[],
+  tls: TlsOptions | undefined,
+): { readonly text: string; readonly command: TokenCommand } | { readonly problem: string } {
+  const problem = tokenProblem(token) ?? exposureProblem(addresses, tls);
+  if (problem !== null) return { problem };
+  // Use `randomBytes`, because the platform's `Random` may be predictable.
+  const text = `${token.name}.${randomBytes(32).toString("hex")}`;
+  return { text, command: { kind: "add", ...token, hash: presentedToken(text).hash } };
+}
+
+/** A token that a client has presented, reduced to its name and the hash of its secret. */
+export interface PresentedToken {
+  /** The name. */
+  readonly name: string;
+  /** SHA-256, in hexadecimal. */
+  readonly hash: string;
+}
+
+/** Parses a presented token and hashes its secret. */
+export function presentedToken(text: string): PresentedToken {
+  const [name = "", secret = ""] = text.split(".", 2);
+  return { name, hash: createHash("sha256").update(secret).digest("hex") };
+}
+
+/** A token as the cluster stores it. */
+export interface KeptToken extends Token {
+  /** SHA-256 hash of the token's secret, in hexadecimal. */
+  readonly hash: string;
+}
+
+/** The cluster's tokens. The contents depend only on the log. */
+export class TokenTable {
+  /** In the order in which they were added. */
+  readonly #tokens: Map<string, KeptToken>;
+
+  /** Creates a table, by default an empty one. */
+  constructor(tokens: readonly KeptToken[] = []) {
+    this.#tokens = new Map(tokens.map((token) => [token.name, token]));
+  }
+
+  /** Number of tokens. */
+  get size(): number {
+    return this.#tokens.size;
+  }
+
+  /** All tokens, in the order in which they were added. */
+  get tokens(): readonly KeptToken[] {
+    return [...this.#tokens.values()];
+  }
+
+  /** Executes a command. */
+  apply(command: TokenCommand): TokensResult {
+    const problem = command.kind === "add"
+      ? this.#add(command)
+      : command.kind === "remove"
+      ? this.#remove(command.name)
+      : null;
+    const tokens = [...this.#tokens.values()].map(({ hash: _, ...token }) => token);
+    return { problem, tokens };
+  }
+
+  /** Returns the stored token with the presented name and hash, or null if there is none. */
+  find({ name, hash }: PresentedToken): Token | null {
+    const token = this.#tokens.get(name);
+    return token !== undefined && timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
+  }
+
+  /** Returns the token with this name, or null. Use it only for a caller whose secret has been checked. */
+  named(name: string): Token | null {
+    return this.#tokens.get(name) ?? null;
+  }
+
+  /** Encodes all tokens for a snapshot. */
+  toCbor(): CborValue[] {
+    return [...this.#tokens.values()].map((
+      { name, hash, read, write, admin, prefix },
+    ) => [name, hash, read, write, admin, prefix]);
+  }
+
+  /** Decodes the output of {@link toCbor}. Throws a {@link ShapeError} on any other value. */
+  static fromCbor(cbor: CborValue | undefined): TokenTable {
+    const table = new TokenTable();
+    for (const fields of Array.isArray(cbor) ? cbor : []) {
+      const [name, hash, read, write, admin, prefix] = Array.isArray(fields) ? fields : [];
+      const hasStrings = typeof name === "string" && typeof hash === "string" && hash.length === hashLimits.most;
+      const hasRights = typeof read === "boolean" && typeof write === "boolean" && typeof admin === "boolean";
+      const hasPrefix = typeof prefix === "string" || prefix === null;
+      if (!hasStrings || !hasRights || !hasPrefix) {
+        throw new ShapeError("a token must consist of a name, a hash, rights and a prefix");
+      }
+      table.#tokens.set(name, { name, hash, read, write, admin, prefix });
+    }
+    return table;
+  }
+
+  #add({ kind: _, ...token }: AddToken): string | null {
+    const { name, hash } = token;
+    const known = this.#tokens.get(name);
+    if (known !== undefined) {
+      return known.hash === hash ? null : replicatedMessages.nameTaken(name);
+    }
+    const problem = tokenProblem(token);
+    if (problem !== null) return problem;
+    if (!/^[0-9a-f]{64}$/.test(hash)) return replicatedMessages.invalidHash;
+    if (this.size === 0 && !token.admin) {
+      return replicatedMessages.firstIsNotAdmin;
+    }
+    if (this.size >= maxTokens) return replicatedMessages.tooManyTokens(maxTokens);
+    this.#tokens.set(name, token);
+    return null;
+  }
+
+  #remove(name: string): string | null {
+    const token = this.#tokens.get(name);
+    if (token === undefined) return replicatedMessages.noSuchToken(name);
+    const isLastAdmin = [...this.#tokens.values()].every((other) => other === token || !other.admin);
+    if (token.admin && isLastAdmin && this.size > 1) {
+      return replicatedMessages.lastAdmin(name);
+    }
+    this.#tokens.delete(name);
+    return null;
+  }
+}
+
+function bytesOf(hash: string): Uint8Array {
+  return new TextEncoder().encode(hash);
+}

@@ -1,0 +1,152 @@
+/**
+ * Point-in-time views of a node's state. A view covers either the whole state (for backups) or the part that a query
+ * selects. A client opens a view, and then requests one chunk after another. If the view covers the whole state, its
+ * chunks form a snapshot (`snapshot_header.ts`) of the state at the time of the first request. The chunks of a
+ * partial view come from `ServedMachine.excerpt`.
+ *
+ * Opening a view is cheap, because its bytes are encoded on demand. But an open view keeps old values in memory after
+ * they have been overwritten or deleted. So a node holds only a few views, and releases idle ones. Each chunk is sent
+ * only once, so a client that misses one must start over. The client side is `client/view_fetch.ts`.
+ *
+ * @module
+ */
+import { CborWriter } from "../../common/encoding/cbor_writer.ts";
+import type { SnapshotView } from "../machine/snapshots.ts";
+import type { Clock, Random, Timer } from "../../common/ports/clock.ts";
+import { defineThresholds } from "../../common/hooks/thresholds.ts";
+import { doneToCbor, type Refusal, type Reply, replyReader } from "../../wire/reply.ts";
+import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";
+
+const thresholds = defineThresholds("views", {
+  /** The approximate size of a chunk. Encoding it takes some milliseconds, during which the node does nothing else. */
+  chunkBytes: { normal: 256 * 1024, tiny: 16 },
+  /** Maximum number of views that a node holds at a time. */
+  maxViews: { normal: 4, tiny: 1 },
+});
+
+/** Idle timeout of a view, in milliseconds. A view is released if no chunk is requested for this long. */
+export const holdMs = 30_000;
+
+/** A chunk of a view. */
+export interface ViewChunk {
+  /** The view's id. */
+  readonly view: number;
+  /** Whether this is the final chunk. */
+  readonly isLast: boolean;
+  /** The next bytes. */
+  readonly bytes: Uint8Array;
+}
+
+interface ViewsOptions<Query> {
+  readonly clock: Clock;
+  /** Generates view ids, so that no client accidentally uses another client's view. */
+  readonly random: Random;
+  /**
+   * Takes a view of the current state, or of the part that a query selects. Returns null if this kind of query cannot
+   * select a part of the state.
+   */
+  readonly take: (query: Query | undefined) => TakenView | null;
+}
+
+/** A newly opened view. Its bytes are the `header`, followed by the chunks of the `source`. */
+export type TakenView = Pick<SnapshotView, "header" | "source">;
+
+interface HeldView {
+  readonly source: SnapshotView["source"];
+  readonly chunks: AsyncIterator<Uint8Array>;
+  /** Whether the view covers the whole state. */
+  readonly isWhole: boolean;
+  timer: Timer | null;
+}
+
+/** The views that a node holds. */
+export class Views<Query> {
+  readonly #options: ViewsOptions<Query>;
+  /** Idle views: a view is removed from this map while one of its chunks is being encoded. */
+  readonly #held = new Map<number, HeldView>();
+  #count = 0;
+  #isClosed = false;
+
+  constructor(options: ViewsOptions<Query>) {
+    this.#options = options;
+  }
+
+  /** Takes a view of the current state, or of the part that a query selects. Returns its first chunk, or a refusal. */
+  async first(query: Query | undefined): Promise<ViewChunk | Refusal> {
+    const { maxViews } = thresholds;
+    if (this.#count >= maxViews) {
+      return unavailable(`this server already holds ${maxViews} snapshots or partial copies for other clients`);
+    }
+    const { take, random } = this.#options;
+    const taken = take(query);
+    if (taken === null) return { kind: "badRequest", message: "this query does not select a part of the state" };
+    const { header, source } = taken;
+    this.#count++;
+    const view = 1 + Math.floor(random.next() * 2 ** 47);
+    const chunks = source.chunks()[Symbol.asyncIterator]();
+    return await this.#nextChunk(view, { source, chunks, isWhole: query === undefined, timer: null }, header);
+  }
+
+  /** Returns the next chunk of a view, or a refusal. */
+  async next(view: number, query: Query | undefined): Promise<ViewChunk | Refusal> {
+    const held = this.#held.get(view);
+    if (held === undefined || held.isWhole !== (query === undefined)) {
+      return unavailable(
+        `this server no longer holds this ${query === undefined ? "snapshot" : "partial copy"}; start over`,
+      );
+    }
+    this.#held.delete(view);
+    held.timer?.cancel();
+    return await this.#nextChunk(view, held);
+  }
+
+  /** Releases all views. */
+  close(): void {
+    this.#isClosed = true;
+    for (const [view, held] of this.#held) this.#release(view, held);
+  }
+
+  async #nextChunk(view: number, held: HeldView, begin?: Uint8Array): Promise<ViewChunk | Refusal> {
+    const bytes = new CborWriter(2 * thresholds.chunkBytes);
+    if (begin !== undefined) bytes.raw(begin);
+    let isLast = false;
+    try {
+      while (bytes.length < thresholds.chunkBytes && !isLast) {
+        const { done = false, value } = await held.chunks.next();
+        isLast = done;
+        if (!done) bytes.raw(value);
+      }
+    } catch (error) {
+      this.#release(view, held);
+      return unavailable(`cannot encode the state: ${error instanceof Error ? error.message : String(error)}`);
+    }
+    if (isLast || this.#isClosed) this.#release(view, held);
+    else {
+      this.#held.set(view, held);
+      held.timer = this.#options.clock.after(holdMs, () => this.#release(view, held));
+    }
+    return { view, isLast, bytes: bytes.view() };
+  }
+
+  #release(view: number, held: HeldView): void {
+    held.timer?.cancel();
+    held.source.release();
+    this.#held.delete(view);
+    this.#count--;
+  }
+}
+
+function unavailable(message: string): Refusal {
+  return { kind: "unavailable", message };
+}
+
+/** Returns a writer that encodes a reply containing the chunk. */
+export function chunkReply({ view, isLast, bytes }: ViewChunk): BodyWriter {
+  return (writer) => writer.value(doneToCbor([view, isLast, bytes]));
+}
+
+/** Reads a {@link chunkReply}. */
+export const readChunk: BodyReader<Reply<ViewChunk>> = replyReader((reader) => {
+  reader.expectArray(3);
+  return { view: reader.unsigned(), isLast: reader.boolean(), bytes: reader.bytes() };
+});

@@ -1,0 +1,114 @@
+/**
+ * Reads a node's options from the `BALSA_*` environment variables. The names, syntax and validation are the same as for
+ * the `balsa node` command.
+ *
+ * @module
+ */
+import process from "node:process";
+import { dashed, Flags } from "./flags.ts";
+import { missingUnits } from "./missing_units.ts";
+import { readNodeSettings, settingNames } from "./server_settings.ts";
+import { parseVariable, plainNumber, type SettingValue } from "./syntax.ts";
+import { UsageError } from "./usage_error.ts";
+import type { BackupSchedule } from "../admin/scheduled_backups.ts";
+import { type NodeOptions, NodeOptionsError } from "../../server/options.ts";
+import { consoleLog } from "../../common/monitoring/events.ts";
+
+/** The options that {@link nodeFromEnv} returns. Both `replicate()` and `KvServer.start` accept them. */
+export interface EnvNodeOptions extends NodeOptions {
+  /** From `BALSA_TOKEN`. */
+  readonly token?: string;
+  /** From `BALSA_MAX_RAFT_STATE`. */
+  readonly maxRaftState?: number;
+  /** From `BALSA_UPGRADE_AFTER`. */
+  readonly upgradeAfterMs?: number;
+  /** From `BALSA_QUOTA`. Only a store has a quota. */
+  readonly quotaBytes?: number;
+  /** From `BALSA_BACKUPS`, `BALSA_BACKUP_EVERY` and `BALSA_BACKUP_KEEP`. */
+  readonly backups?: BackupSchedule;
+}
+
+const requiredNames = ["id", "listen", "data"];
+/** The numeric settings. In these, `10_000` is read as 10000. In other settings, such as a name, it stays `10_000`. */
+const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "quota", "backupEvery", "backupKeep"];
+
+/**
+ * Returns a node's options from the variables that `balsa node` reads: `BALSA_ID`, `BALSA_LISTEN`, `BALSA_DATA`,
+ * `BALSA_PEERS` or `BALSA_JOIN`, and so on. If a variable is unset, its option is omitted. The node logs its events if
+ * `BALSA_LOG_LEVEL` or `BALSA_LOG_FORMAT` is set. Throws a {@link NodeOptionsError} that names the invalid variable.
+ *
+ * @example Variables from an object instead of the process
+ * ```ts
+ * import { nodeFromEnv } from "@balsa/balsa";
+ *
+ * const env = { BALSA_ID: "n1", BALSA_LISTEN: "127.0.0.1:7001", BALSA_JOIN: "127.0.0.1:7002", BALSA_DATA: "./data" };
+ * console.log(nodeFromEnv(env).dataDir); // ./data
+ * ```
+ */
+export function nodeFromEnv(env: Readonly<Record<string, string | undefined>> = process.env): EnvNodeOptions {
+  if (typeof env !== "object" || env === null) {
+    throw new NodeOptionsError("Cannot call nodeFromEnv(): `env` must be an object of variables, or be left out");
+  }
+  try {
+    const flags = flagsFrom(env);
+    const { isInsecure, clusterName, log, ...settings } = readNodeSettings(flags);
+    for (const warning of missingUnits(flags)) console.warn(withVariables(warning));
+    const options = {
+      ...settings,
+      clusterName: clusterName || undefined,
+      insecure: isInsecure || undefined,
+      token: flags.text("token") ?? undefined,
+      onEvent: log && consoleLog(log),
+    };
+    // Omit undefined properties, which would override the defaults in `{ ...defaults, ...nodeFromEnv() }`.
+    const given = Object.entries(options).filter(([, value]) => value !== undefined);
+    return Object.fromEntries(given) as unknown as EnvNodeOptions;
+  } catch (error) {
+    throw error instanceof UsageError ? new NodeOptionsError(withVariables(error.message)) : error;
+  }
+}
+
+/**
+ * Reads each variable by name instead of listing the environment, so that a Deno program needs `--allow-env` only for
+ * `BALSA_*`.
+ */
+function flagsFrom(env: Readonly<Record<string, string | undefined>>): Flags {
+  const given: Record<string, string | boolean> = {};
+  for (const name of [...settingNames, "token", "insecure"]) {
+    const variable = variableOf(dashed(name));
+    const text = readVariable(variable, env[variable])?.items[0];
+    if (text === undefined) continue;
+    if (name === "insecure") given[name] = readSwitch(variable, text);
+    else given[name] = numericNames.includes(name) ? plainNumber(text) : text;
+  }
+  const missing = requiredNames.filter((name) => !(name in given)).map(variableOf);
+  if (missing.length === 0) return new Flags(given);
+  throw new UsageError(`Cannot start a node: set ${missing.join(", ")} in the environment`);
+}
+
+/** Replaces each flag in a message with its environment variable, such as `--tls-ca` with `BALSA_TLS_CA`. */
+function withVariables(message: string): string {
+  const names = settingNames.map(dashed);
+  return message.replace(/--([a-z-]+)/g, (flag, name) => names.includes(name) ? variableOf(name) : flag);
+}
+
+/** Returns the variable for a flag's name, such as `BALSA_TLS_CA` for `tls-ca`. */
+export function variableOf(name: string): string {
+  return `BALSA_${name.toUpperCase().replaceAll("-", "_")}`;
+}
+
+/** Parses the value of an environment variable. An empty variable counts as unset, as in other programs. */
+export function readVariable(name: string, value: string | undefined): SettingValue | undefined {
+  const written = String(value ?? "").trim();
+  if (written === "") return undefined;
+  return parseVariable(written, (problem) => {
+    throw new UsageError(`Cannot use ${name}: ${problem}`);
+  });
+}
+
+/** Parses a boolean setting. `place` names the setting in the error message. */
+export function readSwitch(place: string, value: string): boolean {
+  if (value === "true" || value === "1") return true;
+  if (value === "false" || value === "0") return false;
+  throw new UsageError(`Cannot use ${place}: it is ${JSON.stringify(value)}; write true or false`);
+}

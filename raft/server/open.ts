@@ -1,0 +1,346 @@
+/**
+ * The composition root. This is the only file that refers to all the concrete classes. It opens a node's data
+ * directory, its connections to the other nodes, and the port that serves both peers and clients.
+ *
+ * It reaches the host only through a {@link Platform}, so a simulation runs the same code.
+ *
+ * @module
+ */
+import { currentVersion } from "../core/version.ts";
+import type { CborValue } from "../common/encoding/cbor_value.ts";
+import { ClusterClock } from "../members/clocks.ts";
+import { mintMemberId } from "../members/bootstrap.ts";
+import type { LeaderChecks } from "../node/members_port.ts";
+import type { MembersOptions, OperatorRefusal } from "../members/known_cluster.ts";
+import { Members } from "../members/members.ts";
+import { openStorage, type OpenStorageOptions } from "../members/open_storage.ts";
+import { planConnections } from "./connection_budget.ts";
+import { kindCheck } from "./machine_kind.ts";
+import { type ClusterStatusSource, Monitor } from "./monitor.ts";
+import type { Tell } from "../common/monitoring/events.ts";
+import type { NodePorts } from "../node/options.ts";
+import { defaultTiming, electionTimeoutMs } from "../node/timing.ts";
+import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts";
+import type { Platform } from "./platform.ts";
+import { type Clock, type Random, realClock, realRandom } from "../common/ports/clock.ts";
+import { type LocalNetworks, withLocalConnections } from "../common/platform/local_connections.ts";
+import { closedPortsReleased, isDenoBefore, realNetwork } from "../common/platform/real_network.ts";
+import type { Network } from "../common/ports/network.ts";
+import { freeDescriptors } from "../common/platform/descriptors.ts";
+import type { FileSystem } from "../common/ports/file_system.ts";
+import { RealFileSystem } from "../common/platform/real_file_system.ts";
+import { networkWith, tlsFilesOf } from "../common/platform/tls_network.ts";
+import { latestConfiguration } from "../storage/directory.ts";
+import type { FileStorage } from "../storage/file_storage.ts";
+import type { Caller } from "../wire/hello.ts";
+import { type WireLimits, wireLimits } from "../wire/limits.ts";
+import { WireListener, type WireListenerOptions } from "../wire/listener.ts";
+import type { BodyReader } from "../wire/rpc.ts";
+import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_server.ts";
+import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
+
+export { checkNode, type NodeFindings } from "./check.ts";
+export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
+export type { OperatorRefusal } from "../members/known_cluster.ts";
+export { advertisedAddress } from "../members/own_address.ts";
+export type { Platform } from "./platform.ts";
+
+/** The real clock, network and disk, on Deno, Node or Bun. */
+export const realPlatform: Platform = {
+  clock: realClock,
+  random: realRandom,
+  network: realNetwork,
+  fileSystem: (directory) => new RealFileSystem(directory),
+  freeDescriptors,
+};
+
+/**
+ * The oldest supported Deno version. Some earlier versions cannot lock a file, and the others panic when a program
+ * requests an OpenTelemetry meter.
+ */
+export const oldestDeno = "2.7.5";
+
+function refuseOldDeno(): void {
+  if (!isDenoBefore(oldestDeno)) return;
+  const found = `Balsa needs Deno ${oldestDeno} or later, and this is ${Deno.version.deno}`;
+  throw new Error(`Cannot start a node: ${found}; run deno upgrade`);
+}
+
+/** The resources that {@link openRaft} has opened for a node. Dispose of them after the node has stopped. */
+export interface OpenedRaft extends NodePorts, AsyncDisposable {
+  /** The data directory. */
+  readonly storage: FileStorage;
+  /** The connections to the other nodes. */
+  readonly transport: TcpTransport;
+  /** The node's view of its cluster's members. */
+  readonly members: Members;
+  /** The address on which the node listens; if port 0 was requested, it contains the assigned port. */
+  readonly address: string;
+  /** Returns the number of connected clients. */
+  readonly clientCount: () => number;
+  /** Maximum number of client connections. */
+  readonly maxConnections: () => number;
+  /** Returns the warnings of the last health check, as messages for operators. */
+  readonly concerns: () => readonly string[];
+  /**
+   * Returns the reason that `/readyz` gives, or null.
+   *
+   * @internal
+   */
+  readonly whyNotReady: () => string | null;
+  /** The network used to dial other nodes, with TLS if the node has certificates. */
+  readonly network: Network;
+  /** The network for clients in this process, which add their own TLS. */
+  readonly clientNetwork: Network;
+}
+
+/** Handles client requests. */
+export interface ClientService<Request> {
+  /** Decodes the body of a request; see {@link BodyReader}. */
+  readonly readRequest: BodyReader<Request>;
+  /** Handles a request. */
+  readonly onRequest: RpcHandler<Request>;
+  /**
+   * Returns the reply to a request that failed with an unexpected error. Without this function, such an error closes
+   * the connection.
+   */
+  readonly failureReply?: (failure: RequestFailure<Request>) => CborValue;
+  /**
+   * Authorizes a caller to change the membership. Returns null to allow the change, or else the reason for the refusal.
+   * Without this function, all callers are allowed. `action` describes the change.
+   */
+  readonly authorizeOperator?: (caller: Caller, action: string) => OperatorRefusal | null;
+  /** Collects the status of all members for `/status.json`. Returns null while the node is starting. */
+  readonly clusterStatus?: ClusterStatusSource;
+  /** Returns why the service cannot serve, for `/readyz`; null if it can. */
+  readonly whyNotReady?: () => string | null;
+  /**
+   * What the service needs in order to lead.
+   *
+   * @internal
+   */
+  readonly leaderChecks?: LeaderChecks;
+  /**
+   * See `MachineOptions.featureDelayMs`.
+   *
+   * @internal
+   */
+  readonly featureDelayMs?: ((version: number) => number) | undefined;
+}
+
+/**
+ * Opens the data directory and the port. Rejects with a message for the operator if the options are invalid, the
+ * directory belongs to another node, or the port is in use. In that case, everything that was already opened is closed.
+ *
+ * `service` handles client requests, which may arrive as soon as the returned promise resolves.
+ */
+export async function openRaft<Request>(
+  options: NodeOptions,
+  service: ClientService<Request>,
+): Promise<OpenedRaft> {
+  refuseOldDeno();
+  validateNodeOptions(options);
+  const { platform = realPlatform, http } = options;
+  const monitor = new Monitor(options, platform.clock, service.clusterStatus, service.whyNotReady);
+  try {
+    if (http !== undefined) await monitor.serve(http);
+    return await openMonitored(options, service, platform, monitor);
+  } catch (error) {
+    await monitor[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+async function openMonitored<Request>(
+  options: NodeOptions,
+  service: ClientService<Request>,
+  platform: Platform,
+  monitor: Monitor,
+): Promise<OpenedRaft> {
+  const { id: name, dataDir, listen, peers = null, clusterName = "balsa" } = options;
+  const { clock, random, walLimits = {}, version = currentVersion } = platform;
+  const { tell, metrics } = monitor;
+  const networks = networksOf(platform, () => members.address);
+  const network = networkWith(options.tls, networks.node);
+  const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
+  const fileSystem = platform.fileSystem(dataDir);
+  const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
+  const storage = await openStorage({ ...shared, ...ownerOf(options, fileSystem, random), listen, walLimits });
+  const id = storage.meta.meta.memberId;
+  const limits = peerLimits(timeoutMs);
+  let address = listen;
+  const members: Members = new Members({
+    ...shared,
+    meta: storage.meta,
+    version,
+    peers,
+    preferredLeaders: options.preferredLeaders,
+    random,
+    stored: latestConfiguration(storage.initial),
+    askTimeoutMs: limits.peerConnectTimeoutMs,
+    ...memberRulesOf(service),
+    addressSources: () => ({ advertise: options.advertise, peer: peers?.[name], listen, bound: address }),
+  });
+  const clusterClock = new ClusterClock(clock, () => members.clocks.majorityMs());
+  const transport = peerTransport(members, { id, network, clock, random, limits, tell });
+  const rpcServer = serverOf(service, clock, tell);
+  try {
+    const listener = await WireListener.listen(network, listen, {
+      version,
+      clusterName,
+      nodeId: id,
+      clock,
+      tell,
+      metrics,
+      ...planConnections(options, platform, monitor),
+      origin: () => storage.meta.meta.origin ?? undefined,
+      ...connectionHandlers(members, transport, rpcServer),
+    });
+    address = listener.address;
+    members.start(transport);
+    monitor.watch({ members, clusterClock, fileSystem, storage, tlsFiles: tlsFilesOf(network) });
+    return {
+      id,
+      version,
+      storage,
+      transport,
+      clock: clusterClock,
+      random,
+      members,
+      address,
+      tell,
+      metrics,
+      timing: options.timing,
+      limits: options.limits,
+      clientCount: () => rpcServer.connectionCount,
+      maxConnections: () => listener.maxConnections,
+      concerns: () => monitor.concerns,
+      whyNotReady: () => monitor.whyNotReady(),
+      network,
+      clientNetwork: networks.clients,
+      async [Symbol.asyncDispose]() {
+        members.stop();
+        listener.close();
+        await closeInOrder(monitor, transport, storage);
+        // The program may bind the port next. A simulated node must not wait for real I/O.
+        if (platform.network === realNetwork) await closedPortsReleased();
+      },
+    };
+  } catch (error) {
+    await closeInOrder(transport, storage);
+    throw error;
+  }
+}
+
+/** Returns the service's part in changes of members and of the leader. */
+function memberRulesOf<Request>(
+  service: ClientService<Request>,
+): Pick<MembersOptions, "leaderChecks" | "featureDelayMs" | "authorizeOperator"> {
+  return {
+    leaderChecks: service.leaderChecks,
+    featureDelayMs: service.featureDelayMs,
+    authorizeOperator: (caller, action) => service.authorizeOperator?.(caller, action) ?? null,
+  };
+}
+
+async function closeInOrder(...resources: readonly AsyncDisposable[]): Promise<void> {
+  for (const resource of resources) await resource[Symbol.asyncDispose]();
+}
+
+/** Only the real network is bypassed. A custom one may want to see or disturb every connection. */
+function networksOf({ network }: Platform, advertised: () => string): LocalNetworks {
+  return network === realNetwork ? withLocalConnections(network, advertised) : { node: network, clients: network };
+}
+
+/** Returns the options that say which directory is opened, and for whom. */
+function ownerOf(
+  { id: name, clusterName = "balsa", machineKind = "custom" }: NodeOptions,
+  fileSystem: FileSystem,
+  random: Random,
+): Pick<OpenStorageOptions, "name" | "clusterName" | "machineKind" | "checkKind" | "mintId" | "fileSystem"> {
+  const checkKind = kindCheck(fileSystem, machineKind, clusterName);
+  return { fileSystem, name, clusterName, machineKind, checkKind, mintId: () => mintMemberId(name, random) };
+}
+
+function peerTransport(
+  members: Members,
+  options: Pick<TcpTransportOptions, "id" | "network" | "clock" | "random" | "limits" | "tell">,
+): TcpTransport {
+  return new TcpTransport({
+    ...options,
+    hello: (peerId) => members.hello("peer", peerId),
+    addressesOf: (peerId, announced) => members.addressesOf(peerId, announced),
+    onRefused: (_peerId, at, reply) => members.answeredAt(at, reply),
+  });
+}
+
+/** Returns the listener's callbacks, which authorize incoming connections and route them by role. */
+function connectionHandlers<Request>(members: Members, transport: TcpTransport, rpcServer: RpcServer<Request>) {
+  return {
+    clusterId: () => members.clusterId,
+    addresses: () => members.clientAddresses(),
+    authorize: (hello) => members.authorize(hello),
+    onPeer: (connection, hello) => transport.accept(connection, hello),
+    onMember: (connection, hello) => members.answer(connection, hello),
+    onClient: (connection) => rpcServer.accept(connection),
+  } satisfies Partial<WireListenerOptions>;
+}
+
+function serverOf<Request>(service: ClientService<Request>, clock: Clock, emit: Tell | undefined): RpcServer<Request> {
+  return new RpcServer(service.onRequest, service.readRequest, {
+    clock,
+    onFailure: (failure) => {
+      emit?.("requestFailed", `Cannot answer a request: ${failure.message}. Other requests are not affected`);
+      return service.failureReply?.(failure);
+    },
+  });
+}
+
+/** A port that serves client requests without a Raft node behind it. */
+export interface ServedPort extends Disposable {
+  /** The listening address; if port 0 was requested, it contains the assigned port. */
+  readonly address: string;
+}
+
+/**
+ * Serves client requests without running a Raft node. To clients, the port looks like a node of the cluster that
+ * `clusterName` and `clusterId` identify.
+ */
+export async function servePort<Request>(
+  options: Pick<NodeOptions, "id" | "listen" | "tls" | "insecure" | "platform"> & {
+    readonly clusterName: string;
+    readonly clusterId: string;
+  },
+  { readRequest, onRequest }: Pick<ClientService<Request>, "readRequest" | "onRequest">,
+): Promise<ServedPort> {
+  const { id, listen, tls, clusterName, clusterId } = options;
+  validateNodeOptions({ ...options, peers: { [id]: listen }, dataDir: "none" });
+  const { clock, network } = options.platform ?? realPlatform;
+  const requests = new RpcServer(onRequest, readRequest, { clock });
+  const listener = await WireListener.listen(networkWith(tls, network), listen, {
+    clusterName,
+    nodeId: id,
+    clock,
+    clusterId: () => clusterId,
+    onPeer: ({ connection }) => connection.close("this server is not a member"),
+    onClient: (connection) => requests.accept(connection),
+  });
+  return { address: listener.address, [Symbol.dispose]: () => listener.close() };
+}
+
+/**
+ * Derives the timeouts of peer connections from the election timeout. When a partition heals, nodes must reconnect
+ * within a few election timeouts, so that they can elect a leader soon. They therefore abandon a connection attempt
+ * after at most three election timeouts, and retry. Waiting for TCP to retry would take longer than an election,
+ * because TCP retransmits a lost SYN only after 1 s and 3 s.
+ */
+function peerLimits(
+  timeoutMs: number,
+): Pick<WireLimits, "peerConnectTimeoutMs" | "minReconnectMs" | "maxReconnectMs"> {
+  const { peerConnectTimeoutMs, minReconnectMs, maxReconnectMs } = wireLimits;
+  return {
+    peerConnectTimeoutMs: Math.min(peerConnectTimeoutMs, 3 * timeoutMs),
+    minReconnectMs: Math.min(minReconnectMs, timeoutMs),
+    maxReconnectMs: Math.min(maxReconnectMs, timeoutMs),
+  };
+}

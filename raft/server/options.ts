@@ -1,0 +1,254 @@
+/**
+ * Options of a node, and their validation.
+ *
+ * @module
+ */
+import type { NodeEvent } from "../common/monitoring/events.ts";
+import type { RaftLimits } from "../node/options.ts";
+import { defaultTiming, type Timing } from "../node/timing.ts";
+import type { MachineKind } from "./machine_kind.ts";
+import type { Platform } from "./platform.ts";
+import { type Address, isLoopback, isUnspecified, parseAddress } from "../common/ports/network.ts";
+import type { TlsOptions } from "../common/platform/tls_files.ts";
+import { type Kinds, OptionsCheck, tlsKind, tolerantBoolean } from "../common/arguments.ts";
+import { quote } from "../common/encoding/truncate.ts";
+import { shareAcrossCopies } from "../common/ports/errors.ts";
+
+/** Options of one node of a cluster. */
+export interface NodeOptions {
+  /** This node's name, which must be unique in its cluster: 1 to 48 visible ASCII characters other than "#". */
+  readonly id: string;
+  /** The `HOST:PORT` address on which this node listens for other nodes and for clients. */
+  readonly listen: string;
+  /**
+   * The `HOST:PORT` address at which other nodes and clients reach this node. Port 0 stands for the port on which the
+   * node listens. Defaults to the node's own entry in `peers`. Without such an entry, it defaults to `listen`. But if
+   * `listen` is a wildcard such as 0.0.0.0, the node keeps the address that is recorded in the cluster's log.
+   */
+  readonly advertise?: string | undefined;
+  /**
+   * The nodes that bootstrap a cluster together. Each key is a node's name, and each value is the address that *this*
+   * node dials to reach that node. This node's own entry is the default of `advertise`. All nodes must list the same
+   * names.
+   *
+   * After the bootstrap, the log records the members and their addresses, and the addresses in `peers` serve only for
+   * the first contact. There is one exception. If an address in `peers` has never appeared in the log, this node
+   * assumes that the address is a special route, such as a proxy, and keeps dialing it.
+   */
+  readonly peers?: Readonly<Record<string, string>> | undefined;
+  /**
+   * Addresses of some nodes of a running cluster. Use this instead of `peers` to join that cluster. A node with an
+   * empty data directory then waits until the cluster adds it, and never bootstraps a cluster.
+   */
+  readonly join?: readonly string[] | undefined;
+  /** Directory for this node's log and snapshots. It is created if it is missing. Nodes cannot share a directory. */
+  readonly dataDir: string;
+  /** Name of the cluster; the node refuses nodes and clients of other clusters. Defaults to "balsa". */
+  readonly clusterName?: string | undefined;
+  /**
+   * Enables mutual TLS. Other nodes and clients must present a certificate signed by one of the cluster's certificate
+   * authorities. This node's certificate must name the hosts at which it is dialed. If one node sets `tls`, all nodes
+   * and clients must set it.
+   */
+  readonly tls?: TlsOptions | undefined;
+  /**
+   * Allows a node without `tls` to listen on an address that other machines can reach. Such a node does not
+   * authenticate its callers.
+   */
+  readonly insecure?: boolean | undefined;
+  /**
+   * Names of the nodes that should lead, such as those near the clients. Any other leader transfers leadership to one of
+   * them once that node has been healthy for 5 s, or for longer after a recent transfer. Use the same names on all nodes.
+   */
+  readonly preferredLeaders?: readonly string[] | undefined;
+  /** Heartbeat interval and election timeout. Use the same values on all nodes. */
+  readonly timing?: Partial<Timing> | undefined;
+  /** Limits of the Raft core. */
+  readonly limits?: Partial<RaftLimits> | undefined;
+  /** Clock, disk and network of the node. Defaults to the real ones. */
+  readonly platform?: Platform | undefined;
+  /**
+   * `HOST:PORT` on which to serve the status page, `/livez`, `/readyz` and `/metrics` over HTTP. Disabled by default.
+   */
+  readonly http?: string | undefined;
+  /**
+   * Returns the URL of the node's HTTP API, to which the status page links; "" while there is none.
+   *
+   * @internal
+   */
+  readonly apiUrl?: (() => string) | undefined;
+  /**
+   * The kind of state machine that the data directory must belong to. Balsa's own servers set it.
+   *
+   * @internal
+   */
+  readonly machineKind?: MachineKind | undefined;
+  /**
+   * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
+   * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
+   * cannot open enough files.
+   */
+  readonly maxConnections?: number | undefined;
+  /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */
+  readonly onEvent?: ((event: NodeEvent) => void) | undefined;
+}
+
+/** Thrown for invalid node options. The message says what to change, with option names in backticks. */
+export class NodeOptionsError extends Error {
+  /** The class name, for logs. */
+  override readonly name = "NodeOptionsError";
+
+  static {
+    shareAcrossCopies(this, "NodeOptionsError");
+  }
+}
+
+/** Creates the error for an invalid option of a node. */
+export const invalidNodeOption = (message: string): Error => new NodeOptionsError(message);
+
+/** The expected type of each option in {@link NodeOptions}, for checks at run time. */
+export const nodeKinds: Kinds<NodeOptions> = {
+  id: "unchecked",
+  listen: "unchecked",
+  dataDir: "unchecked",
+  advertise: "string",
+  peers: "object",
+  join: "strings",
+  preferredLeaders: "strings",
+  clusterName: "string",
+  tls: tlsKind,
+  insecure: tolerantBoolean,
+  timing: new OptionsCheck<Timing>(invalidNodeOption, {
+    tickMs: "number",
+    heartbeatTicks: "number",
+    electionTimeoutTicks: "number",
+    clockDriftBound: "number",
+  }),
+  limits: new OptionsCheck<RaftLimits>(invalidNodeOption, {
+    maxAppendBytes: "number",
+    maxAppendEntries: "number",
+    maxInflightAppends: "number",
+    maxUncommittedBytes: "number",
+    maxApplyBytes: "number",
+    maxRetainedBytes: "number",
+  }),
+  platform: "object",
+  http: "string",
+  apiUrl: "unchecked",
+  machineKind: "unchecked",
+  maxConnections: "number",
+  onEvent: "function",
+};
+
+/** Throws a {@link NodeOptionsError} unless a node can start with these options. */
+export function validateNodeOptions(options: NodeOptions): void {
+  const { id, listen, peers = {}, join, dataDir, clusterName = "balsa" } = options;
+  const fail = (text: string): never => {
+    throw new NodeOptionsError(`Cannot start node ${id}: ${text}`);
+  };
+  for (const [option, text] of Object.entries({ id, listen, dataDir })) {
+    if (typeof text === "string" && text !== "") continue;
+    throw new NodeOptionsError(
+      `Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "not a string"}; give a non-empty string`,
+    );
+  }
+  const names = Object.keys(peers);
+  for (const name of [id, ...names, ...options.preferredLeaders ?? []]) {
+    if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
+      fail(`the name ${quote(name)} must consist of 1 to 48 visible ASCII characters other than "#"`);
+    }
+  }
+  if (join !== undefined) {
+    if (names.length > 0) {
+      fail("`join` and `peers` are both given; `peers` bootstraps a new cluster, `join` joins a running one");
+    }
+    if (join.length === 0) fail("`join` is empty; give the address of at least one node of the cluster");
+    for (const address of join) {
+      if ((tryParse(address)?.port ?? 0) === 0) {
+        fail(`the address ${quote(address)} in \`join\` is not HOST:PORT`);
+      }
+    }
+  } else if (!names.includes(id)) {
+    fail(
+      names.length === 0
+        ? "neither `peers` nor `join` is given; list the nodes of a new cluster with their addresses, including this " +
+          "one, or give the address of a node of a running cluster"
+        : `\`peers\` lists only ${names.join(", ")}; add ${id} and its HOST:PORT, or use another \`id\``,
+    );
+  }
+  for (const [name, address] of Object.entries(peers)) {
+    const parsed = tryParse(address);
+    // A node never dials itself, so its own port may be 0, as in `listen`.
+    if (parsed === null || (parsed.port === 0 && name !== id)) {
+      fail(`the address ${quote(address)} of peer ${name} is not HOST:PORT with a port from 1 to 65535`);
+    }
+  }
+  if (clusterName.length === 0 || clusterName.length > 64) fail("the cluster's name must have 1 to 64 characters");
+  validateListen(listen, options.insecure === true || options.tls !== undefined);
+  const { advertise } = options;
+  if (advertise !== undefined) {
+    const { hostname } = tryParse(advertise) ??
+      fail(`\`advertise\` is ${quote(advertise)}, which is not HOST:PORT, such as n1.example.com:7001`);
+    if (isUnspecified(hostname)) {
+      fail(`\`advertise\` is ${advertise}, which cannot be dialled; give this machine's name or IP address`);
+    }
+  }
+  const { http, maxConnections = 1 } = options;
+  if (http !== undefined && tryParse(http) === null) {
+    fail(`\`http\` is ${quote(http)}, which is not HOST:PORT, such as 127.0.0.1:7080`);
+  }
+  if (!(Number.isInteger(maxConnections) && maxConnections >= 1)) {
+    fail(`\`maxConnections\` is ${maxConnections}; it must be a positive integer`);
+  }
+  validateTiming(id, { ...defaultTiming, ...options.timing });
+}
+
+/**
+ * Returns the addresses of the other nodes. An address from `peers` is keyed by the node's name. An address from `join`
+ * has no name, so it is its own key.
+ */
+export function contactsOf({ id, peers = {}, join = [] }: NodeOptions): Readonly<Record<string, string>> {
+  const named = Object.entries(peers).filter(([name]) => name !== id);
+  return Object.fromEntries([...named, ...join.map((address) => [address, address])]);
+}
+
+function tryParse(address: string): Address | null {
+  try {
+    return parseAddress(address);
+  } catch {
+    return null;
+  }
+}
+
+function validateListen(listen: string, isAllowed: boolean): void {
+  const address = tryParse(listen);
+  if (address === null) {
+    throw new NodeOptionsError(
+      `Cannot listen on ${quote(listen)}: it is not HOST:PORT, such as 127.0.0.1:7001`,
+    );
+  }
+  if (!isAllowed && !isLoopback(address.hostname)) {
+    throw new NodeOptionsError(
+      `Cannot listen on ${listen}: without certificates there is no authentication, so any program that reaches the port could ` +
+        "read and write; set `tls`, use a loopback address, or set `insecure` if the network is trusted",
+    );
+  }
+}
+
+function validateTiming(id: string, timing: Timing): void {
+  const { tickMs, heartbeatTicks, electionTimeoutTicks, clockDriftBound } = timing;
+  if (!(clockDriftBound >= 1 && clockDriftBound < Infinity)) {
+    throw new NodeOptionsError(
+      `Cannot start node ${id}: clockDriftBound is ${clockDriftBound}; it must be 1 or more, because it is the ` +
+        "maximum ratio between the rates of two clocks",
+    );
+  }
+  const areTicks = Number.isInteger(heartbeatTicks) && Number.isInteger(electionTimeoutTicks);
+  const isTick = tickMs > 0 && tickMs < Infinity;
+  if (isTick && areTicks && heartbeatTicks >= 1 && electionTimeoutTicks > 2 * heartbeatTicks) return;
+  throw new NodeOptionsError(
+    `Cannot start node ${id}: timing is tickMs ${tickMs}, heartbeatTicks ${heartbeatTicks}, electionTimeoutTicks ` +
+      `${electionTimeoutTicks}; tick counts must be positive integers, and the election timeout must exceed two ` +
+      "heartbeat intervals",
+  );
+}

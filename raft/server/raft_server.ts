@@ -1,0 +1,191 @@
+/**
+ * The Raft layer: a replicated log of bytes, on TCP and files.
+ *
+ * @module
+ */
+import { isBytes, OptionsCheck } from "../common/arguments.ts";
+import type { EntryId, LogIndex, NodeId } from "../core/types.ts";
+import { describeType } from "../common/encoding/fields.ts";
+import { Commands } from "../node/commands.ts";
+import { LogApplier, type LogConsumer } from "../node/log_applier.ts";
+import { unpacedLog } from "../node/pinned_log.ts";
+import { snapshotPolicyOf } from "../node/snapshot_threshold.ts";
+import type { RaftNode } from "../node/node.ts";
+import type { ReplicaOptions } from "../node/options.ts";
+import { RequestedSnapshots, type SnapshotData } from "../node/requested_snapshots.ts";
+import type { NodeStatus } from "../node/status.ts";
+import { invalidNodeOption, nodeKinds, type NodeOptions, type OpenedRaft } from "./open.ts";
+import { Replica, startReplica, type SubmitOptions } from "./replica.ts";
+
+/** Options of {@link RaftServer.start}. */
+export interface RaftServerOptions extends NodeOptions, ReplicaOptions, LogConsumer {}
+
+const startCheck = new OptionsCheck<RaftServerOptions>(invalidNodeOption, {
+  ...nodeKinds,
+  apply: "function",
+  restore: "function",
+  maxCommandBytes: "number",
+  timeoutMs: "number",
+  onStatus: "function",
+  onStopped: "function",
+}, {
+  required: ["apply"],
+  rejected: {
+    maxRaftState: "call snapshot() to shorten the log",
+    backups: "back up the program's own state",
+  },
+});
+
+const callCheck = new OptionsCheck<SubmitOptions>((message) => new TypeError(message), {
+  timeoutMs: "number",
+  signal: "signal",
+});
+
+/**
+ * One member of a Raft cluster. Every member passes the same commands to its `apply`, in the same order.
+ *
+ * @example A cluster of one node. Three nodes tolerate one failure.
+ * ```ts
+ * import { RaftServer } from "@balsa/balsa";
+ *
+ * const lines: string[] = [];
+ * const raft = await RaftServer.start({
+ *   id: "n1",
+ *   listen: "127.0.0.1:17341",
+ *   peers: { n1: "127.0.0.1:17341" },
+ *   dataDir: await Deno.makeTempDir(),
+ *   apply: ({ data }) => lines.push(new TextDecoder().decode(data)),
+ * });
+ * await raft.propose(new TextEncoder().encode("hello"));
+ * console.log(lines); // [ "hello" ]
+ * await raft.close();
+ * ```
+ */
+export class RaftServer implements AsyncDisposable {
+  /** The underlying Raft node, for leadership transfer and for proposals that do not wait for their commit. */
+  readonly node: RaftNode;
+  readonly #opened: OpenedRaft;
+  readonly #replica: Replica<EntryId>;
+  readonly #snapshots = new RequestedSnapshots(() => this.node);
+  readonly #canRestore: boolean;
+
+  private constructor(opened: OpenedRaft, options: RaftServerOptions) {
+    const commands = new Commands<EntryId>(opened.clock, opened.metrics?.instruments.commands);
+    this.#opened = opened;
+    this.#canRestore = typeof options.restore === "function";
+    // The program decides when to take snapshots. Its followers get the allowances of the default policy.
+    const policy = snapshotPolicyOf(undefined);
+    this.#replica = new Replica(opened, options, {
+      commands,
+      applier: new LogApplier(options, commands),
+      logQuota: unpacedLog(opened.storage, policy),
+      limitsProposals: true,
+      maxRaftStateBytes: policy.maxRaftStateBytes,
+      onStopped: () => this.#snapshots.stop(),
+    });
+    this.node = this.#replica.node;
+  }
+
+  /**
+   * Opens the data directory and the port, restores the newest snapshot, and connects to the other members. Resolves
+   * before the first call of `apply` or `onStatus`, and possibly before the cluster has a leader.
+   */
+  static async start(options: RaftServerOptions): Promise<RaftServer> {
+    startCheck.assert("RaftServer.start()", options);
+    return await startReplica({ ...options, machineKind: "log" }, async (opened) => {
+      const server = new RaftServer(opened, options);
+      await server.node.run();
+      return server;
+    });
+  }
+
+  /** This node's member id. Pass it to `nameOf` to get the node's name. */
+  get id(): NodeId {
+    return this.node.id;
+  }
+
+  /** The leader's member id if it is known, otherwise null. May be this node. */
+  get leader(): NodeId | null {
+    return this.node.leader;
+  }
+
+  /** The address on which the node listens. If port 0 was requested, it contains the assigned port. */
+  get address(): string {
+    return this.#opened.address;
+  }
+
+  /**
+   * Appends a copy of `data` to the log, and resolves with its position once this node has applied it. Works only on
+   * the leader. If no leader is known, it first waits for an election.
+   *
+   * Rejects with `NotDoneError` if the command was not committed and never will be, and with `UnknownOutcomeError` if
+   * it may be.
+   */
+  async propose(data: Uint8Array, options: SubmitOptions = {}): Promise<EntryId> {
+    callCheck.assert("propose()", options);
+    if (!isBytes(data)) {
+      throw new TypeError(`Cannot call propose(): data is ${describeType(data)}; give a Uint8Array`);
+    }
+    return await this.#replica.submit(new Uint8Array(data), options);
+  }
+
+  /**
+   * Waits until this node has applied every command that was committed before the call, so that a read of the program's
+   * state is linearizable (ReadIndex, thesis section 6.4). Works on every node, and writes nothing to the log. Rejects
+   * with `NotDoneError` if no leader confirms it in time.
+   */
+  async readBarrier(options: SubmitOptions = {}): Promise<void> {
+    callCheck.assert("readBarrier()", options);
+    await this.#replica.read<null>((callback, timeoutMs) => {
+      this.node.readIndex((outcome) => {
+        callback(outcome.kind === "ready" ? { kind: "done", answer: null } : this.#replica.failedRead(outcome));
+      }, timeoutMs);
+    }, { timeoutMs: options.timeoutMs, signal: options.signal, needsLeader: true });
+  }
+
+  /**
+   * Stores the program's state as of `index`, which may be any applied index, and drops the log up to there. Resolves
+   * when this snapshot or a later one is durable. It may be called in `apply`, and while another snapshot is being saved.
+   *
+   * A `Uint8Array` is copied. Chunks are read later, while further commands are applied, so they must not reflect those.
+   * Rejects, and keeps the log, if the chunks throw, the disk is full or the node stops.
+   */
+  async snapshot(index: LogIndex, data: SnapshotData): Promise<void> {
+    const attempt = "Cannot call snapshot()";
+    const { appliedIndex } = this.node;
+    if (!this.#canRestore) {
+      throw new TypeError(
+        `${attempt}: the option \`restore\` is missing, so no node could load it; add it on every node`,
+      );
+    }
+    if (!Number.isInteger(index) || index < 0 || index > appliedIndex) {
+      const found = typeof index === "number" ? index : describeType(index);
+      throw new RangeError(`${attempt}: index is ${found}; give an applied index, at most ${appliedIndex}`);
+    }
+    if (!isIterableObject(data)) {
+      throw new TypeError(`${attempt}: data is ${describeType(data)}; give a Uint8Array, or an iterable of them`);
+    }
+    await this.#snapshots.save(index, data);
+  }
+
+  /** Returns the node's role, term, leader, log positions and sizes on disk. */
+  status(): NodeStatus {
+    return this.node.status();
+  }
+
+  /** Transfers leadership, stops the node, settles all pending calls, and closes the port and the data directory. */
+  async close(): Promise<void> {
+    await this.#replica.stop();
+    await this.#opened[Symbol.asyncDispose]();
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+}
+
+function isIterableObject(value: unknown): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  return Symbol.iterator in value || Symbol.asyncIterator in value;
+}

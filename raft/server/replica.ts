@@ -1,0 +1,235 @@
+/**
+ * What `RaftServer` and `ReplicatedStateMachine` share: they start and stop a node in the same way, and their commands
+ * and reads have the same limits, timeouts, signals and errors.
+ *
+ * @module
+ */
+import type { NodeId } from "../core/types.ts";
+import type { Commands, SubmitCallback } from "../node/commands.ts";
+import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
+import { isCutOff } from "../node/leader_contact.ts";
+import { RaftNode } from "../node/node.ts";
+import type { Applier, LogQuota, NodePorts, ReplicaOptions } from "../node/options.ts";
+import type { ReadIndexOutcome } from "../node/reads.ts";
+import { type Clock, sleep } from "../common/ports/clock.ts";
+import { LeaderWatch } from "./leader_watch.ts";
+import { type NodeOptions, type OpenedRaft, openRaft } from "./open.ts";
+import { statusService } from "./status_service.ts";
+
+/** Options of a call that waits for the cluster, such as `submit` or `propose`. */
+export interface SubmitOptions {
+  /** How long to wait for the outcome, in milliseconds. */
+  readonly timeoutMs?: number;
+  /** Aborts the wait. A command that has already been proposed may still take effect. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Upper limit for `maxCommandBytes`. A frame between peers has at most 4 MiB, and must hold the command as well as the
+ * other fields of its message.
+ */
+const commandBytesLimit = 3 * 1024 * 1024;
+
+/** How long a stopping node waits for pending commands, and how often it checks them, in milliseconds. */
+const drainMs = 200;
+const drainPollMs = 5;
+
+/** Delay before a refused read is retried, in milliseconds. */
+const retryDelayMs = 20;
+
+/** The parts that differ between the layers. */
+interface ReplicaParts<Result, Command> {
+  /** The commands in flight. The applier reports their results. */
+  readonly commands: Commands<Result, Command>;
+  readonly applier: Applier;
+  readonly logQuota: LogQuota | undefined;
+  /** Whether `maxCommandBytes` also holds for `node.propose`. Released programs with a state machine may exceed it. */
+  readonly limitsProposals?: boolean;
+  /** Called when the node has stopped, before the program is notified. */
+  readonly onStopped: () => void;
+  /** The expected minimum size of the log between two snapshots; negative if there are none. */
+  readonly maxRaftStateBytes: number;
+}
+
+/** Tries a read once, and reports its outcome. */
+type ReadAttempt<Answer> = (callback: (outcome: ReadOutcome<Answer>) => void, timeoutMs: number) => void;
+
+interface ReplicaReadOptions {
+  readonly timeoutMs: number | undefined;
+  readonly signal: AbortSignal | undefined;
+  /** Whether each attempt first waits until a leader is known. */
+  readonly needsLeader: boolean;
+}
+
+/**
+ * Opens the data directory and the port of a node that has no client protocol, and passes them to `start`. Closes them
+ * if `start` rejects.
+ */
+export async function startReplica<Server>(
+  options: NodeOptions & ReplicaOptions,
+  start: (opened: OpenedRaft) => Promise<Server>,
+): Promise<Server> {
+  // Invalid settings must not create a directory.
+  settingsOf(options.id, options);
+  let opened: OpenedRaft | null = null;
+  opened = await openRaft(options, statusService(() => opened));
+  try {
+    return await start({ ...opened, defersFirstTurn: true });
+  } catch (error) {
+    await opened[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+/** A node, and the calls that wait for it. */
+export class Replica<Result, Command = never> {
+  /** The node. It does nothing until its `run` is called. */
+  readonly node: RaftNode;
+  /** The default timeout of calls, in milliseconds. */
+  readonly timeoutMs: number;
+  readonly #maxCommandBytes: number;
+  readonly #clock: Clock;
+  readonly #commands: Commands<Result, Command>;
+  readonly #leaderWatch: LeaderWatch;
+
+  constructor(ports: NodePorts, options: ReplicaOptions, parts: ReplicaParts<Result, Command>) {
+    const { commands, applier, logQuota, maxRaftStateBytes } = parts;
+    const { timeoutMs, maxCommandBytes } = settingsOf(ports.id, options);
+    this.timeoutMs = timeoutMs;
+    this.#maxCommandBytes = maxCommandBytes;
+    this.#clock = ports.clock;
+    this.#commands = commands;
+    this.#leaderWatch = new LeaderWatch(ports.clock);
+    ports.metrics?.onRead((instruments) => instruments.pendingCommands.set(commands.size));
+    this.node = new RaftNode({
+      ...ports,
+      // After a snapshot, keep the newest compacted entries in memory. A follower that lags briefly can then catch up
+      // without a snapshot, and the cost in memory is small.
+      limits: { maxRetainedBytes: Math.max(0, maxRaftStateBytes / 4), ...ports.limits },
+      applier,
+      commands,
+      logQuota,
+      maxProposalBytes: parts.limitsProposals ? maxCommandBytes : undefined,
+      onStatus: (status) => {
+        if (status.leader !== null) this.#leaderWatch.wake();
+        if (isCutOff(status)) commands.cutOff();
+        options.onStatus?.(status);
+      },
+      onStopped: (reason) => {
+        parts.onStopped();
+        this.#leaderWatch.wake();
+        if (options.onStopped) options.onStopped(reason);
+        else if (reason !== null) ports.tell?.("failed", reason.message);
+      },
+    });
+  }
+
+  /** Waits for a leader, proposes a command, and resolves with its result on this node. */
+  async submit(encoded: Uint8Array, { signal, timeoutMs = this.timeoutMs }: SubmitOptions): Promise<Result> {
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    if (!this.isTooLarge(encoded)) await this.#waitForLeader(timeoutMs, signal);
+    this.#throwIfAborted(signal);
+    return await new Promise((resolve, reject) => {
+      const onAbort = (): void => reject(new UnknownOutcomeError("aborted", { cause: signal?.reason }));
+      signal?.addEventListener("abort", onAbort);
+      this.submitWith(encoded, undefined, (outcome) => {
+        signal?.removeEventListener("abort", onAbort);
+        if (outcome.kind === "done") resolve(outcome.result);
+        else if (outcome.kind === "notDone") reject(new NotDoneError(outcome.reason, outcome.leader, this.#cause));
+        else reject(new UnknownOutcomeError(outcome.reason, this.#cause));
+      }, deadlineMs - this.#clock.monotonicMs());
+    });
+  }
+
+  /** Queues a command without waiting for a leader. `command` is its decoded form, if the caller has it. */
+  submitWith(
+    encoded: Uint8Array,
+    command: Command | undefined,
+    callback: SubmitCallback<Result>,
+    timeoutMs: number,
+  ): void {
+    if (this.isTooLarge(encoded)) return callback({ kind: "notDone", reason: "tooLarge", leader: this.node.leader });
+    const startedMs = this.#clock.monotonicMs();
+    this.#commands.add({ encoded, command, startedMs, deadlineMs: startedMs + timeoutMs, callback });
+  }
+
+  /** Whether a command exceeds `maxCommandBytes`. */
+  isTooLarge(encoded: Uint8Array): boolean {
+    return encoded.length > this.#maxCommandBytes;
+  }
+
+  /** Runs a read, and repeats it if the leader changes. */
+  async read<Answer>(attempt: ReadAttempt<Answer>, options: ReplicaReadOptions): Promise<Answer> {
+    const { needsLeader, signal, timeoutMs = this.timeoutMs } = options;
+    const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
+    const remainingMs = (): number => deadlineMs - this.#clock.monotonicMs();
+    for (;;) {
+      if (needsLeader) {
+        await this.#waitForLeader(remainingMs(), signal);
+        this.#throwIfAborted(signal);
+      }
+      const outcome = await this.#readOnce(attempt, remainingMs(), signal);
+      if (outcome.kind === "done") return outcome.answer;
+      if (outcome.kind === "failed") throw outcome.error;
+      const shouldRetry = outcome.reason === "notLeader" && remainingMs() > 0;
+      if (!shouldRetry) throw new NotDoneError(outcome.reason, outcome.leader, this.#cause);
+      await sleep(this.#clock, retryDelayMs);
+    }
+  }
+
+  /** Returns the outcome of a read that did not get a read index. */
+  failedRead(outcome: Exclude<ReadIndexOutcome, { kind: "ready" }>): ReadOutcome<never> {
+    if (outcome.kind === "timeout") return { kind: "notDone", reason: "timeout", leader: this.node.leader };
+    return { kind: "notDone", reason: outcome.reason, leader: outcome.leader };
+  }
+
+  /** Transfers leadership, waits briefly for pending commands, and stops the node, which settles all pending calls. */
+  async stop(): Promise<void> {
+    await this.node.handOver();
+    const deadlineMs = this.#clock.monotonicMs() + drainMs;
+    while (this.#commands.size > 0 && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
+    await this.node.stop();
+  }
+
+  /** If the node has failed, its failure is the cause of a call's error. */
+  get #cause(): ErrorOptions {
+    return this.node.failure === null ? {} : { cause: this.node.failure };
+  }
+
+  /** Waits until a leader is known, the timeout expires, the node stops or the signal is aborted. */
+  async #waitForLeader(timeoutMs: number, signal: AbortSignal | undefined): Promise<void> {
+    if (this.node.leader !== null || this.node.state !== "running" || signal?.aborted === true) return;
+    await this.#leaderWatch.wait(timeoutMs, signal);
+  }
+
+  #throwIfAborted(signal: AbortSignal | undefined): void {
+    if (signal?.aborted === true) throw new NotDoneError("aborted", this.node.leader, { cause: signal.reason });
+  }
+
+  #readOnce<Answer>(
+    attempt: ReadAttempt<Answer>,
+    timeoutMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<ReadOutcome<Answer>> {
+    return new Promise((resolve, reject) => {
+      const onAbort = (): void => reject(new NotDoneError("aborted", this.node.leader, { cause: signal?.reason }));
+      signal?.addEventListener("abort", onAbort);
+      attempt((outcome) => {
+        signal?.removeEventListener("abort", onAbort);
+        resolve(outcome);
+      }, timeoutMs);
+    });
+  }
+}
+
+/** Fills in defaults. Throws a RangeError on invalid settings. */
+function settingsOf(id: NodeId, options: ReplicaOptions): { maxCommandBytes: number; timeoutMs: number } {
+  const { maxCommandBytes = 1.5 * 1024 * 1024, timeoutMs = 10_000 } = options;
+  if (!(maxCommandBytes >= 1 && maxCommandBytes <= commandBytesLimit)) {
+    throw new RangeError(
+      `Cannot start node ${id}: maxCommandBytes is ${maxCommandBytes}; it must be from 1 to ${commandBytesLimit}`,
+    );
+  }
+  if (!(timeoutMs > 0)) throw new RangeError(`Cannot start node ${id}: timeoutMs is ${timeoutMs}; it must be positive`);
+  return { maxCommandBytes, timeoutMs };
+}

@@ -1,0 +1,335 @@
+/**
+ * A node's status as clients see it. It is encoded as a CBOR map with the properties of {@link ServiceStatus}, where
+ * `peers` is an array of `[id, connected, address]`, with a fourth item `true` for a non-voter. Later releases may add
+ * properties, so readers skip unknown properties.
+ */
+import { markOf } from "../core/configuration.ts";
+import { nameOf } from "../core/types.ts";
+import type { CborValue } from "../common/encoding/cbor.ts";
+import { ShapeError } from "../common/encoding/fields.ts";
+import type { NodeStatus } from "../node/status.ts";
+import type { OpenedRaft } from "./open.ts";
+import type { Clock } from "../common/ports/clock.ts";
+import type { Network } from "../common/ports/network.ts";
+import { type Reply, replyReader } from "../wire/reply.ts";
+import { type BodyReader, type BodyWriter, readAnyBody } from "../wire/rpc.ts";
+import { RpcClient } from "../wire/rpc_client.ts";
+
+/** The code of a status request. */
+export const statusCode = 3;
+
+/** The body of a request for the node's status. */
+export const statusRequest: CborValue = [statusCode];
+
+/** Whether a node is connected to a peer. */
+export interface PeerConnection {
+  /** The peer's name. */
+  readonly id: string;
+  /** The address that the node connects to. */
+  readonly address: string;
+  /** Whether the connection is open. */
+  readonly connected: boolean;
+  /** Present if the peer is a non-voter. */
+  readonly isNonVoter?: true;
+}
+
+/** A node's status. */
+export interface ServiceStatus {
+  /** The node's name. */
+  readonly id: string;
+  /** The cluster's name. */
+  readonly clusterName: string;
+  /** The cluster's id. It is empty if the node is not in a cluster. */
+  readonly clusterId: string;
+  /** The node's Raft id, which is stored in its data directory. With a new directory, the node gets a new id. */
+  readonly memberId: string;
+  /**
+   * The node's state, normally "running". It is "waiting" if the node is not a member of a cluster yet, and "stopped"
+   * or "failed" if the node no longer participates. It is "diverged" if the node stopped because its data differs, or
+   * may differ, from the other nodes' data.
+   */
+  readonly state: string;
+  /** Why the node is waiting and what to do next, as a message for operators; empty if it is not waiting. */
+  readonly waiting: string;
+  /** The latest cluster version that the node supports; see `core/version.ts`. */
+  readonly version: number;
+  /** The cluster version that is in effect. */
+  readonly clusterVersion: number;
+  /** "follower", "preCandidate", "candidate" or "leader". */
+  readonly role: string;
+  /** Present if the node is a non-voter. Its role is then "follower". */
+  readonly isNonVoter?: true;
+  /** The node's current term. */
+  readonly term: number;
+  /** The leader's name, if known. */
+  readonly leader: string | null;
+  /** Entries up to this index are committed. It is never less than `lastApplied`. */
+  readonly commitIndex: number;
+  /** Entries up to this index are applied on this node. */
+  readonly lastApplied: number;
+  /** The last index at which a majority of nodes, including this node, had the same state; 0 if there is none yet. */
+  readonly agreedIndex: number;
+  /** Size of the log after the newest snapshot, in bytes. */
+  readonly logBytes: number;
+  /** The index of the newest snapshot; 0 for none. */
+  readonly snapshotIndex: number;
+  /** Size of the newest snapshot, in bytes. */
+  readonly snapshotBytes: number;
+  /** Number of client sessions. */
+  readonly sessions: number;
+  /** Number of clients' commands and queries that this node has answered since it started. Watches do not count. */
+  readonly calls?: number;
+  /** Number of open client connections. */
+  readonly connections: number;
+  /** Maximum number of open client connections. */
+  readonly maxConnections: number;
+  /** Smoothed duration of a durable write, in milliseconds. */
+  readonly syncMs: number;
+  /** Median duration of the last minute's durable writes, in milliseconds; 0 if there were none. */
+  readonly syncP50Ms: number;
+  /** The 99th percentile of the duration of the last minute's durable writes, in milliseconds. */
+  readonly syncP99Ms: number;
+  /**
+   * Maximum duration of the last minute's durable writes, in milliseconds. A write that is still in flight also counts.
+   */
+  readonly syncMaxMs: number;
+  /** Whether the disk is full, in which case the node accepts no writes. */
+  readonly isDiskFull: boolean;
+  /** Warnings for operators about conditions that may cause an outage, such as a nearly full disk. */
+  readonly concerns: readonly string[];
+  /** Why the node is not ready, as `/readyz` reports it. Empty if it is ready, and in releases before 0.3.0. */
+  readonly notReady?: string;
+  /** The other members. */
+  readonly peers: readonly PeerConnection[];
+  /** Statistics that the state machine reports about its state. */
+  readonly figures: Readonly<Record<string, number | string>>;
+}
+
+/** The part of a {@link ServiceStatus} that comes from the layer above Raft. */
+type Statistics = Pick<ServiceStatus, "sessions" | "calls" | "figures">;
+
+/** Assembles a node's status. */
+export function serviceStatusOf(opened: OpenedRaft, replica: NodeStatus, statistics: Statistics): ServiceStatus {
+  const { members } = opened;
+  const { storage } = replica;
+  return {
+    ...statistics,
+    id: nameOf(replica.id),
+    version: members.options.version,
+    clusterName: opened.storage.meta.meta.clusterName,
+    clusterId: members.clusterId,
+    connections: opened.clientCount(),
+    maxConnections: opened.maxConnections(),
+    concerns: opened.concerns(),
+    notReady: opened.whyNotReady() ?? "",
+    peers: members.peers(),
+    memberId: replica.id,
+    state: replica.state === "running" && replica.waiting !== "" ? "waiting" : replica.state,
+    waiting: replica.waiting,
+    clusterVersion: replica.configuration.version,
+    role: replica.role,
+    ...markOf(replica.configuration, replica.id),
+    term: replica.currentTerm,
+    leader: replica.leader === null ? null : nameOf(replica.leader),
+    commitIndex: replica.commitIndex,
+    lastApplied: replica.lastApplied,
+    agreedIndex: replica.agreedIndex,
+    logBytes: storage.logBytes,
+    snapshotIndex: replica.snapshot.last.index,
+    snapshotBytes: storage.snapshotBytes,
+    syncMs: storage.syncMs,
+    syncP50Ms: storage.sync.p50Ms,
+    syncP99Ms: storage.sync.p99Ms,
+    syncMaxMs: storage.sync.maxMs,
+    isDiskFull: replica.isDiskFull,
+  };
+}
+
+/** Encodes a status. */
+export function statusToCbor(status: ServiceStatus): CborValue {
+  return { ...status, peers: status.peers.map(peerToCbor) };
+}
+
+function peerToCbor({ id, connected, address, isNonVoter }: PeerConnection): CborValue {
+  return isNonVoter ? [id, connected, address, true] : [id, connected, address];
+}
+
+/** Default values for missing properties. A node of an earlier release does not send all properties. */
+const defaults: ServiceStatus = {
+  id: "",
+  clusterName: "",
+  clusterId: "",
+  memberId: "",
+  state: "",
+  waiting: "",
+  role: "",
+  term: 0,
+  leader: "",
+  version: 0,
+  clusterVersion: 0,
+  commitIndex: 0,
+  lastApplied: 0,
+  agreedIndex: 0,
+  logBytes: 0,
+  snapshotIndex: 0,
+  snapshotBytes: 0,
+  sessions: 0,
+  calls: 0,
+  connections: 0,
+  maxConnections: 0,
+  syncMs: 0,
+  syncP50Ms: 0,
+  syncP99Ms: 0,
+  syncMaxMs: 0,
+  isDiskFull: false,
+  concerns: [],
+  notReady: "",
+  peers: [],
+  figures: {},
+};
+
+/** Decodes a status. Throws a {@link ShapeError} if the value is not a valid status. */
+export function statusFromCbor(cbor: CborValue | undefined): ServiceStatus {
+  if (!isMap(cbor) || typeof cbor.id !== "string") throw new ShapeError("a status must be a map with an id");
+  const members = Object.entries(defaults).map(([name, fallback]): [string, unknown] => {
+    const found = cbor[name] ?? fallback;
+    if (name === "leader") return [name, typeof found === "string" && found !== "" ? found : null];
+    if (name === "peers") return [name, Array.isArray(found) ? found.map(peerFromCbor) : []];
+    if (name === "concerns") return [name, stringsFromCbor(name, found)];
+    if (name === "figures") return [name, isMap(found) ? found : {}];
+    if (typeof found !== typeof fallback) throw new ShapeError(`${name} must be a ${typeof fallback}`);
+    return [name, found];
+  });
+  return { ...defaults, ...Object.fromEntries(members), ...(cbor.isNonVoter === true && { isNonVoter: true }) };
+}
+
+/** Reads the reply to {@link statusRequest}. */
+export const readStatus: BodyReader<Reply<ServiceStatus>> = replyReader((reader) => statusFromCbor(reader.value()));
+
+interface AskStatusOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** The cluster's name; "" for any. */
+  readonly clusterName: string;
+  /** Timeout in milliseconds. It applies separately to connecting and to waiting for the answer. */
+  readonly timeoutMs: number;
+  /**
+   * A separate timeout for the DNS lookup, in milliseconds. By default, the lookup counts towards the timeout for
+   * connecting.
+   */
+  readonly lookupTimeoutMs?: number | undefined;
+  /** Aborts the request. */
+  readonly signal: AbortSignal;
+  /** A request whose reply is awaited first. A linearizable read delays the status until an election is over. */
+  readonly barrier?: CborValue | BodyWriter;
+}
+
+/**
+ * Asks the node at `address` for its status, on a new connection. Rejects with an error whose message is meant for
+ * operators.
+ */
+export async function askStatus(address: string, options: AskStatusOptions): Promise<ServiceStatus> {
+  const client = await RpcClient.connect(options.network, address, options);
+  try {
+    if (options.barrier !== undefined) await client.ask(options.barrier, readAnyBody, options);
+    const outcome = await client.ask(statusRequest, readStatus, options);
+    if (outcome.kind !== "reply") throw new Error(outcome.reason);
+    if (outcome.body.kind === "done") return outcome.body.done;
+    throw new Error("message" in outcome.body ? outcome.body.message : `it answered ${outcome.body.kind}`);
+  } finally {
+    client.close();
+  }
+}
+
+function stringsFromCbor(name: string, found: unknown): readonly string[] {
+  if (Array.isArray(found) && found.every((text) => typeof text === "string")) return found;
+  throw new ShapeError(`${name} must be an array of strings`);
+}
+
+function peerFromCbor(cbor: CborValue): PeerConnection {
+  const [id, connected, address, isNonVoter] = Array.isArray(cbor) ? cbor : [];
+  if (typeof id !== "string" || typeof connected !== "boolean" || typeof address !== "string") {
+    throw new ShapeError("a peer must be an array of an id, a connected flag and an address");
+  }
+  return { id, connected, address, ...(isNonVoter === true && { isNonVoter }) };
+}
+
+function isMap(value: unknown): value is { readonly [key: string]: CborValue } {
+  return typeof value === "object" && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array);
+}
+
+/** A member's status, or the reason why it did not answer. */
+export type MemberReport =
+  & {
+    /** The member's name. */
+    readonly id: string;
+    /** The member's address, as `HOST:PORT`. */
+    readonly address: string;
+  }
+  & (
+    | { readonly kind: "up"; readonly status: ServiceStatus }
+    | { readonly kind: "down"; readonly reason: string }
+  );
+
+/** The status of all members of a cluster, as seen from one of them. */
+export interface ClusterStatus {
+  /** The name of the node that produced this report. */
+  readonly self: string;
+  /** The cluster's name. */
+  readonly clusterName: string;
+  /** Names of the voting members. */
+  readonly voters: readonly string[];
+  /** Names of the non-voters. Absent if there are none. */
+  readonly nonVoters?: readonly string[];
+  /** All members, sorted by name. A node that is not in a cluster yet reports only itself. */
+  readonly members: readonly MemberReport[];
+  /** When the members were asked, in milliseconds on the reporting node's monotonic clock. */
+  readonly atMs: number;
+}
+
+/**
+ * Timeout for asking a member for its status, in milliseconds. It applies separately to connecting and to waiting for
+ * the answer.
+ */
+const askTimeoutMs = 1_000;
+
+/** Requests the status of the other members. `own` is the status of this node. */
+export async function askCluster(
+  { network, clock, members, address }: Pick<OpenedRaft, "network" | "clock" | "members" | "address">,
+  own: ServiceStatus,
+  signal: AbortSignal,
+  asksNonVoters = true,
+): Promise<ClusterStatus> {
+  const { id, clusterName } = own;
+  const atMs = clock.monotonicMs();
+  const options = { network, clock, clusterName, timeoutMs: askTimeoutMs, signal };
+  const asked = own.peers.filter(({ isNonVoter }) => asksNonVoters || !isNonVoter);
+  const others = asked.map(async (peer): Promise<MemberReport> => {
+    const member = { id: peer.id, address: peer.address };
+    try {
+      return { ...member, kind: "up", status: await askStatus(peer.address, options) };
+    } catch (error) {
+      return { ...member, kind: "down", reason: error instanceof Error ? error.message : String(error) };
+    }
+  });
+  const reports = [{ id, address, kind: "up", status: own } as const, ...await Promise.all(others)];
+  const { voters, nonVoters } = members.configuration;
+  return {
+    self: id,
+    atMs,
+    clusterName,
+    voters: voters.map(nameOf),
+    ...(nonVoters !== undefined && { nonVoters: nonVoters.map(nameOf) }),
+    members: reports.sort((one, other) => one.id.localeCompare(other.id, "en", { numeric: true })),
+  };
+}
+
+/** Requests the status of each of the other voters. */
+export function askVoters(
+  { network, clock, members }: Pick<OpenedRaft, "network" | "clock" | "members">,
+  options: Pick<AskStatusOptions, "clusterName" | "timeoutMs" | "signal">,
+): Promise<ServiceStatus>[] {
+  const voters = members.configuration.voters.map(nameOf);
+  return members.peers().filter(({ id }) => voters.includes(id))
+    .map(({ address }) => askStatus(address, { network, clock, ...options }));
+}

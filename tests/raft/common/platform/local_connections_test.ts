@@ -1,0 +1,59 @@
+/** In-memory connections beside a real port. */
+import { assert, assertEquals } from "@std/assert";
+import { deliverLater } from "../../../../raft/common/platform/delivery_queue.ts";
+import { withLocalConnections } from "../../../../raft/common/platform/local_connections.ts";
+import { MemorySocket } from "../../../../raft/common/platform/memory.ts";
+import { realNetwork } from "../../../../raft/common/platform/real_network.ts";
+import { freeAddress } from "../../../support/free_ports.ts";
+import { until } from "../../../support/until.ts";
+import { networkContract } from "../ports/network_contract.ts";
+
+networkContract("local connections", () => ({
+  network: withLocalConnections(realNetwork, () => "").clients,
+  get listenAddress() {
+    return freeAddress();
+  },
+  deadAddress: "127.0.0.1:1",
+  until,
+  [Symbol.asyncDispose]: () => Promise.resolve(),
+}));
+
+Deno.test("local connections: clients reach both addresses in memory, and the node itself dials", async () => {
+  const advertised = freeAddress();
+  const { node, clients } = withLocalConnections(realNetwork, () => advertised);
+  const listener = await node.listen(freeAddress(), (socket) => socket.close("done"));
+  const { address } = listener;
+  const sockets = await Promise.all([clients.connect(address), clients.connect(advertised), node.connect(address)]);
+  for (const socket of sockets) socket.close("done");
+  listener.close();
+  assertEquals(sockets.map((socket) => socket instanceof MemorySocket), [true, true, false]);
+});
+
+Deno.test("local connections: bytes of an earlier microtask arrive although the writer closes, as over TCP", async () => {
+  const [near, far] = MemorySocket.pair("127.0.0.1:1");
+  const received = [];
+  const closed = new Promise((resolve) => far.start({ data: (bytes) => received.push(...bytes), closed: resolve }));
+  near.write(Uint8Array.of(7));
+  await Promise.resolve();
+  near.close("done");
+  await closed;
+  assertEquals(received, [7]);
+});
+
+Deno.test("local connections: a series of slow deliveries lets real sockets be read", async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  using writer = await Deno.connect(listener.addr);
+  using reader = await listener.accept();
+  let reads = 0;
+  const exchange = (async () => {
+    for (; reads < 3; reads++) await Promise.all([reader.read(new Uint8Array(2)), writer.write(Uint8Array.of(1))]);
+  })();
+  let turns = 0;
+  for (; reads < 3; turns++) {
+    await new Promise(deliverLater);
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 11);
+  }
+  await exchange;
+  // Without the pauses, each read waits for about sixty turns.
+  assert(turns < 60, `three reads took ${turns} turns`);
+});

@@ -1,0 +1,100 @@
+/** Flow control must not harm a cluster that can carry its load. A call that fails rejects, and so fails its test. */
+import { assertEquals, assertLess } from "@std/assert";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../support/simulated_cluster.ts";
+
+const names = ["n1", "n2", "n3"];
+const large = new Uint8Array(100_000);
+
+const times = <Out>(count: number, call: (n: number) => Promise<Out>): Promise<Out[]> =>
+  Promise.all(Array.from({ length: count }, (_, n) => call(n)));
+
+function setFsync(simulation: Simulation, ms: number): void {
+  for (const { disk } of names.map((name) => simulation.process(name))) {
+    disk.profile = { ...disk.profile, sync: { minMs: ms, maxMs: ms } };
+  }
+}
+
+function setBandwidth({ network }: Simulation, bytesPerSecond: number): void {
+  for (const from of names) for (const to of names) network.setLinkBandwidth(from, to, bytesPerSecond);
+}
+
+function test(name: string, body: (cluster: KvCluster, simulation: Simulation) => Promise<unknown>): void {
+  Deno.test(`below capacity: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1, network: { fragmentProbability: 0 } });
+    const cluster = new KvCluster(simulation, {});
+    await simulation.run(async () => {
+      await Promise.all(names.map((name) => cluster.start(name)));
+      await cluster.client().put("k", "");
+      await body(cluster, simulation);
+    });
+  });
+}
+
+test("no put fails when the disks take most of its timeout", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  setFsync(simulation, 400);
+  await times(600, (n) => simulation.sleep(10 * n).then(() => clerk.put("k", large.subarray(0, 8_000))));
+});
+
+test("no put fails when the disks slow down while the leader is never idle", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  setFsync(simulation, 20);
+  simulation.clock.after(1_500, () => setFsync(simulation, 200));
+  await times(400, (n) => simulation.sleep(20 * n).then(() => clerk.put("k", large.subarray(0, 80_000))));
+});
+
+test("no backlog builds up when the disks become so slow that the window fills", async (cluster, simulation) => {
+  const clerk = cluster.client();
+  setFsync(simulation, 40);
+  simulation.clock.after(1_000, () => setFsync(simulation, 450));
+  await times(300, async (n) => {
+    await simulation.sleep(20 * n);
+    const startedMs = simulation.nowMs;
+    await clerk.put("k", large.subarray(0, 48_000));
+    assertLess(simulation.nowMs - startedMs, 2_000);
+  });
+});
+
+test("a stall neither blocks a writer's reads, nor reorders another client's writes", async (cluster, simulation) => {
+  const [importer, clerk] = [cluster.client(), cluster.client()];
+  await Promise.all([importer.put("k", ""), clerk.put("k", "")]);
+  setFsync(simulation, 1_500);
+  const puts = times(12, () => importer.put("large", large));
+  await simulation.sleep(20);
+  setFsync(simulation, 1);
+  await importer.get("k", { timeoutMs: 100 });
+  await Promise.all([puts, times(10, (n) => simulation.sleep(140 * n).then(() => clerk.append("k", `${n}`)))]);
+  assertEquals(await clerk.get("k"), "0123456789");
+});
+
+test("the failures of a worker pool end soon after a stall", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 2_000 });
+  setBandwidth(simulation, 500_000);
+  let [failures, isOver] = [0, false];
+  const pool = times(100, async () => {
+    while (!isOver) await clerk.put("k", large.subarray(0, 4_000)).catch(() => failures++);
+  });
+  for (const [fsyncMs, forMs] of [[1, 6_000], [1_800, 900], [1, 10_000]] as const) {
+    setFsync(simulation, fsyncMs);
+    await simulation.sleep(forMs);
+  }
+  const before = failures;
+  await simulation.sleep(3_000);
+  isOver = true;
+  await pool;
+  assertEquals([before > 0, failures], [true, before]);
+});
+
+test("clients that wait for their turn for many seconds upload their puts once", async (cluster, simulation) => {
+  // Only queued requests get progress notices, so the first window must take less than the 2 s of silence allowed.
+  setBandwidth(simulation, 1_000_000);
+  const clerks = Array.from({ length: 200 }, () => cluster.client());
+  await Promise.all(clerks.map((clerk) => clerk.put("k", "")));
+  const before = simulation.network.counters.bytes;
+  await Promise.all(clerks.map((clerk) => clerk.put("k", large.subarray(0, 32_000))));
+  // Two copies go to the followers.
+  assertLess((simulation.network.counters.bytes - before) / (200 * 32_000) - 2, 1.3);
+});

@@ -1,0 +1,183 @@
+/** Admission control: which requests start, in which order, and which are refused. */
+import { assert, assertEquals, assertLess } from "@std/assert";
+import { decodeCbor } from "../../../../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
+import { Admission, type Demand, demandOf } from "../../../../../raft/rsm/service/server/admission.ts";
+import { windowThresholds } from "../../../../../raft/rsm/service/window.ts";
+import { ManualClock } from "../../../../support/manual_clock.ts";
+
+const [unavailable, overloaded] = [3, 6];
+
+class Client {
+  isOpen = true;
+  notices = 0;
+
+  notifyProgress: (() => void) | null = () => this.notices++;
+
+  constructor(readonly delayMs = 0) {}
+}
+
+/** A node whose requests end when the test says so. By default, each request fills the initial window. */
+class Node {
+  readonly clock = new ManualClock();
+  readonly admission = new Admission(this.clock, () => {});
+  readonly started: string[] = [];
+  /** The reply code of each refused request. */
+  readonly refused: Record<string, unknown> = {};
+  readonly running: (() => void)[] = [];
+
+  request(name: string, client: Client, demand: Partial<Demand> = {}): void {
+    const full = { lane: "commands", cost: windowThresholds.max, timeoutMs: Infinity, ...demand } as const;
+    this.admission.admit(full, client, (reply) => {
+      if (typeof reply !== "function") return;
+      const writer = new CborWriter();
+      reply(writer);
+      this.refused[name] = (decodeCbor(writer.view()) as unknown[])[0];
+    }, (respond) => {
+      this.started.push(name);
+      this.running.push(() => respond("done"));
+    });
+  }
+
+  async endAll(): Promise<void> {
+    for (const end of this.running.splice(0)) end();
+    await Promise.resolve();
+  }
+}
+
+Deno.test("admission: connections take turns, other lanes do not wait, and a closed connection's requests never start", async () => {
+  const node = new Node();
+  const [importer, other, gone] = [new Client(), new Client(), new Client()];
+  for (const name of ["a1", "a2", "a3"]) node.request(name, importer);
+  node.request("gone", gone);
+  node.request("b", other);
+  node.request("renewal", importer, { lane: "urgent" });
+  node.request("read", importer, { lane: "reads" });
+  gone.isOpen = false;
+  for (let round = 0; round < 3; round++) await node.endAll();
+  assertEquals(node.started, ["a1", "renewal", "read", "a2", "b", "a3"]);
+  assertEquals(node.clock.pendingTimers, 0);
+});
+
+Deno.test("admission: a request waits until shortly before its own timeout, or until its connection closes", () => {
+  const node = new Node();
+  const client = new Client();
+  node.request("late", new Client(100), { timeoutMs: 100 });
+  node.request("running", client);
+  node.request("patient", client);
+  node.request("hurried", client, { timeoutMs: 200 });
+  node.clock.advanceNow(199);
+  assertEquals(node.refused, { late: overloaded, hurried: overloaded });
+  node.request("old", Object.assign(new Client(), { notifyProgress: null }));
+  node.clock.advanceNow(1_020);
+  assertEquals(node.refused.old, overloaded);
+  node.clock.advanceNow(20_000);
+  assertEquals([node.refused.patient, node.started], [undefined, ["running"]]);
+  client.isOpen = false;
+  node.clock.advanceNow(20);
+  assertEquals([node.refused.patient, node.clock.pendingTimers], [unavailable, 0]);
+});
+
+Deno.test("admission: a waiting client gets progress notices, but a node that is stuck sends it elsewhere", () => {
+  const node = new Node();
+  const client = new Client();
+  for (const name of ["running", "waiting"]) node.request(name, client, { timeoutMs: 10_000 });
+  node.clock.advanceNow(5_000);
+  const { notices } = client;
+  assertLess(8, notices);
+  node.clock.advanceNow(5_000);
+  assertEquals([client.notices, node.refused], [notices, { waiting: unavailable }]);
+});
+
+Deno.test("admission: the queue has a size limit, and is emptied when the node stops", () => {
+  const node = new Node();
+  for (let n = 0; n < 6; n++) node.request(`${n}`, new Client());
+  const bystander = new Client();
+  for (const name of ["first", "second"]) node.request(name, bystander, { cost: 5_000 });
+  assertEquals(node.refused, { 5: overloaded, second: overloaded });
+  node.admission.close();
+  assertEquals([Object.keys(node.refused).length, node.clock.pendingTimers], [7, 0]);
+});
+
+/** Keeps a queue waiting, and returns how many requests run in each round, whose duration depends on that number. */
+async function widthsUnderBacklog(latencyMsOf: (width: number) => number): Promise<number[]> {
+  const [node, client] = [new Node(), new Client()];
+  node.request("idle", client, { cost: 1 });
+  await node.endAll();
+  for (let n = 0; n < 4_000; n++) node.request("", client, { cost: 8 * 1024 });
+  const widths: number[] = [];
+  for (let round = 0; round < 12; round++) {
+    widths.push(node.running.length);
+    node.clock.advanceNow(latencyMsOf(node.running.length));
+    await node.endAll();
+  }
+  return widths;
+}
+
+Deno.test("admission: the window stays small if latency grows with the load, and recovers if it does not", async () => {
+  assertLess(Math.max(...(await widthsUnderBacklog((width) => 20 * width)).slice(3)), 33);
+  const widths = await widthsUnderBacklog(() => 600);
+  assertLess(Math.min(...widths), 8);
+  assert((widths.at(-1) ?? 0) > 100, `${widths}`);
+});
+
+Deno.test("admission: a request whose time runs out between two sweeps never starts", async () => {
+  const node = new Node();
+  node.request("running", new Client());
+  node.request("hurried", new Client(), { timeoutMs: 10 });
+  node.clock.advanceNow(10);
+  await node.endAll();
+  assertEquals([node.started, node.refused], [["running"], { hurried: overloaded }]);
+});
+
+Deno.test("admission: with distant peers, lease reads and instant refusals do not make quorum reads seem late", async () => {
+  const node = new Node();
+  const client = new Client();
+  const demand = (consistency: "lease" | "linearizable"): Demand =>
+    demandOf({ kind: "read", consistency, queries: Array(32).fill(null) }, {}) as Demand;
+  for (let round = 0; round < 10; round++) {
+    node.request("lease", client, demand("lease"));
+    await node.endAll();
+    node.admission.admit(demand("linearizable"), client, () => {}, (respond) => respond("forbidden"));
+    for (let n = 0; n < 100; n++) node.request("quorum", client, demand("linearizable"));
+    assertEquals(node.running.length, 100);
+    node.clock.advanceNow(150);
+    await node.endAll();
+  }
+});
+
+Deno.test("admission: a few tiny requests bypass the queue, but not their own connection's, nor on slow disks", async () => {
+  for (const [idleMs, expected] of [[1, ["a", "b", "later"]], [150, []]] as const) {
+    const [node, importer, bystander] = [new Node(), new Client(), new Client()];
+    const tiny = { cost: 2_000 };
+    node.request("idle", importer, tiny);
+    node.clock.advanceNow(idleMs);
+    await node.endAll();
+    for (const name of ["running", "waiting"]) node.request(name, importer);
+    node.request("behind its own", importer, tiny);
+    for (const name of ["a", "b"]) node.request(name, bystander, tiny);
+    node.request("too many", new Client(), tiny);
+    node.clock.advanceNow(1_500);
+    assertLess(1, bystander.notices);
+    node.running[1]?.();
+    node.request("later", new Client(), tiny);
+    assertEquals(node.started.slice(2), [...expected]);
+  }
+});
+
+Deno.test("admission: on slow disks, neither a light load nor an answer out of turn shrinks the window", async () => {
+  const node = new Node();
+  const client = new Client();
+  const start = (count: number): void => {
+    for (let n = 0; n < count; n++) node.request("", client, { cost: windowThresholds.initial / 16 });
+  };
+  start(1);
+  node.clock.advanceNow(300);
+  await node.endAll();
+  start(10);
+  node.running.pop()?.();
+  node.clock.advanceNow(600);
+  await node.endAll();
+  start(16);
+  assertEquals(node.running.length, 16);
+});

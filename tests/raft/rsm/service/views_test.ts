@@ -1,0 +1,88 @@
+/** The limits on the snapshots that a server holds for its clients, and the release of these snapshots. */
+import { assert, assertEquals } from "@std/assert";
+import type { Refusal } from "../../../../raft/wire/reply.ts";
+import { type ViewChunk, Views } from "../../../../raft/rsm/service/views.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
+import { seededRandom } from "../../../support/seeded_random.ts";
+
+const chunk = new Uint8Array(256 * 1024);
+const gone = "this server no longer holds this snapshot; start over";
+
+async function* endless(): AsyncGenerator<Uint8Array> {
+  for (;;) yield chunk;
+}
+
+/** `snapshots.held` counts the snapshots that have been taken and not released. */
+function setUp(chunks = endless): { views: Views<string>; clock: ManualClock; snapshots: { held: number } } {
+  const [clock, snapshots] = [new ManualClock(), { held: 0 }];
+  const views = new Views<string>({
+    clock,
+    random: { next: seededRandom(1) },
+    take() {
+      snapshots.held++;
+      return { header: new Uint8Array(), source: { chunks, release: () => void snapshots.held-- } };
+    },
+  });
+  return { views, clock, snapshots };
+}
+
+function idOf(reply: ViewChunk | Refusal): number {
+  assert("view" in reply, "the request was refused");
+  return reply.view;
+}
+
+function assertRefused(reply: ViewChunk | Refusal, message: string): void {
+  // Check this first. If the reply were a chunk, `assertEquals` would take minutes to compute its diff.
+  assert("kind" in reply, "the request was served");
+  assertEquals(reply, { kind: "unavailable", message });
+}
+
+Deno.test("views: a fifth snapshot is refused until an earlier one expires", async () => {
+  const { views, clock, snapshots } = setUp();
+  for (let count = 0; count < 4; count++) idOf(await views.first(undefined));
+  const message = "this server already holds 4 snapshots or partial copies for other clients";
+  assertRefused(await views.first(undefined), message);
+  assertEquals(snapshots.held, 4);
+  clock.advanceNow(30_000);
+  idOf(await views.first(undefined));
+  assertEquals(snapshots.held, 1);
+});
+
+Deno.test("views: a snapshot expires 30 s after its last request", async () => {
+  const { views, clock, snapshots } = setUp();
+  const view = idOf(await views.first(undefined));
+  for (let request = 0; request < 2; request++) {
+    clock.advanceNow(29_999);
+    idOf(await views.next(view, undefined));
+  }
+  clock.advanceNow(30_000);
+  assertRefused(await views.next(view, undefined), gone);
+  assertEquals(snapshots.held, 0);
+});
+
+Deno.test("views: a request for a partial snapshot cannot fetch the next chunk of a full snapshot", async () => {
+  const { views } = setUp();
+  const view = idOf(await views.first(undefined));
+  assertRefused(await views.next(view, "prefix"), gone.replace("snapshot", "partial copy"));
+  assertEquals(idOf(await views.next(view, undefined)), view);
+});
+
+Deno.test("views: a state that cannot be encoded is refused, and its snapshot is released", async () => {
+  const { views, clock, snapshots } = setUp(async function* () {
+    yield chunk;
+    throw new Error("out of memory");
+  });
+  const view = idOf(await views.first(undefined));
+  const message = "cannot encode the state: out of memory";
+  assertRefused(await views.next(view, undefined), message);
+  assertEquals([snapshots.held, clock.pendingTimers], [0, 0]);
+});
+
+Deno.test("views: close releases all snapshots and timers", async () => {
+  const { views, clock, snapshots } = setUp();
+  const view = idOf(await views.first(undefined));
+  idOf(await views.first("prefix"));
+  views.close();
+  assertEquals([snapshots.held, clock.pendingTimers], [0, 0]);
+  assertRefused(await views.next(view, undefined), gone);
+});

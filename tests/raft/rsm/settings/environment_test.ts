@@ -1,0 +1,84 @@
+/** Tests `nodeFromEnv()`. */
+import { assertEquals, assertThrows } from "@std/assert";
+import { nodeFromEnv, NodeOptionsError, replicate } from "../../../../mod.ts";
+import { dashed } from "../../../../raft/rsm/settings/flags.ts";
+import { settingNames } from "../../../../raft/rsm/settings/server_settings.ts";
+import { nodeCommand } from "../../../../shell/cli/node.ts";
+import { identityOptions } from "../../../../shell/common/target.ts";
+import { freePorts } from "../../../support/free_ports.ts";
+
+const env = { BALSA_ID: "1_0", BALSA_LISTEN: "127.0.0.1:1", BALSA_JOIN: "a:1, b:2", BALSA_DATA: "data" };
+const node = { id: "1_0", listen: "127.0.0.1:1", join: ["a:1", "b:2"], dataDir: "data" };
+
+Deno.test("nodeFromEnv: unset and empty variables are left out, so that they override no default", () => {
+  assertEquals(nodeFromEnv({ ...env, BALSA_HTTP: " ", BALSA_INSECURE: "0", BALSA_SERVERS: "other" }), node);
+});
+
+Deno.test("nodeFromEnv: variables have the units, quotes and comments that balsa node accepts", () => {
+  const { onEvent, ...options } = nodeFromEnv({
+    ...env,
+    BALSA_ADVERTISE: "c:3",
+    BALSA_CLUSTER: '"my shop" # quoted',
+    BALSA_HTTP: "127.0.0.1:2",
+    BALSA_INSECURE: "true",
+    BALSA_MAX_CONNECTIONS: "10_000",
+    BALSA_MAX_RAFT_STATE: "2MiB",
+    BALSA_UPGRADE_AFTER: "1h",
+    BALSA_BACKUPS: "saved",
+    BALSA_BACKUP_EVERY: "1d",
+    BALSA_BACKUP_KEEP: "7",
+    BALSA_TLS_CERT: "crt",
+    BALSA_TLS_KEY: "key",
+    BALSA_TLS_CA: "ca",
+    BALSA_TOKEN: "secret\n",
+    BALSA_LOG_LEVEL: "warn",
+  });
+  assertEquals(typeof onEvent, "function");
+  assertEquals(options, {
+    ...node,
+    advertise: "c:3",
+    clusterName: "my shop",
+    http: "127.0.0.1:2",
+    insecure: true,
+    maxConnections: 10_000,
+    maxRaftState: 2 * 1024 * 1024,
+    upgradeAfterMs: 3_600_000,
+    backups: { directory: "saved", everyMs: 86_400_000, keep: 7 },
+    tls: { cert: "crt", key: "key", ca: "ca" },
+    token: "secret",
+  });
+});
+
+Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
+  const flags = [...nodeCommand.options ?? [], ...identityOptions].map(([flag]) => flag.slice(2).split(" ")[0]);
+  // These are not options of a node: `--check` is a mode of the command, and a program mounts the HTTP API itself.
+  const commandOnly = ["check", "api", "api-hosts", "api-origins", "api-retention"];
+  assertEquals(flags.sort(), [...settingNames.map(dashed), "insecure", "token", ...commandOnly].sort());
+});
+
+Deno.test("nodeFromEnv: an error names the variable", () => {
+  const invalid: readonly (readonly [Record<string, string>, string])[] = [
+    [{ BALSA_ID: "", BALSA_DATA: "" }, "set BALSA_ID, BALSA_DATA in the environment"],
+    [{ BALSA_JOIN: "" }, "without BALSA_PEERS or BALSA_JOIN"],
+    [{ BALSA_LISTEN: "host" }, 'Cannot read BALSA_LISTEN "host": "host" has no port'],
+    [{ BALSA_TLS_KEY: "key" }, "without BALSA_TLS_CERT and BALSA_TLS_CA"],
+    [{ BALSA_BACKUP_KEEP: "3" }, "BALSA_BACKUPS is missing"],
+    [{ BALSA_INSECURE: "yes" }, 'BALSA_INSECURE: it is "yes"'],
+    [{ BALSA_CLUSTER: '"open' }, "BALSA_CLUSTER: its opening quote is never closed"],
+  ];
+  for (const [more, message] of invalid) {
+    assertThrows(() => nodeFromEnv({ ...env, ...more }), NodeOptionsError, message);
+  }
+});
+
+Deno.test("nodeFromEnv: a program starts with the options", async () => {
+  const dataDir = await Deno.makeTempDir({ prefix: "balsa-env-" });
+  const listen = `127.0.0.1:${freePorts(1)[0]}`;
+  const own = { BALSA_ID: "n7", BALSA_LISTEN: listen, BALSA_PEERS: `n7=${listen}`, BALSA_DATA: dataDir };
+  {
+    const options = nodeFromEnv(own);
+    await using app = await replicate({ ...options, state: () => ({ n: 0 }), commands: { add: (state) => ++state.n } });
+    assertEquals([await app.call.add(), app.status().id], [1, "n7"]);
+  }
+  await Deno.remove(dataDir, { recursive: true });
+});
