@@ -77,7 +77,7 @@ export type { PeerConnection } from "../raft/server/status.ts";
 
 export { KvServer, type KvServerOptions, type MemoryServerOptions } from "./kv_server.ts";
 export type { BackupSchedule } from "../raft/rsm/admin/scheduled_backups.ts";
-export { type BackupContents, contentsOf, entriesOf } from "./machine/machine.ts";
+export { type BackupContents, contentsOf, entriesOf } from "./machine/backup_reading.ts";
 export type { KvStatus } from "./protocol.ts";
 export type { LeaseState, LockState, PrefixSize, RangeEntry, SnapshotEntry } from "./operations/answers.ts";
 export type { KeyWrite } from "./operations/steps.ts";

@@ -8,7 +8,8 @@ import { encodeSnapshotHeader } from "../raft/common/encoding/snapshot_header.ts
 import { RealFileSystem } from "../raft/common/platform/real_file_system.ts";
 import { Sessions } from "../raft/rsm/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
-import { entriesOf, KvMachine } from "./machine/machine.ts";
+import { entriesOf } from "./machine/backup_reading.ts";
+import { KvMachine } from "./machine/machine.ts";
 import type { SnapshotEntry } from "./operations/answers.ts";
 import { entriesOfShard } from "./shards/backup/file.ts";
 import { groupOfCluster } from "./shards/config.ts";

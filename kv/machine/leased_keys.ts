@@ -3,9 +3,8 @@
  *
  * @module
  */
-import { attachmentsFrame, leasesFrame } from "./snapshot.ts";
+import { attachmentsFrame, itemsFrom, leasesFrame } from "./snapshot.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
-import { arrayFrom } from "../../raft/common/encoding/fields.ts";
 import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /**
@@ -40,9 +39,9 @@ async function* leasedKeysIn(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<
   const ttlsMs = new Map<unknown, number>();
   const found: LeasedKey[] = [];
   const frames = new FrameReader((item) => {
-    const [kind, fields] = arrayFrom(item, "a snapshot frame");
+    const [kind, fields] = itemsFrom(item);
     if (kind !== leasesFrame && kind !== attachmentsFrame) return;
-    const items = arrayFrom(fields, "a snapshot frame");
+    const items = itemsFrom(fields);
     for (let at = 0; at < items.length; at += kind === leasesFrame ? 3 : 2) {
       if (kind === leasesFrame) ttlsMs.set(items[at], Number(items[at + 1]));
       else found.push({ key: String(items[at]), ttlMs: ttlsMs.get(items[at + 1]) ?? 0 });

@@ -3,14 +3,13 @@
  *
  * @module
  */
+import { ExpiredKeyGuard } from "./legacy_expired_keys.ts";
 import { maxDeletedKeys } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { hasExpiredKeys, keysAt } from "../operations/lifetime.ts";
 import { type Operation, stepsOf, unwrapped } from "../operations/mod.ts";
 import { boundsOf } from "../operations/pages.ts";
 import { answerOf, type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
-import { kvProtocol } from "../protocol.ts";
-import { exactExpirySince } from "../version.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Preflight } from "../../raft/rsm/service/served_machine.ts";
 
@@ -23,13 +22,17 @@ const maxPauseMs = 20;
 export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   readonly #state: ReadableState;
   readonly #clock: Clock;
-  #term = 0;
-  /** The time of the first call in `#term`. */
-  #resumedAtMs = 0;
+  readonly #legacyGuard: ExpiredKeyGuard;
 
   constructor(state: ReadableState, clock: Clock) {
     this.#state = state;
     this.#clock = clock;
+    this.#legacyGuard = new ExpiredKeyGuard(state);
+  }
+
+  /** See {@link Preflight}. Only an old cluster version withholds calls. */
+  withholds(item: Operation | KvQuery, term: number): boolean {
+    return this.#legacyGuard.withholds(item, term);
   }
 
   /** See {@link Preflight}. */
@@ -58,11 +61,13 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
     const { expiries } = this.#state;
     if (!hasExpiredKeys(this.#state, atMs)) return false;
     const inner = item.kind === "idempotent" ? unwrapped(item) : item;
-    return (inner.kind === "txn" ? stepsOf(inner) : [inner]).some((part) =>
-      ("cursor" in part || part.kind === "count") &&
-      expiries.countExpired(atMs) > maxSkippedKeys &&
-      expiries.countIn(...boundsOf({ from: "", to: null, ...part })) > maxSkippedKeys
-    );
+    const parts = inner.kind === "txn" ? stepsOf(inner) : [inner];
+    return parts.some((part) => {
+      const readsRange = "cursor" in part || part.kind === "count";
+      if (!readsRange || expiries.countExpired(atMs) <= maxSkippedKeys) return false;
+      const bounds = boundsOf({ from: "", to: null, ...part });
+      return expiries.countIn(...bounds) > maxSkippedKeys;
+    });
   }
 
   /** See {@link Preflight}. */
@@ -101,7 +106,10 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   /** See {@link Preflight}. The leader's cleanup advances the log, unless a client's write does so first. */
   awaitLog(atMs: number, retry: () => void): void {
     const pause = (ms: number): void => {
-      this.#clock.after(ms, () => ms < maxPauseMs && this.#isLogBehind(atMs) ? pause(ms + 1) : retry());
+      this.#clock.after(ms, () => {
+        if (ms < maxPauseMs && this.#isLogBehind(atMs)) pause(ms + 1);
+        else retry();
+      });
     };
     pause(1);
   }
@@ -125,21 +133,5 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   #isLogBehind(atMs: number): boolean {
     const { expiries, clusterTimeMs } = this.#state;
     return hasExpiredKeys(this.#state, atMs) && expiries.countExpired(atMs) > expiries.countExpired(clusterTimeMs);
-  }
-
-  /**
-   * After a restart, a restore or a shard move, calls that could see a key that expired meanwhile wait until the leader
-   * has deleted it. This applies only below cluster version 9, where nothing else hides such a key.
-   */
-  withholds(item: Operation | KvQuery, term: number): boolean {
-    const { expiries, cluster } = this.#state;
-    if (cluster.clusterVersion() >= exactExpirySince) return false;
-    if (term !== this.#term) [this.#term, this.#resumedAtMs] = [term, this.#state.ttlNowMs];
-    if (expiries.nextExpiryMs(this.#resumedAtMs) > this.#resumedAtMs) return false;
-    // The clock may have been set back since.
-    const expiredByMs = this.#resumedAtMs = Math.min(this.#resumedAtMs, this.#state.ttlNowMs);
-    // Lock names are no keys, and a watch reads only the history.
-    if ("name" in (item.kind === "idempotent" ? unwrapped(item) : item) || item.kind === "watch") return false;
-    return kvProtocol.scopeOf?.(item).some((prefix) => expiries.mayHaveExpired(prefix, expiredByMs)) ?? false;
   }
 }

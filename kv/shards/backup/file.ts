@@ -11,7 +11,7 @@
  */
 import type { SnapshotOptions } from "../../client/options.ts";
 import type { SnapshotEntry } from "../../operations/answers.ts";
-import type { BackupContents } from "../../machine/machine.ts";
+import type { BackupContents } from "../../machine/backup_reading.ts";
 import { exportedTtlMs } from "../../operations/queries.ts";
 import { endOfPrefix } from "../../values.ts";
 import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";

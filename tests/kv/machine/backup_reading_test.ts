@@ -2,7 +2,8 @@
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { validateSchedule } from "../../../raft/rsm/admin/scheduled_backups.ts";
-import { entriesIn, ForeignStateError } from "../../../kv/machine/snapshot.ts";
+import { ForeignStateError } from "../../../kv/machine/snapshot.ts";
+import { entriesIn } from "../../../kv/machine/snapshot_entries.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { frameOf } from "../../../raft/common/encoding/snapshot_frames.ts";

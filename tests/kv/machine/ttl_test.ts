@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { ExpiryBudget } from "../../../kv/machine/expiry.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { entriesIn } from "../../../kv/machine/snapshot.ts";
+import { entriesIn } from "../../../kv/machine/snapshot_entries.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";

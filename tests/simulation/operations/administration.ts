@@ -11,7 +11,7 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import { exportedTtlMs } from "../../../kv/operations/queries.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
-import { entriesIn } from "../../../kv/machine/snapshot.ts";
+import { entriesIn } from "../../../kv/machine/snapshot_entries.ts";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
 import { excerptRequest } from "../../../raft/rsm/service/protocol.ts";

@@ -1,0 +1,120 @@
+/**
+ * Streams the keys of a full or partial snapshot, for exports. `snapshot.ts` describes the format.
+ *
+ * @module
+ */
+import {
+  entriesFrame,
+  expiriesFrame,
+  expiriesFrom,
+  ForeignStateError,
+  itemsFrom,
+  lastFrame,
+  magic,
+  ttlsFrame,
+} from "./snapshot.ts";
+import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/snapshot.ts";
+import { remainingMsOf } from "../state/expiries.ts";
+import type { SnapshotEntry } from "../operations/answers.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
+
+/**
+ * Streams the entries of a snapshot in key order, without building a store. Afterwards, calls `onOpenKvEntry` for each
+ * entry of the `Deno.openKv` table. Throws a {@link ForeignStateError} for a snapshot of a different state machine.
+ * With `hasTtls`, keys that expire get a `ttlMs`. In a full snapshot, however, keys with a lease get no `ttlMs`,
+ * because the leases come only after the entries. `leased_keys.ts` adds the TTLs of those keys. A full snapshot's
+ * TTLs count from `nowMs`, or from the snapshot's time if that is later.
+ */
+export async function* entriesIn(
+  chunks: AsyncIterable<Uint8Array>,
+  onOpenKvEntry: (entry: OpenKvEntry) => void = () => {},
+  hasTtls = false,
+  nowMs = 0,
+): AsyncGenerator<SnapshotEntry> {
+  const decoder = new EntryDecoder(hasTtls, nowMs);
+  const openKvEntries: OpenKvEntry[] = [];
+  let table: OpenKvEntryReader | null = null;
+  const frames = new FrameReader((item) => decoder.frame(item), (rest) => {
+    table ??= new OpenKvEntryReader((entry) => openKvEntries.push(entry));
+    table.push(rest);
+  });
+  for await (const chunk of chunks) {
+    try {
+      frames.push(chunk);
+    } catch (error) {
+      throw decoder.hasHeader ? error : new ForeignStateError();
+    }
+    yield* decoder.takeEntries();
+    openKvEntries.splice(0).forEach(onOpenKvEntry);
+  }
+  if (!decoder.hasHeader) throw new ForeignStateError();
+  const { hasEnded: isTableComplete } = table ?? frames;
+  if (!frames.hasEnded || !isTableComplete || !decoder.isComplete) throw new ShapeError("the snapshot is cut short");
+}
+
+/** Turns frames into entries. Skips the frames that say nothing about keys. */
+class EntryDecoder {
+  /** Whether the first frame has shown that the snapshot is of a key/value store. */
+  hasHeader = false;
+  readonly #hasTtls: boolean;
+  readonly #nowMs: number;
+  #entries: SnapshotEntry[] = [];
+  /** In a partial snapshot: the TTLs of the keys in the next entry frame. */
+  readonly #ttlsMs = new Map<string, number>();
+  /** In a full snapshot: the remaining TTLs of the keys in the next entry frame, by position; 0 for no TTL. */
+  #remainingMs: readonly number[] = [];
+  #takenCount = 0;
+  /** The number of keys according to the last frame; null before that frame. */
+  #expectedCount: number | null = null;
+
+  constructor(hasTtls: boolean, nowMs: number) {
+    this.#hasTtls = hasTtls;
+    this.#nowMs = nowMs;
+  }
+
+  /** Whether all entries of the snapshot have been taken. */
+  get isComplete(): boolean {
+    return this.#takenCount === this.#expectedCount;
+  }
+
+  /** Returns the entries that were decoded since the previous call. */
+  takeEntries(): SnapshotEntry[] {
+    const entries = this.#entries;
+    this.#entries = [];
+    this.#takenCount += entries.length;
+    return entries;
+  }
+
+  frame(item: CborValue): void {
+    const [kind, fields, timeMs] = itemsFrom(item);
+    if (!this.hasHeader && kind !== magic) throw new ForeignStateError();
+    this.hasHeader = true;
+    if (kind === entriesFrame) this.#entriesFrame(itemsFrom(fields));
+    else if (kind === ttlsFrame && this.#hasTtls) this.#ttlsFrame(itemsFrom(fields));
+    else if (kind === expiriesFrame && this.#hasTtls) this.#expiriesFrame(expiriesFrom(fields), Number(timeMs));
+    else if (kind === lastFrame) this.#expectedCount = counterFrom(fields, 0, "the number of keys");
+  }
+
+  #ttlsFrame(items: readonly CborValue[]): void {
+    for (let at = 0; at + 1 < items.length; at += 2) this.#ttlsMs.set(String(items[at]), Number(items[at + 1]));
+  }
+
+  #expiriesFrame(times: readonly number[], snapshotTimeMs: number): void {
+    const nowMs = Math.max(this.#nowMs, snapshotTimeMs);
+    this.#remainingMs = times.map((atMs) => atMs === 0 ? 0 : remainingMsOf(atMs, nowMs));
+  }
+
+  #entriesFrame(items: readonly CborValue[]): void {
+    for (let at = 0; at + 2 < items.length; at += 3) {
+      const value = items[at + 2];
+      const kept = value instanceof Uint8Array ? value.slice() : String(value);
+      const entry = { key: String(items[at]), version: Number(items[at + 1]), value: kept };
+      const ttlMs = this.#ttlsMs.get(entry.key) ?? this.#remainingMs[at / 3] ?? 0;
+      this.#entries.push(ttlMs === 0 ? entry : { ...entry, ttlMs });
+    }
+    this.#ttlsMs.clear();
+    this.#remainingMs = [];
+  }
+}

@@ -1,0 +1,303 @@
+/**
+ * Restores the store from a snapshot, and rejects anything that deviates from the format in `snapshot.ts`.
+ *
+ * @module
+ */
+import {
+  attachmentsFrame,
+  entriesFrame,
+  expiriesFrame,
+  expiriesFrom,
+  ForeignStateError,
+  formatVersion,
+  idempotencyFrame,
+  itemsFrom,
+  lastFrame,
+  leasesFrame,
+  locksFrame,
+  magic,
+} from "./snapshot.ts";
+import { maxStoreBytes } from "../limits.ts";
+import { ExpiryTable } from "../state/expiries.ts";
+import { IdempotencyTable } from "../state/idempotency.ts";
+import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
+import { type FrozenLock, LockTable, type LockTableOptions, type LockWaiter } from "../state/locks.ts";
+import { Store, type StoreOptions } from "../state/store.ts";
+import { key as keyLimits, value as valueLimits } from "../operations/operation.ts";
+import type { Value } from "../values.ts";
+import { idempotencyKeysSince, keyTtlsSince } from "../version.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import {
+  arrayFrom,
+  booleanFrom,
+  counterFrom,
+  formatValue,
+  integerFrom,
+  ShapeError,
+  type TextLimits,
+  textProblem,
+  valueProblem,
+} from "../../raft/common/encoding/fields.ts";
+import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
+
+/** The kinds of frames that follow the header, in their order. Frames of expiries stand between those of entries. */
+const frameOrder = [entriesFrame, locksFrame, leasesFrame, attachmentsFrame, idempotencyFrame, lastFrame];
+
+/** The state that was read from a snapshot. */
+interface RestoredState {
+  readonly store: Store;
+  readonly locks: LockTable;
+  readonly leases: LeaseTable;
+  readonly expiries: ExpiryTable;
+  readonly idempotency: IdempotencyTable;
+  /** Sequence number of the last command. */
+  readonly index: number;
+  /** Cluster time of the last command. */
+  readonly clusterTimeMs: number;
+}
+
+/** Reads a snapshot in chunks. Throws a {@link ShapeError} or a `CborError` if the snapshot is invalid. */
+export class SnapshotReader {
+  readonly #store: Store;
+  readonly #locks: LockTable;
+  readonly #leases: LeaseTable;
+  readonly #expiries = new ExpiryTable();
+  readonly #idempotency = new IdempotencyTable();
+  /** The expiry times of the keys in the next frame. If not null, the next frame must be a frame of entries. */
+  #pendingExpiries: readonly number[] | null = null;
+  readonly #frames: FrameReader;
+  /** The kind of the previous frame. The kinds must appear in a fixed order. */
+  #kind = 0;
+  #lastKey = "";
+  #lastLock = "";
+  #lastLease = 0;
+  #lastAttachedKey = "";
+  #lockCount = 0;
+  #index = 0;
+  #clusterTimeMs = 0;
+
+  /** `onRest` receives the bytes that follow the snapshot. Only tests pass `options`. */
+  constructor(options: StoreOptions & LockTableOptions & LeaseTableOptions = {}, onRest?: (bytes: Uint8Array) => void) {
+    this.#frames = new FrameReader((item) => this.#frame(item), onRest);
+    this.#store = new Store(options);
+    this.#locks = new LockTable(options);
+    this.#leases = new LeaseTable(options);
+  }
+
+  /** The memory of the keys that were read so far. */
+  get memoryBytes(): number {
+    return this.#store.memoryBytes + this.#leases.memoryBytes + this.#expiries.memoryBytes +
+      this.#idempotency.memoryBytes;
+  }
+
+  /** The first cluster version whose members can read the frames that were read so far. */
+  get since(): number {
+    if (this.#idempotency.size > 0) return idempotencyKeysSince;
+    return this.#pendingExpiries !== null || this.#expiries.size > 0 ? keyTtlsSince : 0;
+  }
+
+  /** Reads the next bytes. */
+  push(chunk: Uint8Array): void {
+    try {
+      this.#frames.push(chunk);
+    } catch (error) {
+      throw this.#kind === 0 ? new ForeignStateError() : error;
+    }
+  }
+
+  /** Returns the restored state. Throws a {@link ShapeError} if the snapshot is incomplete. */
+  end(): RestoredState {
+    if (this.#kind === 0) throw new ForeignStateError();
+    if (this.#kind !== lastFrame || !this.#frames.hasEnded) throw new ShapeError("the snapshot is cut short");
+    return {
+      store: this.#store,
+      locks: this.#locks,
+      leases: this.#leases,
+      expiries: this.#expiries,
+      idempotency: this.#idempotency,
+      index: this.#index,
+      clusterTimeMs: this.#clusterTimeMs,
+    };
+  }
+
+  #frame(item: CborValue): void {
+    const [kind, ...fields] = itemsFrom(item);
+    if (this.#kind === 0) return this.#header(kind, fields[0]);
+    const times = this.#takeExpiries(kind, fields[0]);
+    if (kind === expiriesFrame && this.#kind === entriesFrame) {
+      this.#pendingExpiries = expiriesFrom(fields[0]);
+      return;
+    }
+    if (!this.#mayFollow(kind)) {
+      throw new ShapeError(`a snapshot frame of kind ${formatValue(kind)} is unknown or out of place`);
+    }
+    this.#kind = kind;
+    switch (kind) {
+      case entriesFrame:
+        return this.#entriesFrame(groupedItemsFrom(fields[0], kind, 3), times);
+      case locksFrame:
+        return this.#locksFrame(groupedItemsFrom(fields[0], kind, 4), fields[1]);
+      case leasesFrame:
+        return this.#leasesFrame(groupedItemsFrom(fields[0], kind, 3));
+      case attachmentsFrame:
+        return this.#attachmentsFrame(groupedItemsFrom(fields[0], kind, 2));
+      case idempotencyFrame:
+        return this.#idempotencyFrame(groupedItemsFrom(fields[0], kind, 3));
+      case lastFrame:
+        return this.#last(fields);
+    }
+  }
+
+  /** Returns the expiry times that the previous frame gave for this one, or null. Throws if they do not match it. */
+  #takeExpiries(kind: CborValue | undefined, array: CborValue | undefined): readonly number[] | null {
+    const times = this.#pendingExpiries;
+    if (times === null) return null;
+    this.#pendingExpiries = null;
+    if (kind === entriesFrame && itemsFrom(array).length === 3 * times.length) return times;
+    throw new ShapeError("a snapshot frame of expiries does not match the frame after it");
+  }
+
+  /** Whether a frame of this kind may follow the previous one. */
+  #mayFollow(kind: CborValue | undefined): kind is number {
+    if (typeof kind !== "number" || this.#kind === lastFrame) return false;
+    return frameOrder.indexOf(kind) >= frameOrder.indexOf(this.#kind);
+  }
+
+  #entriesFrame(items: readonly CborValue[], times: readonly number[] | null): void {
+    for (let at = 0; at < items.length; at += 3) {
+      this.#entry(items[at], items[at + 1], items[at + 2], times?.[at / 3] ?? 0);
+    }
+  }
+
+  #locksFrame(items: readonly CborValue[], queue: CborValue | undefined): void {
+    for (let at = 0; at < items.length; at += 4) {
+      const isLast = at + 4 === items.length;
+      this.#lock(items.slice(at, at + 4), isLast ? queue : undefined);
+    }
+  }
+
+  #leasesFrame(items: readonly CborValue[]): void {
+    for (let at = 0; at < items.length; at += 3) this.#lease(items[at], items[at + 1], items[at + 2]);
+  }
+
+  #attachmentsFrame(items: readonly CborValue[]): void {
+    for (let at = 0; at < items.length; at += 2) this.#attachment(items[at], items[at + 1]);
+  }
+
+  #idempotencyFrame(items: readonly CborValue[]): void {
+    for (let at = 0; at < items.length; at += 3) this.#idempotency.load(items.slice(at, at + 3));
+  }
+
+  #header(found: CborValue | undefined, version: CborValue | undefined): void {
+    if (found !== magic) throw new ForeignStateError();
+    this.#kind = entriesFrame;
+    if (version !== formatVersion) {
+      throw new ShapeError(
+        `the snapshot has format ${formatValue(version)}; this version of Balsa reads format ${formatVersion}`,
+      );
+    }
+  }
+
+  #entry(
+    keyField: CborValue | undefined,
+    versionField: CborValue | undefined,
+    value: CborValue | undefined,
+    expiresAtMs: number,
+  ): void {
+    const key = this.#ascending(keyField, keyLimits, this.#lastKey);
+    const problem = valueProblem(value, valueLimits);
+    if (problem !== null) throw new ShapeError(problem);
+    this.#lastKey = key;
+    this.#store.load(key, value as Value, counterFrom(versionField, 1, "a version"));
+    if (expiresAtMs !== 0) this.#expiries.set(key, expiresAtMs);
+  }
+
+  #lock([nameField, tokenField, leaseMs, expiresAtMs]: readonly CborValue[], queue: CborValue | undefined): void {
+    const name = this.#ascending(nameField, { ...keyLimits, name: "a lock" }, this.#lastLock);
+    this.#lastLock = name;
+    this.#lockCount++;
+    this.#locks.load({
+      name,
+      token: counterFrom(tokenField, 1, "a token"),
+      leaseMs: counterFrom(leaseMs, 1, "leaseMs"),
+      expiresAtMs: counterFrom(expiresAtMs, 1, "expiresAtMs"),
+      ...queueFrom(queue ?? [0]),
+    });
+  }
+
+  #lease(id: CborValue | undefined, ttlMs: CborValue | undefined, expiresAtMs: CborValue | undefined): void {
+    this.#lastLease = counterFrom(id, this.#lastLease + 1, "a lease");
+    this.#leases.load(this.#lastLease, counterFrom(ttlMs, 1, "ttlMs"), counterFrom(expiresAtMs, 1, "expiresAtMs"));
+  }
+
+  #attachment(keyField: CborValue | undefined, leaseField: CborValue | undefined): void {
+    const key = this.#ascending(keyField, keyLimits, this.#lastAttachedKey);
+    const lease = counterFrom(leaseField, 1, "a lease");
+    if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is attached to a lease is missing");
+    if (!this.#leases.has(lease)) throw new ShapeError(`a key is attached to lease ${lease}, which is missing`);
+    if (this.#expiries.expiryOf(key) !== 0) throw new ShapeError("a key has both a lease and a TTL");
+    this.#lastAttachedKey = key;
+    this.#leases.attach(key, lease);
+  }
+
+  #ascending(field: CborValue | undefined, limits: TextLimits, last: string): string {
+    const problem = textProblem(field, limits);
+    if (problem !== null || typeof field !== "string") throw new ShapeError(problem ?? "");
+    if (field <= last) throw new ShapeError(`${limits.name} is not greater than the one before it`);
+    return field;
+  }
+
+  #last(fields: readonly CborValue[]): void {
+    const [
+      keys,
+      hash,
+      locks,
+      index,
+      clusterTimeMs,
+      leases,
+      attachments,
+      quota,
+      deletedVersion = null,
+      countsMemory = false,
+    ] = fields;
+    const found = [this.#store.size, this.#store.hash(), this.#lockCount, this.#leases.size, this.#leases.keyCount];
+    const expected = [keys, hash, locks, leases, attachments];
+    if (expected.some((count, at) => count !== found[at])) {
+      throw new ShapeError(
+        `the snapshot should hold ${
+          expected.map(formatValue).join(", ")
+        } (keys, hash, locks, leases, attachments), but it holds ${found.map(formatValue).join(", ")}`,
+      );
+    }
+    if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");
+    if (deletedVersion !== null) {
+      this.#store.keepVersions(counterFrom(deletedVersion, 0, "the highest deleted version"));
+    }
+    this.#store.countsMemory = booleanFrom(countsMemory, "countsMemory");
+    this.#index = counterFrom(index, this.#lastLease, "the index");
+    this.#clusterTimeMs = counterFrom(clusterTimeMs, 0, "clusterTimeMs");
+  }
+}
+
+/** Returns the items of a frame. Throws unless they form one or more groups of `width`. */
+function groupedItemsFrom(array: CborValue | undefined, kind: number, width: number): readonly CborValue[] {
+  const items = itemsFrom(array);
+  if (items.length === 0 || items.length % width !== 0) {
+    throw new ShapeError(`items of a snapshot frame of kind ${kind} must come in groups of ${width}`);
+  }
+  return items;
+}
+
+function queueFrom(queue: CborValue): Pick<FrozenLock, "ticket" | "waiters"> {
+  const [holderTicket, ...fields] = arrayFrom(queue, "a lock's queue");
+  const ticket = counterFrom(holderTicket, 0, "a ticket");
+  const waiters: LockWaiter[] = [];
+  for (let at = 0; at < fields.length; at += 3) {
+    waiters.push({
+      ticket: counterFrom(fields[at], (waiters.at(-1)?.ticket ?? ticket) + 1, "a ticket"),
+      leaseMs: counterFrom(fields[at + 1], 1, "leaseMs"),
+      expiresAtMs: counterFrom(fields[at + 2], 1, "expiresAtMs"),
+    });
+  }
+  return { ticket, waiters };
+}

@@ -1,0 +1,190 @@
+/**
+ * Writes snapshots of the store, in the format that `snapshot.ts` describes.
+ *
+ * @module
+ */
+import {
+  attachmentsFrame,
+  entriesFrame,
+  expiriesFrame,
+  formatVersion,
+  idempotencyFrame,
+  lastFrame,
+  leasesFrame,
+  locksFrame,
+  magic,
+  ttlsFrame,
+} from "./snapshot.ts";
+import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
+import { type FrozenExpiries, remainingMsOf } from "../state/expiries.ts";
+import type { FrozenLeases } from "../state/leases.ts";
+import type { FrozenLock } from "../state/locks.ts";
+import type { StoreEntry } from "../state/store.ts";
+import type { SinglePass } from "../../raft/common/collections/ordered_map.ts";
+import type { CborValue } from "../../raft/common/encoding/cbor.ts";
+import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { endFrame, frameOf } from "../../raft/common/encoding/snapshot_frames.ts";
+
+/** A point-in-time view of the state to write into a snapshot. */
+interface FrozenState {
+  readonly entries: SinglePass<StoreEntry>;
+  /** See `LockTable.freeze`. */
+  readonly locks: Iterable<FrozenLock>;
+  /** See `LeaseTable.freeze`. */
+  readonly leases: FrozenLeases;
+  /** See `ExpiryTable.freeze`. */
+  readonly expiries: FrozenExpiries;
+  /** See `IdempotencyTable.freeze`. */
+  readonly idempotency: Iterable<CborValue[]>;
+  /** See `Store.hash`. */
+  readonly hash: string;
+  /** See `Store.quotaBytes`. */
+  readonly quotaBytes: number;
+  /** See `Store.deletedVersion`; null unless monotonic key versions are enabled. */
+  readonly deletedVersion: number | null;
+  /** See `Store.countsMemory`. */
+  readonly countsMemory: boolean;
+  /** Sequence number of the last command, or 0 if no command has been executed. */
+  readonly index: number;
+  /** Cluster time of the last command, or 0 if no command has been executed. */
+  readonly clusterTimeMs: number;
+}
+
+/** Yields the frames of a snapshot. Each frame takes about a millisecond to encode. */
+export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
+  const writer = new CborWriter(2 * thresholds.frameBytes);
+  const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
+  yield frame([magic, formatVersion]);
+  yield* entrySlices(writer, state.entries, (batch) => {
+    if (state.expiries.size === 0) return null;
+    const times = batch.map(([key]) => state.expiries.expiryOf(key));
+    return times.some((timeMs) => timeMs !== 0) ? [expiriesFrame, times, state.clusterTimeMs] : null;
+  });
+  const locks = yield* lockSlices(frame, state.locks);
+  yield* leaseSlices(frame, state.leases);
+  for (const fields of state.idempotency) yield frame([idempotencyFrame, fields]);
+  yield frame(lastItemOf(state, locks));
+  yield endFrame;
+}
+
+/** Returns the item of the last frame, without the trailing fields that have their initial values. */
+function lastItemOf(state: FrozenState, lockCount: number): CborValue {
+  const { entries, hash, index, clusterTimeMs, leases, quotaBytes, deletedVersion, countsMemory } = state;
+  const leaseCount = leases.numbers.length / 3;
+  const required = [lastFrame, entries.size, hash, lockCount, index, clusterTimeMs, leaseCount, leases.byKey.size];
+  if (countsMemory) return [...required, quotaBytes, deletedVersion, true];
+  if (deletedVersion !== null) return [...required, quotaBytes, deletedVersion];
+  return quotaBytes === maxStoreBytes ? required : [...required, quotaBytes];
+}
+
+/**
+ * Yields a partial snapshot for `entriesIn`. It consists of the header, the entry frames, and `[3, keys]` as the
+ * last frame. If an entry frame has keys with a TTL or a lease, the frame `[7, [key, ttlMs, …]]` precedes it. Earlier
+ * releases skip frames of that kind.
+ */
+export function* excerptSlices(
+  entries: SinglePass<StoreEntry>,
+  { numbers, byKey }: FrozenLeases,
+  expiries: FrozenExpiries,
+  nowMs: number,
+  expiredByMs = 0,
+): IterableIterator<Uint8Array> {
+  const writer = new CborWriter(2 * thresholds.frameBytes);
+  yield frameOf(writer, () => writer.value([magic, formatVersion]));
+  const ttlsMs = new Map<number | undefined, number | undefined>();
+  for (let at = 0; at < numbers.length; at += 3) ttlsMs.set(numbers[at], numbers[at + 1]);
+  let skipped = 0;
+  const live = expiredByMs === 0 ? entries : Iterator.from(entries).filter(([key]) => {
+    const isLive = (expiries.expiryOf(key) || Infinity) > expiredByMs;
+    if (!isLive) skipped++;
+    return isLive;
+  });
+  yield* entrySlices(writer, live, (batch) => {
+    if (byKey.size + expiries.size === 0) return null;
+    const ttls = batch.flatMap(([key]) => {
+      const expiresAtMs = expiries.expiryOf(key);
+      const ttlMs = expiresAtMs === 0 ? ttlsMs.get(byKey.get(key)) : remainingMsOf(expiresAtMs, nowMs);
+      return ttlMs === undefined ? [] : [key, ttlMs];
+    });
+    return ttls.length > 0 ? [ttlsFrame, ttls] : null;
+  });
+  yield frameOf(writer, () => writer.value([lastFrame, entries.size - skipped]));
+  yield endFrame;
+}
+
+/**
+ * Yields the frames of entries. If `preludeOf` returns an item for a batch of entries, that item is written as an extra
+ * frame before the batch. Null means no extra frame.
+ */
+function* entrySlices(
+  writer: CborWriter,
+  entries: Iterable<readonly [string, StoreEntry]>,
+  preludeOf: (batch: readonly (readonly [string, StoreEntry])[]) => CborValue,
+): IterableIterator<Uint8Array> {
+  let batch: (readonly [string, StoreEntry])[] = [];
+  let batchBytes = 0;
+  const flush = function* (): IterableIterator<Uint8Array> {
+    const prelude = preludeOf(batch);
+    if (prelude !== null) yield frameOf(writer, () => writer.value(prelude));
+    yield frameOf(writer, () => writeEntries(writer, batch));
+    batch = [];
+    batchBytes = 0;
+  };
+  for (const pair of entries) {
+    const bytes = pair[0].length + pair[1].bytes + 10;
+    // Start a new frame for a large value instead of adding it to a frame that already has many small values.
+    if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield* flush();
+    batch.push(pair);
+    batchBytes += bytes;
+    if (batch.length === thresholds.frameEntries) yield* flush();
+  }
+  if (batch.length > 0) yield* flush();
+}
+
+function writeEntries(writer: CborWriter, batch: readonly (readonly [string, StoreEntry])[]): void {
+  writer.array(2);
+  writer.integer(entriesFrame);
+  writer.array(3 * batch.length);
+  for (const [key, { value, version }] of batch) {
+    writer.text(key);
+    writer.integer(version);
+    if (typeof value === "string") writer.text(value);
+    else writer.bytes(value);
+  }
+}
+
+type FrameOf = (item: CborValue) => Uint8Array;
+
+/** Yields the frames of the locks, and returns the number of locks. */
+function* lockSlices(frame: FrameOf, locks: Iterable<FrozenLock>): Generator<Uint8Array, number> {
+  let count = 0;
+  let fields: CborValue[] = [];
+  for (const { name, token, leaseMs, expiresAtMs, ticket, waiters } of locks) {
+    fields.push(name, token, leaseMs, expiresAtMs);
+    const hasQueue = ticket !== 0 || waiters.length > 0;
+    count++;
+    if (count % thresholds.frameLocks !== 0 && !hasQueue) continue;
+    const queue = [ticket, ...waiters.flatMap((waiter) => [waiter.ticket, waiter.leaseMs, waiter.expiresAtMs])];
+    yield frame(hasQueue ? [locksFrame, fields, queue] : [locksFrame, fields]);
+    fields = [];
+  }
+  if (fields.length > 0) yield frame([locksFrame, fields]);
+  return count;
+}
+
+function* leaseSlices(frame: FrameOf, { numbers, byKey }: FrozenLeases): IterableIterator<Uint8Array> {
+  for (let from = 0; from < numbers.length; from += 3 * thresholds.frameLeases) {
+    yield frame([leasesFrame, [...numbers.subarray(from, from + 3 * thresholds.frameLeases)]]);
+  }
+  let fields: CborValue[] = [];
+  let bytes = 0;
+  for (const [key, lease] of byKey.range()) {
+    fields.push(key, lease);
+    bytes += key.length + 10;
+    if (bytes < thresholds.frameBytes) continue;
+    yield frame([attachmentsFrame, fields]);
+    fields = [];
+    bytes = 0;
+  }
+  if (fields.length > 0) yield frame([attachmentsFrame, fields]);
+}

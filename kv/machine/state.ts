@@ -1,0 +1,80 @@
+/**
+ * The tables of a store, and the times by which they are read.
+ *
+ * @module
+ */
+import { ConnectTable } from "../state/open_kv/table.ts";
+import { ExpiryTable } from "../state/expiries.ts";
+import { IdempotencyTable } from "../state/idempotency.ts";
+import { LeaseTable, type LeaseTableOptions } from "../state/leases.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
+import { LockTable, type LockTableOptions } from "../state/locks.ts";
+import type { ClusterSettings } from "../state/memory.ts";
+import { Store, type StoreOptions } from "../state/store.ts";
+import { WatchHistory } from "../state/watches.ts";
+import { keysAt } from "../operations/lifetime.ts";
+import type { ReadableState } from "../operations/queries.ts";
+import { ttlsCountDowntimeSince } from "../version.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
+
+/** The settings of the tables, and the clock; see {@link State.clock}. */
+export type StateOptions = StoreOptions & LockTableOptions & LeaseTableOptions & {
+  readonly clock?: Clock;
+  readonly cluster: ClusterSettings;
+};
+
+/** The state that operations and queries work on. */
+export class State implements ReadableState {
+  readonly history: WatchHistory;
+  /**
+   * Undefined if the state does not belong to a running node, for example when a backup is inspected. {@link nowMs} is
+   * then the cluster time of the last command.
+   */
+  clock: Clock | undefined;
+  store: Store;
+  locks: LockTable;
+  leases: LeaseTable;
+  expiries = new ExpiryTable();
+  table = new ConnectTable();
+  idempotency = new IdempotencyTable();
+  clusterTimeMs = 0;
+  /**
+   * When this replica applied the last command, in monotonic milliseconds. Updated only while there are locks, leases
+   * or keys with a TTL.
+   */
+  #appliedAtMs = 0;
+  readonly cluster: ClusterSettings;
+
+  constructor(history: WatchHistory, options: StateOptions) {
+    this.history = history;
+    this.cluster = options.cluster;
+    this.clock = options.clock;
+    this.store = new Store(options);
+    this.locks = new LockTable(options);
+    this.leases = new LeaseTable(options);
+  }
+
+  /** The cluster version under which commands run. */
+  get clusterVersion(): number {
+    return this.cluster.clusterVersion();
+  }
+
+  noteApplied(): void {
+    if (this.locks.size + this.leases.size + this.expiries.size > 0) this.#appliedAtMs = this.clock?.monotonicMs() ?? 0;
+  }
+
+  get nowMs(): number {
+    if (this.clock === undefined) return this.clusterTimeMs;
+    const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
+    return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
+  }
+
+  get live(): ReadableKeys {
+    return keysAt(this, this.clusterTimeMs);
+  }
+
+  get ttlNowMs(): number {
+    if (this.clusterVersion < ttlsCountDowntimeSince) return this.nowMs;
+    return Math.max(this.clusterTimeMs, this.clock?.wallMs() ?? 0);
+  }
+}
