@@ -25,63 +25,24 @@
  */
 import { Body, hasBody } from "./body.ts";
 import { browserResponse } from "./browser.ts";
-import type { Call } from "./call.ts";
-import { type Caller, Callers } from "./callers.ts";
+import { type Call, noIdempotencyKey } from "./call.ts";
+import { Callers } from "./callers.ts";
 import { probeReply, ServerHealth } from "./health.ts";
+import { HeavyCalls } from "./heavy_calls.ts";
+import { runWithKeyFallback } from "./legacy_idempotency.ts";
 import { openApiDocument } from "./openapi.ts";
-import { failure, invalidToken, json, noContent, Problem, problem, type Reply, tokenMissing } from "./replies.ts";
-import { decode, idempotencyKeyOf, type Incoming, incomingOf, invalid, type Query, readQuery } from "./request.ts";
-import { type Route, routes } from "./routes.ts";
-import { checkOf, clerkKinds } from "../client/checks.ts";
+import { checkOptions, type HttpApiOptions } from "./options.ts";
+import { failure, json, noContent, problem, type Reply, tokenMissing, withHeader } from "./replies.ts";
+import { idempotencyKeyOf, type Incoming, incomingOf } from "./request.ts";
+import { type Match, matchRoute } from "./router.ts";
+import type { Route } from "./routes.ts";
+import { checkHost, checkOwnOrigin, preflight, withCors } from "./sites.ts";
+import { tokenOf, TokenRequirement } from "./tokens.ts";
 import { Clerk } from "../client/clerk.ts";
-import { ClerkError, needsNewerCluster } from "../client/errors.ts";
-import { type ClerkOptions, defaultTimeoutMs } from "../client/options.ts";
+import { defaultTimeoutMs } from "../client/options.ts";
 import { maxValueBytes } from "../limits.ts";
 import { ShardClerk } from "../shards/client/clerk.ts";
-import { warnAbout } from "../../raft/common/arguments.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
-import { isLoopback } from "../../raft/common/ports/network.ts";
-
-/**
- * Options of an {@link HttpApi}; all have defaults. The inherited Clerk options configure the API's connections to the
- * cluster.
- */
-export interface HttpApiOptions extends
-  Pick<
-    ClerkOptions,
-    "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "idempotency" | "tls" | "network" | "clock" | "random"
-  > {
-  /** Whether the addresses are those of a sharded store's controller; false by default. */
-  readonly sharded?: boolean | undefined;
-  /** The host names under which the API is served in addition to loopback, without ports. "*" allows any name. */
-  readonly hosts?: readonly string[] | undefined;
-  /** The origins whose web pages may use the API (CORS), such as "https://app.example.com"; none by default. */
-  readonly origins?: readonly string[] | undefined;
-  /**
-   * Whether to refuse all calls while the cluster has no access tokens; false by default. A cluster without tokens lets
-   * anybody read and write, so set this option if other machines can reach the API.
-   */
-  readonly requireTokens?: boolean | undefined;
-  /** Maximum number of access tokens in use at once. Each has its own connections to the cluster. 64 by default. */
-  readonly maxClerks?: number | undefined;
-  /**
-   * The addresses of the node that serves the API, whose health and status it reports. By default, all addresses.
-   *
-   * @internal
-   */
-  readonly ownAddresses?: readonly string[] | undefined;
-}
-
-const { clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random } = clerkKinds;
-const optionsCheck = checkOf<HttpApiOptions>({
-  ...{ clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random },
-  sharded: "boolean",
-  hosts: "strings",
-  origins: "strings",
-  requireTokens: "boolean",
-  maxClerks: "number",
-  ownAddresses: "unchecked",
-}, { rejected: { token: "each request brings its own token in the Authorization header" } });
 
 /**
  * A placeholder token for requests without one. A token has the form `NAME.SECRET`. "(none)" is not a valid name, so no
@@ -92,37 +53,7 @@ const noToken = "(none).";
 /** The maximum size of each kind of body, in bytes. A transaction needs space for JSON escapes. */
 const maxBodyBytes = { Value: maxValueBytes, Transaction: 2 * maxValueBytes } as const;
 
-/**
- * The maximum number of CPU-heavy calls (listing or counting keys) that run at once. More could keep a node's event
- * loop so busy that it misses its heartbeats.
- */
-const maxHeavyCalls = 4;
-
-/** How long `requireTokens` caches the finding that the cluster has access tokens, in milliseconds. */
-const tokensKnownMs = 1_000;
-
-const noQuery: Query = {};
-const noKey: Call["once"] = {};
-
 const probePaths = ["/livez", "/readyz"];
-
-/** The routes, keyed by path and then by HTTP method. A path omits its parameter: "/v1/kv/" for "/v1/kv/{key}". */
-const routesByPath = new Map<string, Map<string, Route>>();
-for (const route of routes) {
-  const path = route.path.replace(/\{\w+\}$/, "");
-  routesByPath.set(path, (routesByPath.get(path) ?? new Map()).set(route.method, route));
-}
-
-/** Throws unless `hosts` and `origins` are written as browsers send them. Otherwise they would silently never match. */
-export function checkSites({ hosts = [], origins = [] }: Pick<HttpApiOptions, "hosts" | "origins">): void {
-  const origin = origins.find((origin) => URL.parse(origin)?.origin !== origin);
-  const host = hosts.find((host) => host !== "*" && URL.parse(`http://${host}`)?.hostname !== host);
-  if (origin === undefined && host === undefined) return;
-  const reason = origin === undefined
-    ? `the host ${quote(host)}: write a name in lower case without a port, such as kv.example.com`
-    : `the origin ${quote(origin)}: write a scheme and a host without a path, such as https://app.example.com`;
-  throw new ClerkError("invalid", `Cannot allow ${reason}`);
-}
 
 /**
  * Serves a key/value store over HTTP; `docs/http.md` describes the routes.
@@ -147,16 +78,12 @@ export class HttpApi implements AsyncDisposable {
   readonly #options: HttpApiOptions;
   readonly #callers: Callers;
   readonly #health: ServerHealth;
-  /** When the cluster was last seen to have tokens, in monotonic milliseconds. */
-  #tokensSeenMs = -Infinity;
-  #tokensCheck: Promise<void> | null = null;
-  #heavyCalls = 0;
-  readonly #heavyQueue: (() => void)[] = [];
+  readonly #tokenRequirement: TokenRequirement;
+  readonly #heavyCalls = new HeavyCalls();
 
   /** `addresses` lists servers of the cluster, as `HOST:PORT`. Connects lazily, on the first request. */
   constructor(addresses: readonly string[], options: HttpApiOptions = {}) {
-    optionsCheck.assert("new HttpApi()", options);
-    checkSites(options);
+    checkOptions(options);
     const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...others } = options;
     const { ownAddresses = addresses, ...rest } = others;
     this.#options = options;
@@ -167,6 +94,7 @@ export class HttpApi implements AsyncDisposable {
     const connect = (token: string): Clerk | ShardClerk =>
       new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
     this.#callers = new Callers(connect, maxClerks);
+    this.#tokenRequirement = new TokenRequirement(this.#callers);
     // Create one Clerk now, so that invalid addresses or certificates fail here and not at the first request.
     const { clock } = this.#callers.get("").clerk;
     this.#health = new ServerHealth([...ownAddresses], clock, () => this.#callers.get(""));
@@ -191,7 +119,10 @@ export class HttpApi implements AsyncDisposable {
     let reply: Reply | Response;
     try {
       // A load balancer's probes have any host, and reveal no data.
-      if (!probePaths.includes(request.target)) this.#checkSite(request, isListed ? null : origin);
+      if (!probePaths.includes(request.target)) {
+        checkHost(request, this.#options);
+        if (origin !== null && !isListed) checkOwnOrigin(request, origin);
+      }
       reply = isListed && request.method === "OPTIONS" ? preflight : await this.#route(request);
     } catch (error) {
       reply = failure(error, request.header("authorization") !== null);
@@ -209,49 +140,10 @@ export class HttpApi implements AsyncDisposable {
     return this.close();
   }
 
-  #checkSite(request: Incoming, origin: string | null): void {
-    const { host } = request;
-    const name = host.replace(/:\d+$/, "").toLowerCase();
-    const { hosts = [] } = this.#options;
-    // A request without a host does not come from a browser.
-    if (!isLoopback(name) && name !== "[::1]" && name !== "" && !hosts.includes("*") && !hosts.includes(name)) {
-      const advice = "use 127.0.0.1, or allow the name with --api-hosts or the option hosts";
-      throw new Problem("forbidden", `Cannot serve the host ${quote(host)}: ${advice}`);
-    }
-    // Behind a proxy that rewrites Host, only Sec-Fetch-Site shows that the page is the API's own. Browsers send it
-    // only to HTTPS and loopback origins, so a page of a rebound name has none.
-    if (origin !== null && URL.parse(origin)?.host !== host && request.header("sec-fetch-site") !== "same-origin") {
-      const advice = "allow it with --api-origins or the option origins, or make the proxy pass the Host header on";
-      throw new Problem("forbidden", `Cannot serve a page of the origin ${quote(origin)}: ${advice}`);
-    }
-  }
-
   #route(request: Incoming): Promise<Reply | Response> | Reply | Response {
-    const { target } = request;
-    const queryAt = target.indexOf("?");
-    const path = queryAt === -1 ? target : target.slice(0, queryAt);
-    const nameAt = path.indexOf("/", "/v1/".length) + 1 || path.length;
-    const methods = routesByPath.get(path.slice(0, nameAt));
-    const route = methods?.get(request.method === "HEAD" ? "GET" : request.method);
-    if (route === undefined) return this.#withoutRoute(request.method, path, methods);
-    let name = decode(path.slice(nameAt));
-    let query = noQuery;
-    const hasName = route.path.endsWith("}");
-    if (queryAt !== -1) {
-      // HTTP clients remove the segments "." and ".." from a path. A key that contains them can be passed as `?key=`
-      // instead.
-      const allowed = [...Object.keys(route.query ?? {}), ...hasName && name === "" ? ["key"] : []];
-      query = readQuery(target.slice(queryAt + 1), allowed);
-      if (hasName) name ||= query.key ?? "";
-    }
-    if (hasName && name === "") throw invalid(`the path ends too early; write ${route.path}, or list /v1/keys`);
-    for (const name in route.query) {
-      if (route.query[name as keyof Query]?.endsWith("!") && !(name in query)) {
-        throw invalid(`the parameter ${name} is missing`);
-      }
-    }
-    if (route.method !== "GET") checkPreconditions(request, route);
-    return this.#call(request, route, name, query);
+    const match = matchRoute(request);
+    if (match.route === null) return this.#withoutRoute(request.method, match.path, match.methods);
+    return this.#call(request, match);
   }
 
   async #withoutRoute(method: string, path: string, methods?: Map<string, Route>): Promise<Reply | Response> {
@@ -260,9 +152,8 @@ export class HttpApi implements AsyncDisposable {
     if (probePaths.includes(path) && /^(GET|HEAD|OPTIONS)$/.test(method)) {
       return probeReply(path === "/livez" ? null : await this.#health.whyNotReady());
     }
-    if (isPage && (method === "GET" || method === "HEAD")) {
-      return path === "/" ? browserResponse() : json(openApiDocument());
-    }
+    const isRead = method === "GET" || method === "HEAD";
+    if (isPage && isRead) return path === "/" ? browserResponse() : json(openApiDocument());
     if (!isPage && methods === undefined) {
       return problem("noRoute", `Cannot find ${quote(path)}: keys are under /v1/kv/; /openapi.json lists all routes`);
     }
@@ -271,18 +162,23 @@ export class HttpApi implements AsyncDisposable {
     return problem("wrongMethod", `Cannot ${method} ${quote(path)}: use ${allow}; with curl, add -X METHOD`, { allow });
   }
 
-  async #call(request: Incoming, route: Route, name: string, query: Query): Promise<Reply | Response> {
+  async #call(request: Incoming, { route, name, query }: Match): Promise<Reply | Response> {
     const token = tokenOf(request);
     const idempotencyKey = route.method === "GET" ? null : idempotencyKeyOf(request);
     let isReplayed = false;
-    const once = idempotencyKey === null ? noKey : { idempotencyKey, onReplay: () => void (isReplayed = true) };
+    const once = idempotencyKey === null ? noIdempotencyKey : {
+      idempotencyKey,
+      onReplay(): void {
+        isReplayed = true;
+      },
+    };
     if (this.#options.requireTokens) {
       if (token === "") return tokenMissing;
-      await this.#requireTokens();
+      await this.#tokenRequirement.check();
     }
-    const readsBody = route.body !== undefined || (route.method !== "GET" && hasBody(request));
-    const budget = readsBody ? this.#callers.uploadBudget(token) : this.#callers.get(token);
-    const upload = readsBody ? new Body(budget, route.body === undefined ? 0 : maxBodyBytes[route.body]) : null;
+    const maxBytes = bodyLimitOf(request, route);
+    const budget = maxBytes === null ? this.#callers.get(token) : this.#callers.uploadBudget(token);
+    const upload = maxBytes === null ? null : new Body(budget, maxBytes);
     let requester = budget;
     requester.take("requests");
     try {
@@ -295,7 +191,7 @@ export class HttpApi implements AsyncDisposable {
       }
       const { timeoutMs = defaultTimeoutMs } = this.#options;
       const call = { request, caller, clerk: caller.clerk, name, query, body, timeoutMs, health: this.#health, once };
-      const reply = await (route.isHeavy ? this.#runHeavy(route, call) : run(route, call));
+      const reply = await this.#run(route, call);
       caller.isProven = true;
       if (!(reply instanceof Response)) return isReplayed ? withHeader(reply, "idempotent-replayed") : reply;
       if (request.method !== "HEAD") return reply;
@@ -310,112 +206,15 @@ export class HttpApi implements AsyncDisposable {
     }
   }
 
-  async #runHeavy(route: Route, call: Call): Promise<Reply | Response> {
-    const { clock } = call.clerk;
-    const deadlineMs = clock.monotonicMs() + call.timeoutMs;
-    if (this.#heavyCalls < maxHeavyCalls) this.#heavyCalls++;
-    else await new Promise<void>((resolve) => this.#heavyQueue.push(resolve));
-    try {
-      if (clock.monotonicMs() < deadlineMs) return await route.run(call);
-      return problem("timeout", `Cannot read the range: earlier ranges took more than ${call.timeoutMs} ms`);
-    } finally {
-      const next = this.#heavyQueue.shift();
-      if (next === undefined) this.#heavyCalls--;
-      else next();
-    }
-  }
-
-  /**
-   * Throws if the cluster has no access tokens. The check sends a read without a token. A cluster that has tokens
-   * refuses that read. Concurrent requests share one check.
-   */
-  #requireTokens(): Promise<void> {
-    const caller = this.#callers.get("");
-    if (caller.clerk.clock.monotonicMs() < this.#tokensSeenMs + tokensKnownMs) return Promise.resolve();
-    return this.#tokensCheck ??= this.#checkTokens(caller).finally(() => this.#tokensCheck = null);
-  }
-
-  async #checkTokens(caller: Caller): Promise<void> {
-    const { clerk } = caller;
-    const hadTokens = this.#tokensSeenMs > -Infinity;
-    caller.take("requests");
-    try {
-      await clerk.getValue("any", hadTokens ? { timeoutMs: tokensKnownMs } : {});
-    } catch (error) {
-      // "forbidden" shows that the cluster has tokens. If the read times out, rely on an earlier check that found
-      // tokens. The read goes to only one shard, and an outage of that shard must not block the requests for all other
-      // shards.
-      const code = error instanceof ClerkError ? error.code : null;
-      if (code !== "forbidden" && !((code === "timeout" || code === "overloaded") && hadTokens)) throw error;
-      [caller.isProven, this.#tokensSeenMs] = [true, clerk.clock.monotonicMs()];
-      return;
-    } finally {
-      caller.release("requests");
-    }
-    this.#tokensSeenMs = -Infinity;
-    const reason = "the cluster has no access tokens, so anybody could write; create one with balsa token add";
-    throw new Problem("forbidden", `Cannot serve the request: ${reason}`);
+  #run(route: Route, call: Call): Promise<Reply | Response> {
+    if (route.isHeavy) return this.#heavyCalls.run(route, call);
+    return call.once === noIdempotencyKey ? route.run(call) : runWithKeyFallback(route, call);
   }
 }
 
-/** Throws if a write has a precondition that the route would ignore. */
-function checkPreconditions(request: Incoming, route: Route): void {
-  for (const header of ["If-Match", "If-None-Match"] as const) {
-    if (route.headers?.includes(header) || request.header(header.toLowerCase()) === null) continue;
-    throw invalid(`this route does not support ${header}; use a transaction`);
-  }
-}
-
-/** Returns the request's token, or "" if it has none. */
-function tokenOf(request: Incoming): string {
-  const header = request.header("authorization");
-  if (header === null) return "";
-  const [, token] = /^Bearer +([\w-]{1,64}\.[\w-]{1,128})$/i.exec(header) ?? [];
-  if (token !== undefined) return token;
-  throw new Problem(
-    "unauthorized",
-    "Cannot read the Authorization header: write Bearer and a token from balsa token add",
-    invalidToken,
-  );
-}
-
-/**
- * Runs a route. Below cluster version 8, it runs again without its idempotency key, which the cluster has refused:
- * release 0.2.0 ignored the header, and its clients must keep working during an upgrade. The refusal is not cached,
- * because another node may honour the same key a moment later.
- */
-function run(route: Route, call: Call): Promise<Reply | Response> {
-  if (call.once === noKey) return route.run(call);
-  return route.run(call).catch(async (error) => {
-    if (!needsNewerCluster(error)) throw error;
-    warnAbout("Idempotency-Key", `the HTTP API ignores Idempotency-Key below cluster version 8. ${error.message}`);
-    const hasToken = call.request.header("authorization") !== null;
-    const reply = await route.run({ ...call, once: noKey }).catch((error) => failure(error, hasToken));
-    return reply instanceof Response ? reply : withHeader(reply, "idempotency-key-ignored");
-  });
-}
-
-function withHeader(reply: Reply, name: "idempotent-replayed" | "idempotency-key-ignored"): Reply {
-  return { ...reply, headers: { ...reply.headers, [name]: "true" } };
-}
-
-const preflight: Reply = {
-  ...noContent,
-  headers: {
-    "access-control-allow-methods": "GET, PUT, POST, DELETE",
-    "access-control-allow-headers":
-      "authorization, cache-control, content-type, idempotency-key, if-match, if-none-match, last-event-id, pragma",
-    "access-control-max-age": "600",
-  },
-};
-
-function withCors(reply: Reply | Response, origin: string): Reply | Response {
-  const cors = {
-    "access-control-allow-origin": origin,
-    "access-control-expose-headers": "etag, idempotency-key-ignored, idempotent-replayed, retry-after",
-    vary: "origin",
-  };
-  if (!(reply instanceof Response)) return { ...reply, headers: { ...reply.headers, ...cors } };
-  for (const [name, value] of Object.entries(cors)) reply.headers.set(name, value);
-  return reply;
+/** Returns the maximum size of a request's body in bytes, or null if no body is to be read. */
+function bodyLimitOf(request: Incoming, route: Route): number | null {
+  if (route.body !== undefined) return maxBodyBytes[route.body];
+  // A write that takes no body must not ignore one.
+  return route.method !== "GET" && hasBody(request) ? 0 : null;
 }

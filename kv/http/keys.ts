@@ -4,6 +4,7 @@
  * @module
  */
 import { asStream, type Call, plainClerk } from "./call.ts";
+import { incrementWithoutTxn } from "./legacy_increment.ts";
 import { etagOf, matches, preconditionsOf, testsOfWrite, type VersionTest } from "./preconditions.ts";
 import { json, noContent, problem, type Reply, safeHeaders, valueField, valueReply } from "./replies.ts";
 import { invalid } from "./request.ts";
@@ -34,8 +35,11 @@ export async function getKey(call: Call): Promise<Reply> {
   // A client without an ETag has seen a missing key, or nothing.
   const isKnown = ({ version }: ReadResult): boolean =>
     noneMatch === null ? version === 0 : matches(noneMatch, version);
-  // A wait can also run out because the cluster is down, so only another read shows that nothing has changed.
-  if (wait > 0 && isKnown(read)) read = await nextState(call, wait, isKnown) ?? await clerk.getValue(name, options);
+  if (wait > 0 && isKnown(read)) {
+    const changed = await nextState(call, wait, isKnown);
+    // A wait can also run out because the cluster is down, so only another read shows that nothing has changed.
+    read = changed ?? await clerk.getValue(name, options);
+  }
   const { value, version } = read;
   // Preconditions do not apply to a request that would fail without them (RFC 9110, section 13.2.1).
   if (version === 0) return noKey(name);
@@ -78,7 +82,9 @@ export async function putKey(call: Call): Promise<Reply> {
   const tests = testsOfWrite(request);
   if (tests === null) return written(await clerk.write(put, once));
   const [test] = tests;
-  if (keepTtl || lease !== undefined || tests.length !== 1 || !test?.isEqual) return await writeIf(call, tests, put);
+  // `putIfVersion` can only require one version, and can neither keep a TTL nor attach a lease.
+  const requiresOneVersion = tests.length === 1 && test?.isEqual === true;
+  if (!requiresOneVersion || keepTtl || lease !== undefined) return await writeIf(call, tests, put);
   const result = await clerk.putIfVersion(key, value, test.version, { ttlMs, ...once });
   switch (result.kind) {
     case "ok":
@@ -111,18 +117,21 @@ export async function appendKey({ clerk, name: key, body: value, once }: Call): 
 
 /** Adds to a key. Only a transaction returns both the sum and the version. */
 export async function incrementKey({ clerk, name: key, query: { by = 1, ttl: ttlMs }, once }: Call): Promise<Reply> {
-  const fallback = async (): Promise<TransactionResult> => ({
-    succeeded: true,
-    results: [{ kind: "increment", value: await clerk.increment(key, by), version: 0 }],
-  });
+  const fallback = (): Promise<TransactionResult> => incrementWithoutTxn(clerk, key, by);
   const { results } = await clerk.txn({ then: [{ kind: "increment", key, by, ttlMs }] }, { ...once, fallback })
     .catch((error) => {
-      // The client has sent no transaction, so the message should not mention one.
-      const [, reason] = error instanceof ClerkError && /^Cannot [^:]*: operation 0: (.*)/s.exec(error.message) || [];
-      throw reason === undefined ? error : new ClerkError(error.code, `Cannot increment ${quote(key)}: ${reason}`);
+      throw asIncrementError(error, key);
     });
   const { value, version } = results[0] as StepResult & { kind: "increment" };
   return written(version, json({ value }));
+}
+
+/** Rewords the error of a transaction's only step. The client has sent no transaction, so it should not read of one. */
+function asIncrementError(error: unknown, key: string): unknown {
+  if (!(error instanceof ClerkError)) return error;
+  const reason = /^Cannot [^:]*: operation 0: (.*)/s.exec(error.message)?.[1];
+  if (reason === undefined) return error;
+  return new ClerkError(error.code, `Cannot increment ${quote(key)}: ${reason}`);
 }
 
 /** Deletes a key, if the request's preconditions hold. */
@@ -154,12 +163,14 @@ export async function getKeys({ clerk, query: { keys = [], ...options } }: Call)
 /** Reads a page of keys, or with a separator, of keys and folders. */
 export async function listKeys({ clerk, query: { values = true, separator, ...range } }: Call): Promise<Reply> {
   if (separator === undefined && !values) return json(await clerk.keys(range));
-  if (separator !== undefined && (range.from !== undefined || range.to !== undefined || range.reverse)) {
+  const hasRangeOptions = range.from !== undefined || range.to !== undefined || range.reverse;
+  if (separator !== undefined && hasRangeOptions) {
     throw invalid("a separator cannot be combined with from, to or reverse");
   }
   const { reverse: _reverse, ...listed } = range;
   const page = await (separator === undefined ? clerk.range(range) : clerk.list({ ...listed, separator, values }));
-  return json({ ...page, entries: page.entries.map(values ? entryOf : ({ key, version }) => ({ key, version })) });
+  const entries = page.entries.map(values ? entryOf : ({ key, version }) => ({ key, version }));
+  return json({ ...page, entries });
 }
 
 /** Deletes the keys with a prefix. */

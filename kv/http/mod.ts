@@ -3,4 +3,5 @@
  *
  * @module
  */
-export { HttpApi, type HttpApiOptions } from "./api.ts";
+export { HttpApi } from "./api.ts";
+export type { HttpApiOptions } from "./options.ts";

@@ -9,7 +9,9 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http";
-import { checkSites, HttpApi, type HttpApiOptions } from "./api.ts";
+import { HttpApi } from "./api.ts";
+import type { HttpApiOptions } from "./options.ts";
+import { checkSites } from "./sites.ts";
 import { hasBody } from "./body.ts";
 import type { Reply } from "./replies.ts";
 import { type Incoming, splitUrl } from "./request.ts";

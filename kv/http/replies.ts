@@ -129,6 +129,11 @@ export function problem(code: ProblemCode, detail: string, headers: Readonly<Rec
   };
 }
 
+/** Adds a header that says what became of the request's idempotency key. */
+export function withHeader(reply: Reply, name: "idempotent-replayed" | "idempotency-key-ignored"): Reply {
+  return { ...reply, headers: { ...reply.headers, [name]: "true" } };
+}
+
 /** The reply to a request that needs a token and has none. */
 export const tokenMissing: Reply = problem(
   "unauthorized",

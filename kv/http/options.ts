@@ -1,0 +1,55 @@
+/**
+ * The options of the HTTP API.
+ *
+ * @module
+ */
+import { checkSites } from "./sites.ts";
+import { checkOf, clerkKinds } from "../client/checks.ts";
+import type { ClerkOptions } from "../client/options.ts";
+
+/**
+ * Options of an `HttpApi`; all have defaults. The inherited Clerk options configure the API's connections to the
+ * cluster.
+ */
+export interface HttpApiOptions extends
+  Pick<
+    ClerkOptions,
+    "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "idempotency" | "tls" | "network" | "clock" | "random"
+  > {
+  /** Whether the addresses are those of a sharded store's controller; false by default. */
+  readonly sharded?: boolean | undefined;
+  /** The host names under which the API is served in addition to loopback, without ports. "*" allows any name. */
+  readonly hosts?: readonly string[] | undefined;
+  /** The origins whose web pages may use the API (CORS), such as "https://app.example.com"; none by default. */
+  readonly origins?: readonly string[] | undefined;
+  /**
+   * Whether to refuse all calls while the cluster has no access tokens; false by default. A cluster without tokens lets
+   * anybody read and write, so set this option if other machines can reach the API.
+   */
+  readonly requireTokens?: boolean | undefined;
+  /** Maximum number of access tokens in use at once. Each has its own connections to the cluster. 64 by default. */
+  readonly maxClerks?: number | undefined;
+  /**
+   * The addresses of the node that serves the API, whose health and status it reports. By default, all addresses.
+   *
+   * @internal
+   */
+  readonly ownAddresses?: readonly string[] | undefined;
+}
+
+const { clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random } = clerkKinds;
+const optionsCheck = checkOf<HttpApiOptions>({
+  ...{ clusterName, timeoutMs, attemptTimeoutMs, idempotency, tls, network, clock, random },
+  sharded: "boolean",
+  hosts: "strings",
+  origins: "strings",
+  requireTokens: "boolean",
+  maxClerks: "number",
+  ownAddresses: "unchecked",
+}, { rejected: { token: "each request brings its own token in the Authorization header" } });
+
+/** Throws if an option is unknown, has the wrong type, or names a site that could never match. */
+export function checkOptions(options: HttpApiOptions): void {
+  optionsCheck.assert("new HttpApi()", options);
+  checkSites(options);
+}
