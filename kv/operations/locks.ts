@@ -4,17 +4,18 @@
  * @module
  */
 import { maxLeaseMs, minLeaseMs } from "../limits.ts";
-import { lockQueuesSince, pollingTurnsSince } from "../version.ts";
+import { lockQueuesSince } from "../version.ts";
 import { lockName, type OperationDefinition, ticket, token } from "./operation.ts";
 import type { IntegerLimits } from "../../raft/common/encoding/fields.ts";
 
 /** Precedes the name of an election in the names of its lock and its key. */
 export const electionPrefix = "election/";
 
-const leaseMs: IntegerLimits = { name: "leaseMs", least: minLeaseMs, most: maxLeaseMs };
+/** The limits of the lease of a lock. */
+export const leaseMs: IntegerLimits = { name: "leaseMs", least: minLeaseMs, most: maxLeaseMs };
 
 /** Acquires a lock that has no holder or waiter. Returns a fencing token that is greater than all earlier tokens. */
-interface AcquireLock {
+export interface AcquireLock {
   readonly kind: "acquireLock";
   readonly name: string;
   /** How long the lock is held unless it is renewed, in milliseconds of cluster time. */
@@ -35,29 +36,6 @@ export const acquireLock: OperationDefinition<AcquireLock> = {
     leaseMs: io.integer(it.leaseMs, leaseMs),
   }),
   apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.acquire(it.name, it.leaseMs, sequence, clusterTimeMs),
-};
-
-/**
- * Like {@link AcquireLock}, for a client that knows no lock queues. The leader logs it in place of such a client's
- * `acquireLock`; see invariant 7 in `kv/state/locks.ts`.
- */
-interface PollLock extends Omit<AcquireLock, "kind"> {
-  readonly kind: "pollLock";
-}
-
-/** See {@link PollLock}. */
-export const pollLock: OperationDefinition<PollLock> = {
-  ...acquireLock,
-  kind: "pollLock",
-  code: 29,
-  since: pollingTurnsSince,
-  leaderOnly: true,
-  fields: (io, it) => ({
-    kind: "pollLock",
-    name: io.text(it.name, lockName),
-    leaseMs: io.integer(it.leaseMs, leaseMs),
-  }),
-  apply: ({ locks }, it, { sequence, clusterTimeMs }) => locks.poll(it.name, it.leaseMs, sequence, clusterTimeMs),
 };
 
 /** Renews a lock's lease. Returns 0. */

@@ -12,17 +12,9 @@ import { connectWrite } from "./connect.ts";
 import { expireIdempotencyKeys, type Idempotent, idempotentOf } from "./idempotent.ts";
 import { append, deleteKey, deletePrefix, increment, put, putIfVersion, putWithLease, rename } from "./keys.ts";
 import { expireLeases, grantLease, keepLeaseAlive, revokeLease } from "./leases.ts";
+import { pollLock } from "./legacy_poll_lock.ts";
 import { hasExpiredKeys } from "./lifetime.ts";
-import {
-  acquireLock,
-  dequeueLock,
-  enqueueLock,
-  grantLock,
-  pollLock,
-  releaseLock,
-  renewLock,
-  renewLockWaiter,
-} from "./locks.ts";
+import { acquireLock, dequeueLock, enqueueLock, grantLock, releaseLock, renewLock, renewLockWaiter } from "./locks.ts";
 import { describe, type KvState, type OperationDefinition } from "./operation.ts";
 import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { countMemory, keepVersions, setQuota } from "./settings.ts";

@@ -217,13 +217,3 @@ export class RepeatedProposal {
     this.#timer?.cancel();
   }
 }
-
-/**
- * Whether an upgraded cluster may switch its quota from encoded size to memory use. A new cluster needs no proposal: it
- * switches when it applies its first entry. Until then, its cluster time is 0.
- */
-export function mayCountMemory(
-  replica: { readonly node: { readonly clusterVersion: number }; readonly clusterTimeMs: number },
-): boolean {
-  return replica.clusterTimeMs > 0 && replica.node.clusterVersion >= countMemorySince;
-}

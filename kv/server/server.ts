@@ -14,7 +14,8 @@ import { type Operation, rejectInternalOperation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Outcome, Store } from "../state/store.ts";
 import { LeaseExpirer, proposeAll } from "./leader_tasks.ts";
-import { mayCountMemory, quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "./quota.ts";
+import { memoryAccountingTask } from "./legacy_upgrade_steps.ts";
+import { quotaFor, QuotaPolicy, RepeatedProposal, wantedQuota } from "./quota.ts";
 import { type BackupSchedule, BackupScheduler, validateSchedule } from "../../raft/rsm/admin/scheduled_backups.ts";
 import { VersionUpgrader } from "./version_upgrader.ts";
 
@@ -94,22 +95,19 @@ export async function startKvService(
   let onLeader = (): void => {};
   let running: KvService | null = null;
   const role = createRole?.({ store: () => machine.state.store, service: () => running });
-  const service = running = await Service.start(machine, {
+  const rules = role?.rules ?? { objection: rejectInternalOperation };
+  const service = await Service.start(machine, {
     ...options,
     machineKind: "store",
     onStatus: (status) => {
       onLeader();
       options.onStatus?.(status);
     },
-  }, { ...role?.rules ?? { objection: rejectInternalOperation }, featureDelayMs: () => upgradeAfterMs ?? 0 });
+  }, { ...rules, featureDelayMs: () => upgradeAfterMs ?? 0 });
+  running = service;
   const { clock } = service;
   machine.clock = clock;
-  const sets = new WatchSets({ clock, registryOf: () => machine.watches, remainingChanges: () => null });
-  const { answerRequest } = service;
-  service.answerRequest = (access, request, respond, client, hold) =>
-    request.kind === "wait" && request.query.kind === "watchSet"
-      ? sets.handle({ query: request.query, waitMs: request.waitMs, respond, hold }, client, access)
-      : answerRequest(access, request, respond, client, hold);
+  serveWatchSets(service, machine);
   const isLeader = (): boolean => service.node.leader === service.node.id;
   const propose = (operation: Operation, onSettled: () => void): void => service.propose(operation, onSettled);
   const versions = new VersionUpgrader({
@@ -122,12 +120,11 @@ export async function startKvService(
     propose: (above, onSettled) => propose({ kind: "keepVersions", above }, onSettled),
   });
   const quota = quotaTask(options, service, machine);
-  const accounting = new RepeatedProposal({
+  const accounting = memoryAccountingTask({
+    replica: service,
     clock,
     isDue: () => isLeader() && !machine.state.store.countsMemory,
-    propose: () => {
-      if (mayCountMemory(service)) propose({ kind: "countMemory" }, () => {});
-    },
+    propose: () => propose({ kind: "countMemory" }, () => {}),
   });
   onLeader = () => {
     versions.check();
@@ -154,6 +151,16 @@ export async function startKvService(
   return { service, tasks, expireNow };
 }
 
+/** Makes the service pass the polls of watch sets to {@link WatchSets}, which keeps state for each connection. */
+function serveWatchSets(service: KvService, machine: KvMachine): void {
+  const { clock, answerRequest } = service;
+  const sets = new WatchSets({ clock, registryOf: () => machine.watches, remainingChanges: () => null });
+  service.answerRequest = (access, request, respond, client, hold) =>
+    request.kind === "wait" && request.query.kind === "watchSet"
+      ? sets.handle({ query: request.query, waitMs: request.waitMs, respond, hold }, client, access)
+      : answerRequest(access, request, respond, client, hold);
+}
+
 /** Returns the task that moves the store's quota towards the one that this node wants, while it leads. */
 function quotaTask(options: KvServerOptions, service: KvService, machine: KvMachine): RepeatedProposal {
   const { node, clock } = service;
@@ -176,6 +183,9 @@ function quotaTask(options: KvServerOptions, service: KvService, machine: KvMach
     // A new leader may not have applied the latest quota yet.
     isDue: () => isLeader() && !(policy.isReached && isCurrent()),
     // The read makes a new leader apply its log first. A timeout is retried like a lost proposal.
-    propose: () => node.readIndex(({ kind }) => kind === "ready" && isLeader() && propose(), 1_000),
+    propose: () =>
+      node.readIndex(({ kind }) => {
+        if (kind === "ready" && isLeader()) propose();
+      }, 1_000),
   });
 }

@@ -7,6 +7,7 @@
 import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import { keepVersionsSince } from "../version.ts";
+import { raiseForKeyVersions } from "./legacy_upgrade_steps.ts";
 
 /** The delay before a leader retries a proposal that has not taken effect, in milliseconds. */
 const retryMs = 1_000;
@@ -40,6 +41,7 @@ interface VersionUpgraderOptions {
  */
 export class VersionUpgrader {
   readonly #options: VersionUpgraderOptions;
+  readonly #upgradeAfterMs: number;
   #isBusy = false;
   #timer: Timer | null = null;
   #isClosed = false;
@@ -47,46 +49,53 @@ export class VersionUpgrader {
   /** Does nothing until {@link check} is called. */
   constructor(options: VersionUpgraderOptions) {
     this.#options = options;
+    this.#upgradeAfterMs = options.upgradeAfterMs ?? defaultUpgradeAfterMs;
   }
 
   /** Takes the next step, if there is one. Call it when this node may have become the leader. */
   check(): void {
-    const { node, due, isLeader, raiseVersion, propose, clock, upgradeAfterMs = defaultUpgradeAfterMs } = this.#options;
-    if (this.#isBusy || this.#isClosed || !isLeader() || (due() === null && node.clusterVersion >= node.version)) {
-      return;
-    }
+    const { node, due, isLeader } = this.#options;
+    if (this.#isBusy || this.#isClosed || !isLeader()) return;
+    const needsProposal = due() !== null;
+    if (!needsProposal && node.clusterVersion >= node.version) return;
     this.#isBusy = true;
-    const retryAfter = (pauseMs: number): void => {
-      if (this.#isClosed) return;
-      this.#timer = clock.after(pauseMs, () => {
-        this.#isBusy = false;
-        this.check();
-      });
-    };
-    // Even if some members do not support the newest cluster version, all may support `keepVersionsSince`. That cluster
-    // version is enough for monotonic key versions, so also try to raise the cluster to it.
-    const raise = async (): Promise<VersionObstacle | null> => {
-      const failure = await raiseVersion(node.version, upgradeAfterMs);
-      return due() === null ? failure : await raiseVersion(keepVersionsSince, upgradeAfterMs);
-    };
-    const isReady = due() !== null && node.clusterVersion >= keepVersionsSince;
-    void (isReady ? Promise.resolve(null) : raise()).then((failure) => {
-      // The next leader runs its own check.
-      if (failure === "notLeader") this.#isBusy = false;
-      else if (failure !== null) retryAfter(Math.min(upgradeCheckMs, Math.max(retryMs, upgradeAfterMs)));
-      else if (due() === null) retryAfter(retryMs);
-      else {
-        const above = due() ?? 0;
-        // Retry later in case the log entry is lost. A key with a version greater than `above` may also be deleted
-        // before the entry is applied. `due()` then returns a higher value, which is proposed immediately.
-        propose(above, () => retryAfter(due() === above ? retryMs : 0));
-      }
-    });
+    const canPropose = needsProposal && node.clusterVersion >= keepVersionsSince;
+    const raised = canPropose ? Promise.resolve(null) : this.#raise();
+    void raised.then((failure) => this.#afterRaise(failure));
   }
 
   /** Stops the task. */
   close(): void {
     this.#isClosed = true;
     this.#timer?.cancel();
+  }
+
+  async #raise(): Promise<VersionObstacle | null> {
+    const { node, due, raiseVersion } = this.#options;
+    const failure = await raiseVersion(node.version, this.#upgradeAfterMs);
+    return due() === null ? failure : await raiseForKeyVersions(raiseVersion, this.#upgradeAfterMs);
+  }
+
+  #afterRaise(failure: VersionObstacle | null): void {
+    const { due, propose } = this.#options;
+    if (failure === "notLeader") {
+      // The next leader runs its own check.
+      this.#isBusy = false;
+      return;
+    }
+    if (failure !== null) return this.#checkAfter(Math.min(upgradeCheckMs, Math.max(retryMs, this.#upgradeAfterMs)));
+    const above = due();
+    if (above === null) return this.#checkAfter(retryMs);
+    // Retry later in case the log entry is lost. A key with a version greater than `above` may also be deleted before
+    // the entry is applied. `due()` then returns a higher value, which is proposed immediately.
+    propose(above, () => this.#checkAfter(due() === above ? retryMs : 0));
+  }
+
+  #checkAfter(pauseMs: number): void {
+    if (this.#isClosed) return;
+    this.#timer = this.#options.clock.after(pauseMs, () => {
+      this.#isBusy = false;
+      this.check();
+    });
   }
 }
