@@ -186,6 +186,7 @@ Deno.test("tidy: long functions are found, however they are written", () => {
     "  constructor(readonly a: number) {",
     '  Deno.test("eight", async () => {',
     "  [Symbol.asyncDispose](): Promise<void> {",
+    "  generic<T extends (a: number) => Set<T>>(a: T): void {",
     "  nine(a: (b: number) => { c: number }): a is string {",
   ];
   for (const head of heads) {
@@ -202,6 +203,7 @@ Deno.test("tidy: long functions are found, however they are written", () => {
   const notFunctionsAtAll = [
     "  if (a) {\n\n\n  }\n  while (b(c)) {\n\n\n  }",
     "if (a) {\n\n\n}",
+    "type A = Pick<\n  B<C>,\n  D\n>;\n\n\nfunction e(): void {}",
     "declare function a(): void;\nclass B {\n\n\n\n}",
     'describe("a", () => {\n\n\n\n});',
   ];

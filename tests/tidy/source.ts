@@ -134,6 +134,19 @@ function closing(code: string, start: number): number {
   return code.length;
 }
 
+/** Returns the index just after the `<…>` at `start`, or `start` if there is none. */
+function afterTypeParameters(code: string, start: number): number {
+  if (code.charAt(start) !== "<") return start;
+  let depth = 0;
+  for (let index = start; index < code.length; index++) {
+    if (code.startsWith("=>", index)) index++;
+    else if (code.charAt(index) === "<") depth++;
+    else if (code.charAt(index) === ">") depth--;
+    if (depth === 0) return index + 1;
+  }
+  return code.length;
+}
+
 /**
  * Returns the index at which a function's body starts, given that its parameters end at `end`. Skips the return type.
  * Returns -1 if the function has no body.
@@ -181,9 +194,11 @@ export function functionsOf(text: string): FunctionLength[] {
       const isArrow = kind === 2;
       // The callback of `describe` is only a list of tests, which are measured individually.
       if (isArrow && /\bdescribe\(\s*["'`][^"'`]*["'`],\s*$/.test(code.slice(0, match.index))) continue;
-      const parameters = isArrow ? head : code.indexOf("(", head);
+      const parameters = afterTypeParameters(code, head);
+      // Without parameters, it is a generic type at the start of a line.
+      if (!isArrow && code.charAt(parameters) !== "(") continue;
       const start = isArrow ? head : bodyStart(code, closing(code, parameters));
-      if (start < 0 || (!isArrow && parameters < 0)) continue;
+      if (start < 0) continue;
       const line = lineAt(match.index + match[0].search(/\S/));
       found.push({ name, line, lines: lineAt(closing(code, start) - 1) - line + 1 });
     }
