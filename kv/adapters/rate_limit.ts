@@ -38,7 +38,9 @@ export function rateLimitStore(clerk: KeyCalls, options: AdapterOptions = {}): R
     hidingKey(attempt, prefix, keyOf(prefix, client).then(call));
   const store = {
     prefix,
-    init: ({ windowMs }: { windowMs: number }) => void (ttlMs = validTtl(windowMs)),
+    init: ({ windowMs }: { windowMs: number }) => {
+      ttlMs = validTtl(windowMs);
+    },
     get: method("get a request count", async (key) => {
       const hits = await read(clerk, key);
       return hits === null ? undefined : await usage(key, Math.max(0, Number(hits)));

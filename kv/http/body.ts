@@ -95,9 +95,13 @@ export class Body {
 
   #add(chunk: Uint8Array): void {
     const at = this.#length;
-    this.#reserve(this.#length += chunk.length);
+    this.#length += chunk.length;
+    this.#reserve(this.#length);
     // Most bodies have one chunk, which needs no copy.
-    if (at === 0) return void (this.#buffer = chunk);
+    if (at === 0) {
+      this.#buffer = chunk;
+      return;
+    }
     if (this.#length > this.#buffer.length) {
       const larger = new Uint8Array(Math.min(this.#maxBytes, 2 * this.#length));
       larger.set(this.#buffer);

@@ -67,7 +67,8 @@ export function apiBudgetOf(free: number): { descriptors: number; connections: n
 /** Throws a {@link NodeOptionsError} unless a node with these options may serve this API. */
 export function checkApi(api: NodeApiOptions, { tls, insecure, listen, http }: KvServerOptions): void {
   const { hostname, port } = parseAddress(api.listen);
-  if (port !== 0 && (api.listen === listen || api.listen === http)) {
+  const isNodeAddress = api.listen === listen || api.listen === http;
+  if (port !== 0 && isNodeAddress) {
     throw new NodeOptionsError(`Cannot serve the API on ${api.listen}: the node uses that port; give \`api\` its own`);
   }
   if (!isLoopback(hostname) && tls === undefined && !insecure) {
@@ -159,7 +160,9 @@ async function secureServer(tls: TlsOptions): Promise<Server> {
 /** Starts listening, and returns the address. */
 function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, connections: number): Promise<string> {
   server.maxConnections = connections;
-  server.headersTimeout = server.requestTimeout = server.keepAliveTimeout = stalledMs;
+  server.keepAliveTimeout = stalledMs;
+  server.requestTimeout = stalledMs;
+  server.headersTimeout = stalledMs;
   const listener = oneAtATime((request, response) => {
     const incoming = new NodeIncoming(request, response);
     api.answer(incoming)
@@ -178,7 +181,8 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
   // refuses a connection.
   server.on("connection", (socket) => {
     socket.once("close", () => open--);
-    if (++open < connections || performance.now() < reportedMs + 60_000) return;
+    open++;
+    if (open < connections || performance.now() < reportedMs + 60_000) return;
     reportedMs = performance.now();
     emit?.(
       "connectionsFull",

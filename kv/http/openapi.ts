@@ -163,7 +163,9 @@ const probes = {
 /** Returns the document that is served as `/openapi.json`. */
 export function openApiDocument(): object {
   const paths: Record<string, Record<string, object>> = {};
-  for (const route of routes) (paths[route.path] ??= {})[route.method.toLowerCase()] = operationOf(route);
+  for (const route of routes) {
+    paths[route.path] = { ...paths[route.path], [route.method.toLowerCase()]: operationOf(route) };
+  }
   for (const [name, summary] of Object.entries(probes)) {
     const content = { "text/plain": { schema: string } };
     const failed = name === "readyz" && { 503: { description: "The reason why not", content } };

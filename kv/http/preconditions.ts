@@ -80,7 +80,10 @@ export function testsOfWrite(request: Incoming): readonly VersionTest[] | null {
     return match.filter((version) => !matches(noneMatch, version)).map((version) => ({ version, isEqual: true }));
   }
   if (noneMatch === "any") return match === null ? [{ version: 0, isEqual: true }] : [];
-  const [version, ...more] = [...match === null ? [] : [0], ...noneMatch ?? []];
-  if (more.length > 0) throw invalid("a write can exclude only one version; list the allowed ETags in If-Match");
+  // `If-Match: *` excludes version 0, which a missing key has.
+  const excluded = match === "any" ? [0] : [];
+  excluded.push(...noneMatch ?? []);
+  const [version] = excluded;
+  if (excluded.length > 1) throw invalid("a write can exclude only one version; list the allowed ETags in If-Match");
   return version === undefined ? null : [{ version, isEqual: false }];
 }

@@ -117,12 +117,13 @@ export class Problem extends Error {
 export function problem(code: ProblemCode, detail: string, headers: Readonly<Record<string, string>> = {}): Reply {
   const status = statuses[code];
   const outcome = code === "unknown" || code === "internal" ? "unknown" : "notDone";
+  const isTemporary = status === 429 || status === 503;
   return {
     status,
     headers: {
       "content-type": "application/problem+json",
       ...safeHeaders,
-      ...((status === 429 || status === 503) && { "retry-after": "1" }),
+      ...(isTemporary && { "retry-after": "1" }),
       ...headers,
     },
     body: `${JSON.stringify({ status, code, outcome, detail })}\n`,

@@ -39,7 +39,8 @@ interface Position {
 
 function positionAfter(id: string): Position {
   const [, index, skip] = /^(\d{1,15})(?:\.([1-9]\d{0,8}))?$/.exec(id) ?? [];
-  if (index === undefined || (index === "0" && skip !== undefined)) {
+  const skipsIntoIndexZero = index === "0" && skip !== undefined;
+  if (index === undefined || skipsIntoIndexZero) {
     throw invalid(`the watch position is ${quote(id)}; give the id of an event, or the index of a range`);
   }
   return skip === undefined ? { index: Number(index) + 1, skip: 0 } : { index: Number(index), skip: Number(skip) };
@@ -70,21 +71,29 @@ async function* events(
   feed: Feed,
   signal: AbortSignal,
 ): AsyncGenerator<string, void> {
-  for (let name = from === null ? "start" : "reset";; name = "reset", from = null) {
+  // "reset" tells the client that it has missed changes.
+  let name = from === null ? "start" : "reset";
+  while (true) {
     let watch: Watch = clerk.watch(target, { signal });
     Object.assign(feed, { watch, start: undefined });
     try {
       let position: Position = { index: await watch.started, skip: 0 };
       // Each shard has its own indexes, so a prefix of a sharded store has no position to resume from.
-      if (from !== null && (clerk instanceof Clerk || "key" in target)) {
+      const canResume = clerk instanceof Clerk || "key" in target;
+      if (from !== null && canResume) {
         // If `from` is ahead of the current position, either `from` came from another cluster, or the node that
         // answered is lagging. A linearizable read tells the two cases apart.
         const prefix = "key" in target ? target.key : target.prefix;
-        const isKnown = from.index <= position.index ||
-          (clerk instanceof Clerk && from.index <= (await clerk.keys({ prefix, limit: 1, signal })).index + 1);
+        let isKnown = from.index <= position.index;
+        if (!isKnown && clerk instanceof Clerk) {
+          const latest = await clerk.keys({ prefix, limit: 1, signal });
+          isKnown = from.index <= latest.index + 1;
+        }
         if (isKnown) {
           await watch.return();
-          [name, position, watch] = ["start", from, clerk.watch(target, { signal, fromIndex: from.index })];
+          name = "start";
+          position = from;
+          watch = clerk.watch(target, { signal, fromIndex: from.index });
         }
       }
       Object.assign(feed, { watch, start: position });
@@ -93,7 +102,8 @@ async function* events(
       for await (const change of watch) {
         if (change.kind === "snapshot") continue;
         const { key, index, isLast } = change;
-        const isSent = ++count <= position.skip && index === position.index;
+        count++;
+        const isSent = count <= position.skip && index === position.index;
         if (isLast) count = 0;
         if (isSent) continue;
         const value = change.kind === "put" && { ...valueField(change.value), version: change.version };
@@ -102,6 +112,8 @@ async function* events(
       return;
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
+      name = "reset";
+      from = null;
     } finally {
       await watch.return();
     }
@@ -162,7 +174,10 @@ export async function watchResponse(
     cancel: () => stop.abort(),
     pull: (stream) =>
       new Promise<void>((pulled) => {
-        if (!isPending) [next, isPending] = [source.next(), true];
+        if (!isPending) {
+          next = source.next();
+          isPending = true;
+        }
         // After an error the stream just ends. When the client reconnects, it gets the error as an HTTP status.
         void next.catch(() => null).then((result) => {
           isPending = false;

@@ -54,5 +54,6 @@ export function bytesToSet(state: KvState, key: string, lifetime: Lifetime): num
 }
 
 function memoryOf(key: string, { lease, expiresAtMs }: Lifetime): number {
-  return lease !== 0 ? indexMemory(key) : expiresAtMs !== 0 ? expiryMemory(key) : 0;
+  if (lease !== 0) return indexMemory(key);
+  return expiresAtMs !== 0 ? expiryMemory(key) : 0;
 }

@@ -46,9 +46,14 @@ interface StorePage {
  * Returns the inclusive lower and exclusive upper bound of a selection. The upper bound is undefined if there is none.
  */
 export function boundsOf({ prefix, from, to }: KeySelection): [from: string, until: string | undefined] {
+  const lower = from > prefix ? from : prefix;
   const end = endOfPrefix(prefix);
-  const until = to === null ? end : end === undefined || to < end ? to : end;
-  return [from > prefix ? from : prefix, until];
+  return [lower, to === null ? end : lesserBound(to, end)];
+}
+
+/** Returns the lesser of two upper bounds. Undefined means unbounded. */
+function lesserBound(bound: string, other: string | undefined): string {
+  return other === undefined || bound < other ? bound : other;
 }
 
 /** Bytes that an entry adds to a page in addition to its key and value. */
@@ -58,7 +63,7 @@ export const entryOverheadBytes = 16;
 export function readPage(store: ReadableKeys, selection: PageSelection, maxBytes: number): StorePage {
   const { limit, keysOnly, reverse, cursor } = selection;
   let [from, until] = boundsOf(selection);
-  if (cursor !== null && reverse && (until === undefined || cursor < until)) until = cursor;
+  if (cursor !== null && reverse) until = lesserBound(cursor, until);
   // The smallest string greater than a key is the key followed by NUL.
   if (cursor !== null && !reverse && cursor >= from) from = `${cursor}\0`;
   const entries: RangeEntry[] = [];
@@ -89,12 +94,14 @@ export function readList(store: ReadableKeys, selection: ListSelection, maxBytes
   const entries: RangeEntry[] = [];
   let bytes = 0;
   // Access tokens are checked against the prefix, so a cursor must not give access to keys outside the prefix.
-  for (let from = cursor === null || cursor < prefix ? prefix : after(cursor); from !== undefined;) {
+  let from = cursor === null || cursor < prefix ? prefix : after(cursor);
+  while (from !== undefined) {
     const [first] = store.entries.range(from, until);
     if (first === undefined) break;
     const [key, { value, version, bytes: valueBytes }] = first;
     const folder = folderOf(key);
-    bytes += utf8Bytes(folder ?? key) + (keysOnly || folder !== null ? 0 : valueBytes) + entryOverheadBytes;
+    const hasValue = !keysOnly && folder === null;
+    bytes += utf8Bytes(folder ?? key) + (hasValue ? valueBytes : 0) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
     if (folder === null) entries.push({ key, version, value: keysOnly ? "" : value });
     else entries.push({ key: folder, version: 0, value: "" });
@@ -105,5 +112,6 @@ export function readList(store: ReadableKeys, selection: ListSelection, maxBytes
 
 /** Whether a page ends before the next entry. A page has at least one entry, whatever its size. */
 function isFull({ length }: readonly RangeEntry[], limit: number, exceedsBytes: boolean): boolean {
-  return length === limit || (exceedsBytes && length > 0);
+  if (length === limit) return true;
+  return exceedsBytes && length > 0;
 }

@@ -106,7 +106,8 @@ const getMany: QueryDefinition<GetManyQuery> = {
     let bytes = 0;
     for (const { key } of it.keys) {
       const { value = "", version = 0, bytes: valueBytes = 0 } = live.entry(key) ?? {};
-      if ((bytes += valueBytes) > maxPageBytes) break;
+      bytes += valueBytes;
+      if (bytes > maxPageBytes) break;
       values.push({ value, version });
     }
     return { kind: "values", values };
@@ -523,13 +524,15 @@ function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: Sizes
   // Access tokens are checked against the prefix, so a cursor must not give access to keys outside the prefix.
   const from = cursor === null || cursor < first ? first : `${cursor}\0`;
   for (const [key, entry] of store.entries.range(from, until)) {
-    if (seen++ === thresholds.sizedKeys || answerBytes > thresholds.sizedBytes) {
+    if (seen === thresholds.sizedKeys || answerBytes > thresholds.sizedBytes) {
       return { kind: "sizes", sizes: [...groups.values()], cursor: last };
     }
+    seen++;
     const name = groupOf(key, prefix, separators);
     let group = groups.get(name);
     if (group === undefined) {
-      groups.set(name, group = { prefix: name, keys: 0, bytes: 0 });
+      group = { prefix: name, keys: 0, bytes: 0 };
+      groups.set(name, group);
       answerBytes += 3 * name.length;
     }
     group.keys++;

@@ -161,7 +161,8 @@ export function proposeAll<Command>(
   if (inFlight === 0) return onSettled();
   for (const command of commands) {
     propose(command, () => {
-      if (--inFlight === 0) onSettled();
+      inFlight--;
+      if (inFlight === 0) onSettled();
     });
   }
 }

@@ -148,7 +148,8 @@ export class QuotaPolicy {
     const isNew = quotaBytes === maxStoreBytes && storeBytes === 0;
     if (wanted >= quotaBytes || isNew) return wanted;
     // The size is final only once the quota counts memory.
-    const isUpgrading = clusterVersion < version || (clusterVersion >= countMemorySince && !countsMemory);
+    const awaitsAccounting = clusterVersion >= countMemorySince && !countsMemory;
+    const isUpgrading = clusterVersion < version || awaitsAccounting;
     const floor = Math.ceil(headroom * storeBytes);
     if (!isUpgrading && floor <= wanted) return wanted;
     if (!isUpgrading && floor <= stepFraction * quotaBytes) return floor;
@@ -173,7 +174,8 @@ export class QuotaPolicy {
     const { quotaBytes, storeBytes } = this.#state();
     if (quotaBytes === before || quotaBytes !== bytes) return;
     const { bytes: wanted, source } = this.#wanted;
-    const was = before === 0 || (before === maxStoreBytes && storeBytes === 0) ? "" : ` instead of ${sizeText(before)}`;
+    const wasNew = before === maxStoreBytes && storeBytes === 0;
+    const was = before === 0 || wasNew ? "" : ` instead of ${sizeText(before)}`;
     const why = bytes === wanted ? `from ${source}` : `on the way to ${sizeText(wanted)} from ${source}`;
     this.#tell?.(
       "quotaChanged",

@@ -27,7 +27,7 @@ export interface PlacedChange extends WatchPosition, Pick<StoreEntry, "value" | 
 
 /** Whether a position comes before another. */
 export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
-  return left.index < right.index || (left.index === right.index && left.offset < right.offset);
+  return left.index === right.index ? left.offset < right.offset : left.index < right.index;
 }
 
 /** Values up to this length are joined. A longer one costs more to copy than to collect. */
@@ -89,7 +89,8 @@ export class ChangeBlock {
 
   /** Drops the oldest change. Its key, and its value if that is joined, are freed with the block. */
   shift(): void {
-    this.#values[this.first++] = "";
+    this.#values[this.first] = "";
+    this.first++;
   }
 
   /** Joins the short ASCII values. */
@@ -138,7 +139,7 @@ export class ChangeBlock {
   /** Whether the change in a slot comes before a position. */
   isBefore(slot: number, { index, offset }: WatchPosition): boolean {
     const own = this.indexAt(slot);
-    return own < index || (own === index && this.#number(slot, offsetField) < offset);
+    return own === index ? this.#number(slot, offsetField) < offset : own < index;
   }
 
   /** Returns the slots of the selected keys' changes from a position on, in order. */

@@ -85,7 +85,8 @@ export class IdempotencyTable {
 
   /** Adds a key from a snapshot. Throws a {@link ShapeError} if the fields are invalid. */
   load([key, untilMs, record]: readonly CborValue[]): void {
-    if (!(key instanceof Uint8Array && record instanceof Uint8Array) || record.length < fingerprintBytes) {
+    const isRecord = record instanceof Uint8Array && record.length >= fingerprintBytes;
+    if (!(key instanceof Uint8Array) || !isRecord) {
       throw new ShapeError("an idempotency key of the snapshot is malformed");
     }
     if (this.recall(latin1(key), "").kind !== "new") throw new ShapeError("an idempotency key occurs twice");

@@ -20,7 +20,8 @@ export function selects({ isPrefix, key }: WatchSelection, other: string): boole
 
 /** Whether a watch selects any key from `first` through `last`. */
 export function overlaps(selection: WatchSelection, first: string, last: string): boolean {
-  return last >= selection.key && (first <= selection.key || selects(selection, first));
+  if (last < selection.key) return false;
+  return first <= selection.key || selects(selection, first);
 }
 
 /** Returns the first number below `length` for which `isPast` holds, or `length`. It must hold for all greater ones. */
@@ -87,7 +88,10 @@ export class KeyIndex {
   #extendBounds(): void {
     const { keys } = this;
     countWork(keys.length - this.#boundedCount);
-    if (this.#boundedCount === 0) this.#lowest = this.#highest = keys[0] ?? "";
+    if (this.#boundedCount === 0) {
+      this.#lowest = keys[0] ?? "";
+      this.#highest = this.#lowest;
+    }
     for (; this.#boundedCount < keys.length; this.#boundedCount++) {
       const key = keys[this.#boundedCount] ?? "";
       if (key < this.#lowest) this.#lowest = key;

@@ -203,5 +203,6 @@ function totalWeightOf(items: readonly Item[]): number {
 }
 
 function byKey(left: Item, right: Item): number {
-  return left.key < right.key ? -1 : left.key > right.key ? 1 : 0;
+  if (left.key < right.key) return -1;
+  return left.key > right.key ? 1 : 0;
 }

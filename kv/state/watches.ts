@@ -182,8 +182,10 @@ export class WatchHistory implements StoreChanges {
   restart(index: number): void {
     this.#blocks = [];
     this.#first = this.#next;
-    this.#bytes = this.#largeBytes = 0;
-    this.#index = this.#floor = index;
+    this.#bytes = 0;
+    this.#largeBytes = 0;
+    this.#index = index;
+    this.#floor = index;
     this.#archive = new WatchArchive(index);
     this.#mark = this.#next;
     this.listener?.restarted();
@@ -212,7 +214,8 @@ export class WatchHistory implements StoreChanges {
     const isDue = this.#unreportedChanges >= progressShare * this.#maxEvents ||
       this.#unreportedBytes >= progressShare * this.#share * this.#maxBytes;
     if (!isDue) return;
-    this.#unreportedChanges = this.#unreportedBytes = 0;
+    this.#unreportedChanges = 0;
+    this.#unreportedBytes = 0;
     listener.reportProgress();
   }
 
@@ -222,11 +225,13 @@ export class WatchHistory implements StoreChanges {
     let block = this.#blocks.at(-1);
     if (block === undefined || block.length >= thresholds.blockChanges || block.addedBytes > blockShare * maxBytes) {
       block?.seal();
-      this.#blocks.push(block = new ChangeBlock(this.#dropped));
+      block = new ChangeBlock(this.#dropped);
+      this.#blocks.push(block);
       this.#dropped = null;
     }
     const bytes = changeBytes(key, entry);
-    block.push(this.#index, this.#next++ - this.#mark, key, entry, bytes);
+    block.push(this.#index, this.#next - this.#mark, key, entry, bytes);
+    this.#next++;
     this.#countBytes(bytes, 1);
     this.#unreportedChanges++;
     this.#unreportedBytes += bytes;
@@ -250,7 +255,8 @@ export class WatchHistory implements StoreChanges {
     }
     if (this.#next === count) return;
     this.#archive.rollBack({ index: this.#index, offset: count - this.#mark });
-    this.#first = this.#next = count;
+    this.#first = count;
+    this.#next = count;
   }
 
   /**
@@ -270,7 +276,8 @@ export class WatchHistory implements StoreChanges {
     /** Adds a change to the answer. If the answer is full, returns the answer instead. */
     const add = ({ index, offset, key, version, value, bytes }: PlacedChange): WatchReading | null => {
       answerBytes += utf8Bytes(key) + bytes + changeOverheadBytes;
-      if (changes.length === thresholds.answerChanges || (answerBytes > maxBytes && changes.length > 0)) {
+      const isTooLarge = answerBytes > maxBytes && changes.length > 0;
+      if (changes.length === thresholds.answerChanges || isTooLarge) {
         return { kind: "changes", changes, index, offset, isAll: false };
       }
       changes.push({ index, key, version, value });
