@@ -26,6 +26,7 @@ import {
 } from "./repair.ts";
 import type { Tell } from "../common/monitoring/events.ts";
 import type { NodeMetrics } from "../common/monitoring/metrics.ts";
+import { releasePort } from "../common/platform/real_network.ts";
 import { type Clock, sleep } from "../common/ports/clock.ts";
 import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
 import type { Network } from "../common/ports/network.ts";
@@ -171,7 +172,7 @@ async function repair(options: OpenStorageOptions, error: StorageError, damaged:
   }
   if (names.length === 0) throw refusal(options, error, `${lost}. There is no other member to repair it from.`);
   tell?.("damageFound", `${error.message}. ${lost}. Asking ${names.join(", ")}`);
-  using _listener = await listenWhileRepairing(options, damaged, `${options.name} is repairing its log. ${lost}`);
+  await using _listener = await listenWhileRepairing(options, damaged, `${options.name} is repairing its log. ${lost}`);
   const { meta } = damaged;
   const hello = { nodeId: meta.memberId, clusterId: meta.clusterId };
   const quorumAfterMs = quorumAfterTimeouts * options.electionTimeoutMs;
@@ -305,7 +306,7 @@ async function listenWhileRepairing(
   options: OpenStorageOptions,
   damaged: DamagedLog,
   message: string,
-): Promise<Disposable> {
+): Promise<AsyncDisposable> {
   const { network, listen, clusterName, clock } = options;
   const { memberId: nodeId, clusterId } = damaged.meta;
   const source = sourceOf(damaged);
@@ -323,7 +324,7 @@ async function listenWhileRepairing(
     onPeer: ({ connection }) => connection.close(message),
     onClient: ({ connection }) => connection.close(message),
   });
-  return { [Symbol.dispose]: () => listener.close() };
+  return { [Symbol.asyncDispose]: () => releasePort(listener) };
 }
 
 /** Waits until a leader confirms that the cluster works without this node. Throws if no leader confirms it in time. */

@@ -24,7 +24,7 @@ import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts"
 import type { Platform } from "./platform.ts";
 import { type Clock, type Random, realClock, realRandom } from "../common/ports/clock.ts";
 import { type LocalNetworks, withLocalConnections } from "../common/platform/local_connections.ts";
-import { closedPortsReleased, isDenoBefore, realNetwork } from "../common/platform/real_network.ts";
+import { isDenoBefore, realNetwork, releasePort } from "../common/platform/real_network.ts";
 import type { Network } from "../common/ports/network.ts";
 import { freeDescriptors } from "../common/platform/descriptors.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
@@ -220,10 +220,7 @@ async function openMonitored<Request>(
       clientNetwork: networks.clients,
       async [Symbol.asyncDispose]() {
         members.stop();
-        listener.close();
-        await closeInOrder(monitor, transport, storage);
-        // The program may bind the port next. A simulated node must not wait for real I/O.
-        if (platform.network === realNetwork) await closedPortsReleased();
+        await Promise.all([releasePort(listener), closeInOrder(monitor, transport, storage)]);
       },
     };
   } catch (error) {
@@ -297,7 +294,7 @@ function serverOf<Request>(service: ClientService<Request>, clock: Clock, emit: 
 }
 
 /** A port that serves client requests without a Raft node behind it. */
-export interface ServedPort extends Disposable {
+export interface ServedPort extends AsyncDisposable {
   /** The listening address; if port 0 was requested, it contains the assigned port. */
   readonly address: string;
 }
@@ -325,7 +322,7 @@ export async function servePort<Request>(
     onPeer: ({ connection }) => connection.close("this server is not a member"),
     onClient: (connection) => requests.accept(connection),
   });
-  return { address: listener.address, [Symbol.dispose]: () => listener.close() };
+  return { address: listener.address, [Symbol.asyncDispose]: () => releasePort(listener) };
 }
 
 /**

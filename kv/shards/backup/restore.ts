@@ -81,7 +81,7 @@ export async function restoreShardsBackup(
   const listen = listenFor(options, stored[0]);
   const source = new BackupSource(backup, initial);
   {
-    using port = await source.serve({ ...options, listen });
+    await using port = await source.serve({ ...options, listen });
     const change = async (make: Promise<ShardChange>): Promise<void> => {
       source.number = changed(await make).number;
     };

@@ -99,7 +99,7 @@ export class DenoNetwork implements Network {
     _refuse?: Refuse,
     limits?: ListenLimits,
   ): Promise<Listener> {
-    if (closingListeners.size > 0) await closedPortsReleased();
+    if (closingListeners.size > 0) await Promise.all(closingListeners);
     return this.listenNow(address, accept, limits);
   }
 
@@ -178,9 +178,14 @@ class Acceptor {
 /** The last `accept` of each closed listener, until it ends. Deno releases the port only then. */
 const closingListeners = new Set<Promise<void>>();
 
-/** Resolves once the ports of all closed listeners can be bound again. */
-export async function closedPortsReleased(): Promise<void> {
-  await Promise.all(closingListeners);
+/**
+ * Closes a listener at once, and resolves when its port can be bound again. It waits for exactly the real listeners
+ * that `close` has closed, so it works through any wrapper, and a simulated listener never waits for real I/O.
+ */
+export async function releasePort(listener: Pick<Listener, "close">): Promise<void> {
+  const others = new Set(closingListeners);
+  listener.close();
+  await Promise.all([...closingListeners].filter((closing) => !others.has(closing)));
 }
 
 class DenoListener implements Listener {

@@ -75,7 +75,13 @@ Deno.test("status: a value of the wrong shape is rejected", () => {
 Deno.test("status: is requested after the barrier, if there is one", async () => {
   const platform = new MemoryPlatform();
   const requests: CborValue[] = [];
-  using port = await servePort({ id: "n1", listen: "127.0.0.1:1", platform, clusterName: "balsa", clusterId: "q7w2" }, {
+  await using port = await servePort({
+    id: "n1",
+    listen: "127.0.0.1:1",
+    platform,
+    clusterName: "balsa",
+    clusterId: "q7w2",
+  }, {
     readRequest: readAnyBody,
     onRequest(request, respond) {
       requests.push(request);
