@@ -160,12 +160,25 @@ export class MembershipManager {
       found = answer;
     }
     // This comes last, because a request that is refused for another reason must not raise the version.
-    if (change.action === "addNonVoter" && node.status().configuration.version < nonVotersSince) {
+    const obstacle = change.action === "addNonVoter" ? await this.#requireNonVoterSupport() : null;
+    return obstacle ?? await this.#propose(change, found, requester);
+  }
+
+  /** Returns null if a non-voter may be added now. Otherwise returns the reply, and raises the version if it can. */
+  async #requireNonVoterSupport(): Promise<MemberReply | null> {
+    const { configuration } = this.#node.status();
+    if (configuration.version < nonVotersSince) {
       const delayMs = this.#cluster.options.featureDelayMs?.(nonVotersSince) ?? 0;
       const reply = await this.finishUpgrade(nonVotersSince, delayMs);
       return reply.kind === "done" ? busy(`the cluster is switching to version ${nonVotersSince}`) : reply;
     }
-    return await this.#propose(change, found, requester);
+    // A member that went back to an older release after the switch still votes, but could not decode the mark.
+    const older = membersOf(configuration).find((id) => (this.#cluster.versionOf(id) ?? Infinity) < nonVotersSince);
+    if (older === undefined) return null;
+    return refused(
+      `this operation requires all members to support version ${nonVotersSince}; ` +
+        `${nameOf(older)} runs version ${this.#versionOf(older)}: start it with a newer Balsa`,
+    );
   }
 
   /** See `MembersPort.raiseVersion`. Retries temporary failures for two election timeouts. */

@@ -3,6 +3,7 @@ import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import * as current from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { NonVoterWorld } from "../raft/members/non_voter_world.ts";
+import { dataDir } from "../support/simulated_cluster.ts";
 import { unpackBundle } from "./bundle.ts";
 
 function test(name: string, body: (world: NonVoterWorld, old: typeof current) => Promise<void>): void {
@@ -34,6 +35,23 @@ for (const leader of ["n1", "n3"]) {
     assertEquals([outcome, await world.lastingRoles()], ["notDone", "n1 n2 n3"]);
   });
 }
+
+test("a cluster that has switched refuses a non-voter while a member is back on 0.4.0", async (world, old) => {
+  await world.startAll();
+  await world.join("r1");
+  const members = world.members();
+  await members.lead("n1");
+  assertEquals(await members.finishUpgrade(), 10);
+  await world.stop("n3");
+  const platform = world.simulation.process("n3").start();
+  await old.KvServer.start({ id: "n3", listen: world.address("n3"), peers: world.peers, dataDir, platform });
+  await world.until("n3 to answer", async () => (await members.list()).members.every(({ isHeard }) => isHeard));
+  const adding = members.add("r1", world.address("r1"), { voter: false });
+  const { message } = await assertRejects(() => adding, current.MembersError);
+  assertStringIncludes(message, "n3 runs version 9: start it with a newer Balsa");
+  world.kill("n2");
+  await world.client().put("k", "n3 still counts");
+});
 
 test("clients of 0.4.0 use and manage a cluster that has non-voters", async (world, old) => {
   await world.startAll();
