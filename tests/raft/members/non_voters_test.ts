@@ -83,6 +83,16 @@ for (const [request, expected] of requested) {
   });
 }
 
+Deno.test("non-voters: the log message of a change names the new member's role", () => {
+  const reasonOf = (action: MemberAction, name: string): string => {
+    const next = changedMembership(view, { action, name, address: "D" }, `${name}#new`);
+    return "refused" in next ? next.refused : next.reason;
+  };
+  assertEquals(reasonOf("addNonVoter", "r2"), "r2 at D becomes a non-voter");
+  assertEquals(reasonOf("move", "r1"), "r1 at D becomes a non-voter");
+  assertEquals(reasonOf("add", "n3"), "n3 at D becomes a learner");
+});
+
 Deno.test("non-voters: a change by a program that does not know them keeps them", () => {
   const { voters, learners, addresses, formerAddresses } = configuration;
   assertEquals(after({ voters, learners, addresses, formerAddresses }), "n1#a n2#b r1#c!");

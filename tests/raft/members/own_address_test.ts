@@ -116,6 +116,17 @@ Deno.test("a new advertised address is recorded although the former address stil
     await hosts.until("the new addresses", areNew, 60_000);
   }));
 
+Deno.test("a non-voter's new advertised address is recorded, and it stays a non-voter", () =>
+  onHosts(async (hosts) => {
+    await hosts.start("n1", { peers: { n1: peers.n1 } });
+    await hosts.start("n2", { join });
+    await hosts.client().add("n2", peers.n2, { voter: false });
+    await hosts.stop("n2");
+    await hosts.start("n2", { join, advertise: "n2.new:7001" });
+    await hosts.until("the new address", async () => (await hosts.logged())["n2"] === "n2.new:7001", 60_000);
+    assertEquals((await hosts.client().list()).members.map(({ isNonVoter }) => isNonVoter), [undefined, true]);
+  }));
+
 Deno.test("an advertised address that does not work is reported, and not recorded", () =>
   onHosts(async (hosts) => {
     await hosts.bootstrap();

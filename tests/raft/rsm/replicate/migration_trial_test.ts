@@ -1,5 +1,5 @@
 /** The trial of a migration halts a bad deploy, and costs a good one no data. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertLess } from "@std/assert";
 import { MembersClient } from "../../../../raft/members/client.ts";
 import { keepsOlderLeader } from "../../../../raft/rsm/replicate/member_versions.ts";
 import { type Diaries, type Diary, test } from "./jobs/diaries.ts";
@@ -55,6 +55,20 @@ test("of two nodes that are deployed together, one tries the migration", { size:
   await deploy(cluster, "n3", withCursor());
   await elect(cluster, "n1");
   await assertMigrated(cluster);
+});
+
+test("frozen non-voters delay neither the trial nor the migration", {}, async (cluster) => {
+  const { simulation } = cluster;
+  await beginDeploy(cluster);
+  await cluster.start("r1", { join: cluster.addresses });
+  await new MembersClient(cluster.addresses, cluster.platform()).add("r1", cluster.address("r1"), { voter: false });
+  simulation.process("r1").pause();
+  const startedMs = simulation.nowMs;
+  for (const id of ["n1", "n2"]) await deploy(cluster, id, withCursor());
+  await elect(cluster, "n2");
+  await assertMigrated(cluster);
+  // Each request for the status of a frozen node would take a second.
+  assertLess(simulation.nowMs - startedMs, 1_000);
 });
 
 test("the node of the trial continues a migration that no other can, and warns", {}, async (cluster) => {
