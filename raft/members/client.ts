@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { markOf } from "../core/configuration.ts";
+import { isNonVoter, markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
 import { nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
@@ -391,22 +391,27 @@ export class MembersClient {
       if (about !== null && about.leader === node.hello.nodeId) {
         // Remember the members' current addresses for later calls. The nodes passed to the constructor may move or be
         // removed.
-        const known = about.configuration?.addresses.values() ?? [];
-        this.#addresses = [...new Set([address, ...known, ...this.#addresses])];
+        this.#addresses = [...new Set([address, ...candidatesIn(about), ...this.#addresses])];
         return node;
       }
       node[Symbol.dispose]();
-      const known = about?.configuration?.addresses ?? new Map<string, string>();
-      const next = known.get(about?.leader ?? "");
+      const next = about?.configuration?.addresses.get(about.leader);
       if (next !== undefined) queue.unshift(next);
       else {
         // Other members may know a leader.
-        queue.push(...known.values());
+        queue.push(...candidatesIn(about));
         problems.push(`${address} ${describeLeaderless(about, node.hello.clusterId)}`);
       }
     }
     throw new (wrongAddresses === asked.size ? AddressError : Error)(problems.join("; "));
   }
+}
+
+/** Returns the addresses of the members that could lead. Each frozen non-voter would delay the search by a timeout. */
+function candidatesIn(about: About | null): string[] {
+  const configuration = about?.configuration ?? null;
+  if (configuration === null) return [];
+  return [...configuration.addresses].filter(([id]) => !isNonVoter(configuration, id)).map(([, address]) => address);
 }
 
 /** Describes why a node does not know the leader. */
@@ -489,8 +494,8 @@ function progressOf(change: MemberChange, { members, commitIndex }: MemberList, 
 
 /** Whether a member with the name in `change` has the address and the mark that the change asks for. */
 function isResultOf({ action, address }: MemberChange, member: Member): boolean {
-  const isNonVoter = member.isNonVoter === true;
-  if (action === "promote") return !isNonVoter;
+  const isMarked = member.isNonVoter === true;
+  if (action === "promote") return !isMarked;
   if (member.address !== address) return false;
-  return action === "move" || isNonVoter === (action === "addNonVoter");
+  return action === "move" || isMarked === (action === "addNonVoter");
 }

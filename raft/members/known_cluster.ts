@@ -222,9 +222,16 @@ export class KnownCluster {
     return this.transport?.reachedAt(id) ?? this.addressesOf(id, "")[0] ?? null;
   }
 
-  /** Returns the members' addresses for clients. */
+  /** Returns the members' addresses for clients, except those of non-voters. */
   clientAddresses(): string[] {
-    return this.#votersFirst().flatMap((id) => this.addressOf(id) ?? []);
+    const { configuration } = this;
+    const others = membersOf(configuration).filter((id) => !isNonVoter(configuration, id));
+    return others.flatMap((id) => this.addressOf(id) ?? []);
+  }
+
+  /** Returns the non-voters' addresses for clients. */
+  nonVoterAddresses(): string[] {
+    return this.configuration.nonVoters?.flatMap((id) => this.addressOf(id) ?? []) ?? [];
   }
 
   /** Returns the members, with the non-voters last: clients search for the leader in this order. */

@@ -276,6 +276,7 @@ function connectionHandlers<Request>(members: Members, transport: TcpTransport, 
   return {
     clusterId: () => members.clusterId,
     addresses: () => members.clientAddresses(),
+    nonVoterAddresses: () => members.nonVoterAddresses(),
     authorize: (hello) => members.authorize(hello),
     onPeer: (connection, hello) => transport.accept(connection, hello),
     onMember: (connection, hello) => members.answer(connection, hello),

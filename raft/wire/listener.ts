@@ -6,7 +6,7 @@
  * @module
  */
 import type { NodeId } from "../core/types.ts";
-import { currentVersion, firstVersion } from "../core/version.ts";
+import { currentVersion, firstVersion, nonVotersSince } from "../core/version.ts";
 import type { Tell } from "../common/monitoring/events.ts";
 import type { NodeMetrics } from "../common/monitoring/metrics.ts";
 import type { Clock } from "../common/ports/clock.ts";
@@ -53,6 +53,12 @@ export interface WireListenerOptions {
   readonly origin?: () => ClusterOrigin | undefined;
   /** Returns the addresses of the cluster's members, which are sent to clients. By default, no addresses are sent. */
   readonly addresses?: () => readonly string[];
+  /**
+   * Returns the addresses of the non-voters, which `addresses` leaves out.
+   *
+   * @internal
+   */
+  readonly nonVoterAddresses?: () => readonly string[];
   /**
    * Authorizes a hello. Returns null to accept the hello. The listener calls this function after checking the hello's
    * `clusterName`, and before checking its `targetNodeId`.
@@ -236,9 +242,8 @@ export class WireListener {
     const { connection } = slot;
     const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello);
     if (refusal !== null) return this.#refuse(connection, refusal);
-    const { onPeer, onMember, onClient, addresses } = this.#options;
-    const isClient = hello.role === "client";
-    this.#reply(connection, { errorCode: "", message: "", addresses: isClient ? addresses?.() ?? [] : [] });
+    const { onPeer, onMember, onClient } = this.#options;
+    this.#reply(connection, { errorCode: "", message: "", ...this.#membersFor(hello) });
     const limits = this.#limits;
     const { keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs, maxClientFrameBytes } = limits;
     const terms = hello.role === "peer"
@@ -263,6 +268,15 @@ export class WireListener {
     }
   }
 
+  /** Returns the members that the reply to `hello` lists. */
+  #membersFor({ role, version }: Hello): Pick<HelloReply, "addresses" | "nonVoterCount"> {
+    if (role !== "client") return { addresses: [] };
+    const nonVoters = this.#options.nonVoterAddresses?.().slice(0, maxListedNonVoters) ?? [];
+    const addresses = [...this.#options.addresses?.() ?? [], ...nonVoters];
+    const isCounted = nonVoters.length > 0 && version >= nonVotersSince;
+    return isCounted ? { addresses, nonVoterCount: nonVoters.length } : { addresses };
+  }
+
   #checkHello(hello: Hello): HelloRefusal | null {
     const { clusterName, nodeId, authorize } = this.#options;
     if (hello.clusterName !== "" && hello.clusterName !== clusterName) {
@@ -279,11 +293,11 @@ export class WireListener {
     connection.close(refusal.message, { flush: true });
   }
 
-  #reply(connection: Connection, answer: Pick<HelloReply, "errorCode" | "message" | "addresses">): void {
+  #reply(connection: Connection, answer: Answer): void {
     connection.send(this.#encodeReply(answer));
   }
 
-  #encodeReply(answer: Pick<HelloReply, "errorCode" | "message" | "addresses">): Uint8Array {
+  #encodeReply(answer: Answer): Uint8Array {
     const { version = currentVersion, clusterName, nodeId, clusterId, origin } = this.#options;
     return encodeHelloReply({
       version,
@@ -363,3 +377,9 @@ export class AcceptedConnection {
     });
   }
 }
+
+/** The part of a reply that depends on the hello. */
+type Answer = Pick<HelloReply, "errorCode" | "message" | "addresses" | "nonVoterCount">;
+
+/** A cluster may have any number of non-voters, but a client rejects a reply above `maxHelloFrameBytes`. */
+const maxListedNonVoters = 16;

@@ -25,6 +25,11 @@ async function refusalOf(call: Promise<unknown>): Promise<string> {
   return message;
 }
 
+async function addressOf(world: NonVoterWorld, name: string, servers = world.addresses): Promise<string | undefined> {
+  const { members } = await world.members(20_000, servers).list();
+  return members.find((member) => member.name === name)?.address;
+}
+
 /** Runs an operator's command on the directory of a stopped node. */
 async function offline(world: NonVoterWorld, machine: string, command: typeof adoptDataDirectory) {
   const decided = await command(dataDir, world.simulation.process(machine).start());
@@ -146,6 +151,34 @@ test("the mark survives new disks and addresses, and a voter's replacement votes
   await assertKept("other", world.address("other"));
 });
 
+for (const state of ["running", "dead"]) {
+  test(`the only voter's new address is recorded beside a ${state} one`, { size: 1 }, async (world) => {
+    await world.addNonVoters("r1");
+    const listen = "127.0.0.1:7101";
+    if (state === "dead") world.kill("r1");
+    await world.stop("n1");
+    await world.start("n1", { listen, peers: { n1: listen } });
+    await world.until("the new address", async () => await addressOf(world, "n1", [listen]) === listen);
+    if (state === "dead") await world.join("r1");
+    await world.client("client", {}, [listen]).put("k", "v");
+    assertEquals(await world.client("reader", {}, [world.address("r1")]).get("k"), "v");
+  });
+}
+
+test("a leader warns that a preferred one cannot lead", {}, async (world) => {
+  await world.addNonVoters("r1");
+  const warnings: string[] = [];
+  await world.stop("n1");
+  await world.start("n1", {
+    preferredLeaders: ["n1", "r1"],
+    onEvent: ({ event, message }) => void (event === "preferredNotMember" && warnings.push(message)),
+  });
+  await world.untilReady("n1");
+  await world.members().lead("n1");
+  await world.until("the warning", () => warnings.length > 0);
+  assertEquals(warnings, ['the preferred leader "r1" is a non-voter, and cannot lead']);
+});
+
 // The cluster version.
 
 /** Restarts each voter with the current release. */
@@ -236,6 +269,69 @@ test("a client whose leader falls silent does not ask frozen ones", {}, async (w
   for (let second = 0; second < 12; second++) await simulation.sleep(1_000).then(() => clerk.put("k", "0"));
   for (const name of [leader, ...four]) simulation.process(name).pause();
   assertLess(await timeOf(world, () => clerk.put("k", "1")), 1_200);
+});
+
+/** Freezes four non-voters, and kills the leader and a second voter, which returns after `outageMs`. */
+function beginOutage(world: NonVoterWorld, outageMs: number): void {
+  const leader = world.leader()!;
+  const other = world.ids.find((id) => id !== leader)!;
+  for (const name of four) world.simulation.process(name).pause();
+  for (const id of [leader, other]) world.kill(id);
+  void world.simulation.sleep(outageMs).then(() => world.start(other));
+}
+
+const searchers: Record<string, (world: NonVoterWorld) => Promise<() => Promise<unknown>>> = {
+  async "a client of all voters"(world) {
+    await world.addNonVoters(...four);
+    const clerk = world.client();
+    await clerk.put("k", "0");
+    return () => clerk.put("k", "1");
+  },
+  async "a client of the leader, idle since before they were added,"(world) {
+    const clerk = world.client("client", {}, [world.address(world.leader()!)]);
+    await clerk.put("k", "0");
+    await world.addNonVoters(...four);
+    return () => clerk.put("k", "1");
+  },
+  async "a client that lists them"(world) {
+    await world.addNonVoters(...four);
+    const clerk = world.client("client", {}, [...world.ids, ...four].map((id) => world.address(id)));
+    await clerk.put("k", "0");
+    return () => clerk.put("k", "1");
+  },
+  async "an operator's client"(world) {
+    await world.addNonVoters(...four);
+    const members = world.members();
+    await members.list();
+    return () => members.list();
+  },
+};
+
+for (const [who, prepare] of Object.entries(searchers)) {
+  test(`${who} does not wait for frozen ones after an outage`, {}, async (world) => {
+    const call = await prepare(world);
+    beginOutage(world, 2_000);
+    // An election and a pause between two rounds take up to a second. A frozen node would add at least one more.
+    assertLess(await timeOf(world, call), 3_500);
+  });
+}
+
+test("a client reads from one that it was not given when all voters are down", {}, async (world, simulation) => {
+  await world.addNonVoters("r1");
+  const clerk = world.client();
+  await clerk.put("k", "v");
+  await simulation.sleep(500);
+  for (const id of world.ids) world.kill(id);
+  assertEquals(await clerk.get("k", { consistency: "stale" }), "v");
+});
+
+test("clients connect although the addresses of all would not fit a handshake", { size: 1 }, async (world) => {
+  for (let count = 1; count <= 45; count++) {
+    await world.join(`r${count}`, { listen: `${"replica.".repeat(10)}example:${8_000 + count}`, insecure: true });
+    await world.members().add(`r${count}`, world.address(`r${count}`), { voter: false });
+  }
+  await world.client().put("k", "v");
+  assertEquals(await world.client("reader", {}, [world.address("r45")]).get("k"), "v");
 });
 
 test("a distant one is added under steady writes", {}, async (world) => {

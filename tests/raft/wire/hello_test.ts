@@ -96,9 +96,19 @@ Deno.test("hello: fields added by a later version are skipped", () => {
     hello,
   });
   const later = { ...reply, version: currentVersion + 1, origin: { isBegun: true, formerIds: ["6e"] } };
-  const fields = [...replyFields, [true, ["6e"]]];
-  assertEquals(decodeHelloReply(encodeCbor(["balsa", later.version, ...fields, [[]]])), { kind: "ok", hello: later });
+  const fields = [...replyFields, [true, ["6e"]], 1];
+  assertEquals(decodeHelloReply(encodeCbor(["balsa", later.version, ...fields, [[]]])), {
+    kind: "ok",
+    hello: { ...later, nonVoterCount: 1 },
+  });
   assertEquals(decodeHello(encodeCbor(["balsa", 4])).kind, "malformed");
+});
+
+Deno.test("hello: a reply counts its non-voters, with or without an origin", () => {
+  for (const rest of [{}, { origin: { isBegun: true, formerIds: ["6e"] } }]) {
+    const hello = { ...reply, ...rest, nonVoterCount: 1 };
+    assertEquals(decodeHelloReply(encodeHelloReply(hello).subarray(4)), { kind: "ok", hello });
+  }
 });
 
 Deno.test("hello: invalid fields are rejected", () => {
@@ -130,7 +140,7 @@ Deno.test("hello: invalid fields are rejected", () => {
 
 Deno.test("hello: invalid fields in a reply are rejected", () => {
   const cases: readonly (readonly [fields: readonly CborValue[], because: string])[] = [
-    [replyFields.slice(0, -1), "8 or 9 fields expected, found 7"],
+    [replyFields.slice(0, -1), "8 to 10 fields expected, found 7"],
     [replyFields.with(1, ""), "not a member id"],
     [replyFields.with(4, "x".repeat(513)), "a string of 513 characters"],
     [replyFields.with(5, "a:1"), "an array expected"],

@@ -41,6 +41,9 @@ export const maxPauseMs = 500;
 /** A new cluster forms within about a second. So the first rounds that find a node in no cluster have short pauses. */
 const forming = { rounds: 40, pauseMs: 40 };
 
+/** How long a dial to a non-voter holds up the search, in milliseconds. A nearby one answers within this time. */
+const nonVoterStaggerMs = 50;
+
 /** Interval, in milliseconds, at which the client refreshes the member list from a responsive server. */
 const refreshMs = 5_000;
 
@@ -324,10 +327,13 @@ export class Channel {
     const firstIp = this.#dialCounts.get(address) ?? 0;
     this.#dialCounts.set(address, firstIp + 1);
     // Another server is of little use if this one is known to lead, or if it is already busy with the handshake.
-    let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(addressStaggerMs, attemptTimeoutMs));
+    // But the search does not wait for a non-voter: many may be frozen, and none of them leads.
+    const isAwaited = isHint || !this.group.members.nonVoters.includes(address);
+    const staggerMs = isAwaited ? addressStaggerMs : nonVoterStaggerMs;
+    let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(staggerMs, attemptTimeoutMs));
     const onReached = (): void => {
       dial.mustFinish = true;
-      if (this.#current === null) pause = this.#wantAfter(attemptTimeoutMs);
+      if (this.#current === null && isAwaited) pause = this.#wantAfter(attemptTimeoutMs);
     };
     const fail = (problem: string): void =>
       this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);

@@ -69,7 +69,7 @@ export class Connector {
       client.close("the server is in another cluster");
       throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
     }
-    this.#servers.addMembers(server.clusterId, server.addresses);
+    this.#servers.addMembers(server.clusterId, server.addresses, server.nonVoterCount);
     return client;
   }
 

@@ -168,13 +168,14 @@ export class ServerList {
 
   /**
    * Adds the members that a server reported in the handshake. No members are removed, because that server may have left
-   * the cluster, and its list may be outdated.
+   * the cluster, and its list may be outdated. The last `nonVoterCount` addresses belong to non-voters.
    */
-  addMembers(clusterId: string, addresses: readonly string[]): void {
+  addMembers(clusterId: string, addresses: readonly string[], nonVoterCount = 0): void {
     if (this.#known.clusterId === "") this.#known.clusterId = clusterId;
-    if (this.#known.clusterId === clusterId) {
-      this.#known.reported = [...new Set([...this.#known.reported, ...addresses])];
-    }
+    if (this.#known.clusterId !== clusterId) return;
+    this.#known.reported = [...new Set([...this.#known.reported, ...addresses])];
+    const unlisted = this.#known.nonVoters.filter((address) => !addresses.includes(address));
+    this.#known.nonVoters = [...unlisted, ...addresses.slice(addresses.length - nonVoterCount)];
   }
 
   /**
