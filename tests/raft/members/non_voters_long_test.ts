@@ -389,6 +389,20 @@ test("one serves reads and watches, and keeps a durable copy", {}, async (world)
   assertEquals((await offline(world, "r1", adoptDataDirectory)).lastIndex, lastApplied);
 });
 
+test("one is added to a full store, serves it, and is promoted", { quotaBytes: 2 ** 20 }, async (world) => {
+  const clerk = world.client();
+  const value = "v".repeat(100_000);
+  const fill = async (): Promise<void> => {
+    for (let count = 0; count < 20; count++) await clerk.put(`k${count}`, value);
+  };
+  assertEquals((await assertRejects(fill, ClerkError)).code, "full");
+  await world.addNonVoters("r1");
+  await world.untilReady("r1");
+  assertEquals(await world.client("reader", {}, [world.address("r1")]).get("k0"), value);
+  await world.members().promote("r1");
+  assertEquals(await world.roles(), "n1 n2 n3 r1");
+});
+
 // Disasters.
 
 test("the only voter does not bootstrap again after losing its disk", { size: 1 }, async (world, simulation) => {

@@ -10,6 +10,7 @@ import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import type { ClusterView, MembersPort } from "../../../raft/node/members_port.ts";
 import type { ProposeOutcome } from "../../../raft/node/commands.ts";
 import type { ReadIndexOutcome } from "../../../raft/node/reads.ts";
+import { defaultTiming, electionTimeoutMs } from "../../../raft/node/timing.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 import { Cluster } from "./support/cluster.ts";
@@ -221,6 +222,22 @@ Deno.test("a node neither sends nor receives until it has a cluster; then it boo
   );
   assertEquals(bench.applied.map(({ kind }) => kind), ["configuration", "noop"]);
   assertEquals(views.at(-1), { leader: "n1", configuration });
+});
+
+Deno.test("the periodic tasks run once per election timeout, not at each tick", async () => {
+  const bench = new Bench(["n1"]);
+  let ticks = 0;
+  const members: MembersPort = {
+    entered: Promise.resolve(null),
+    waiting: "",
+    attach: () => {},
+    tick: () => void ticks++,
+    raiseVersion: () => Promise.resolve(null),
+    changed: () => {},
+  };
+  await using _node = await bench.start({ members });
+  await bench.clock.advance(10.5 * electionTimeoutMs(defaultTiming));
+  assertEquals(ticks, 10);
 });
 
 Deno.test("a long backlog does not block the event loop", async () => {
