@@ -24,6 +24,7 @@ import {
 import { unicodeWidth } from "@std/cli/unicode-width";
 import { decodeBase64 } from "@std/encoding/base64";
 import { decodeHex, encodeHex } from "@std/encoding/hex";
+import { stub } from "@std/testing/mock";
 
 class Odd extends Error {
   constructor(readonly value: number) {
@@ -148,4 +149,15 @@ Deno.test("@std/cli: unicodeWidth returns the width of a string in terminal colu
     "…": 1,
   };
   for (const [text, width] of Object.entries(widths)) assertEquals(unicodeWidth(text), width, JSON.stringify(text));
+});
+
+Deno.test("@std/testing: stub replaces a method until it is disposed, and cannot be nested", () => {
+  const numbers = { next: (value: number) => value + 1 };
+  const original = numbers.next;
+  {
+    using _next = stub(numbers, "next", (value) => value + 2);
+    assertEquals(numbers.next(1), 3);
+    assertThrows(() => stub(numbers, "next", () => 0), Error, "already spying");
+  }
+  assertStrictEquals(numbers.next, original);
 });

@@ -7,7 +7,8 @@ import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
 import { HelpCommand } from "@cliffy/command/help";
 import { assertArrayIncludes, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { beforeEach, describe, it } from "node:test";
+import { beforeEach, describe, it } from "@std/testing/bdd";
+import { stub } from "@std/testing/mock";
 import { stripVTControlCharacters } from "node:util";
 
 /**
@@ -104,14 +105,9 @@ const invalid: [commandLine: string, message: string][] = [
 
 /** Returns what `run` prints with `console.log`, without colors. */
 async function printedBy(run: () => unknown): Promise<string> {
-  const { log } = console;
   const lines: unknown[] = [];
-  console.log = (...parts: unknown[]) => lines.push(parts.join(" "));
-  try {
-    await run();
-  } finally {
-    console.log = log;
-  }
+  using _log = stub(console, "log", (...parts) => void lines.push(parts.join(" ")));
+  await run();
   return stripVTControlCharacters(lines.join("\n"));
 }
 
@@ -196,23 +192,16 @@ describe("Command", () => {
   });
 
   it("exits after a usage error if throwErrors was not called", async () => {
-    const { exit } = Deno;
-    const { error } = console;
     const errors: unknown[] = [];
     let exitCode: number | undefined;
-    Deno.exit = (code) => {
+    using _exit = stub(Deno, "exit", (code) => {
       exitCode = code;
       throw new Error("The process has exited.");
-    };
-    console.error = (...parts: unknown[]) => errors.push(parts.join(" "));
-    try {
-      const command = new Command().name("one").arguments("<key:string>").action(() => {});
-      const help = await printedBy(() => assertRejects(() => command.parse([])));
-      assertStringIncludes(help, "one <key>");
-    } finally {
-      Deno.exit = exit;
-      console.error = error;
-    }
+    });
+    using _error = stub(console, "error", (...parts) => void errors.push(parts.join(" ")));
+    const command = new Command().name("one").arguments("<key:string>").action(() => {});
+    const help = await printedBy(() => assertRejects(() => command.parse([])));
+    assertStringIncludes(help, "one <key>");
     assertEquals(exitCode, 2);
     assertStringIncludes(stripVTControlCharacters(errors.join("\n")), "error: Missing argument(s): key");
   });

@@ -12,6 +12,7 @@ import { Buffer } from "node:buffer";
 import { basename, dirname } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 import { testNeeding } from "../support/requirements.ts";
+import { captureWarnings } from "../support/warnings.ts";
 
 async function withFile(bytes: Uint8Array, body: (path: string) => void | Promise<void>): Promise<void> {
   const path = await Deno.makeTempFile();
@@ -160,15 +161,11 @@ testNeeding("a POSIX system")("input: a link to another input is an input too", 
 });
 
 Deno.test("input: ignored bytes after the gzip data are reported, unless they are padding", async () => {
-  const { warn } = console;
-  using cleanup = new DisposableStack();
-  cleanup.defer(() => void (console.warn = warn));
   for (const [trailing, count] of [["", 0], ["\0\0", 0], ["b\n", 1]] as const) {
-    const warnings: string[] = [];
-    console.warn = (message: string) => warnings.push(message);
+    using warnings = captureWarnings();
     await withFile(Buffer.concat([gzipSync("a\n"), Buffer.from(trailing)]), async (path) => {
       assertEquals(await readFileText(path, () => {}), "a\n");
-      assertEquals(warnings.filter((message) => message.startsWith(path)).length, count);
+      assertEquals(warnings.lines.filter((message) => message.startsWith(path)).length, count);
     });
   }
 });

@@ -3,6 +3,7 @@
  * its whole output is durable under its final name.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { Progress, TaskContext } from "../../mapreduce/context.ts";
 import type { TaskGrant } from "../../mapreduce/protocol/protocol.ts";
 import { runPublishTask } from "../../mapreduce/tasks/publish_task.ts";
@@ -64,11 +65,11 @@ async function fileOperations(root: string, act: () => Promise<void>): Promise<s
   const { openSync, rename } = Deno;
   const operations: string[] = [];
   const relative = (path: string | URL): string => `.${String(path).slice(root.length)}`;
-  Deno.rename = async (from, to) => {
+  using _rename = stub(Deno, "rename", async (from, to) => {
     await rename(from, to);
     operations.push(`rename to ${relative(to)}`);
-  };
-  Deno.openSync = (path, options) => {
+  });
+  using _openSync = stub(Deno, "openSync", (path, options) => {
     const file = openSync(path, options);
     const sync = file.syncSync.bind(file);
     file.syncSync = () => {
@@ -76,12 +77,8 @@ async function fileOperations(root: string, act: () => Promise<void>): Promise<s
       operations.push(`sync ${relative(path)}`);
     };
     return file;
-  };
-  try {
-    await act();
-  } finally {
-    Object.assign(Deno, { openSync, rename });
-  }
+  });
+  await act();
   return operations;
 }
 

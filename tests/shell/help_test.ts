@@ -1,5 +1,6 @@
 /** Tests the help of the command line. */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { runProgram } from "../../shell/program.ts";
 import { RecordedOutput } from "./fakes.ts";
 
@@ -7,10 +8,9 @@ import { RecordedOutput } from "./fakes.ts";
 async function helpOf(line: string, variables: Readonly<Record<string, string>> = {}): Promise<string> {
   const output = new RecordedOutput();
   const sources = { variable: (name: string) => variables[name], readFile: () => "not TOML" };
-  const { log } = console;
   let printed = "";
-  console.log = (text) => printed += text;
-  const code = await runProgram(line.match(/\S+/g) ?? [], output, sources).finally(() => console.log = log);
+  using _log = stub(console, "log", (text) => void (printed += text));
+  const code = await runProgram(line.match(/\S+/g) ?? [], output, sources);
   assertEquals([code, output.notes], [0, []]);
   return printed;
 }

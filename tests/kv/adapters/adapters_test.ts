@@ -1,5 +1,6 @@
 /** The adapters over a sharded store, in virtual time. `tests/ecosystem/` runs them with the real libraries. */
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
 import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
@@ -17,10 +18,9 @@ Deno.test("oncePerTick: early and late instances run a tick once, and a failed c
   nowMs = 120_000;
   await tick("a");
   await clerk.close();
-  const { error } = console;
   let logged = "";
-  console.error = (line) => logged += line;
-  await tick("c").finally(() => console.error = error);
+  using _error = stub(console, "error", (line) => void (logged += line));
+  await tick("c");
   assertStringIncludes(logged, "skipped c:");
   assertEquals(runs, ["a", "b", "a"]);
 });

@@ -1,5 +1,6 @@
 /** The adapters when a write is refused, a call fails, or two calls race. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver } from "../../../kv/adapters/mod.ts";
 import { maxKeyBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Clerk, ClerkError, KvServer } from "../../../mod.ts";
@@ -9,16 +10,8 @@ const sessionModule = { Store: class {} };
 
 /** Collects what is passed to `console.error`, until it is disposed. */
 function errorLog(): Disposable & { text: string } {
-  const { error } = console;
-  const log = {
-    text: "",
-    [Symbol.dispose]() {
-      console.error = error;
-    },
-  };
-  console.error = (...values) => {
-    log.text += Deno.inspect(values);
-  };
+  const error = stub(console, "error", (...values) => void (log.text += Deno.inspect(values)));
+  const log = { text: "", [Symbol.dispose]: () => error[Symbol.dispose]() };
   return log;
 }
 

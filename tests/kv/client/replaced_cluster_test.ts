@@ -5,6 +5,7 @@ import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { scopedIdsSince } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../../simulation/recoveries/machines.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 
 const leaseMs = 9_000;
 const timing = { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
@@ -78,9 +79,7 @@ test("a client with the addresses of two clusters watches the cluster that it wr
     const server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, platform });
     await server.clerk().put("ready", "");
   }
-  const [{ warn }, warnings] = [console, [] as string[]];
-  using _restore = { [Symbol.dispose]: () => console.warn = warn };
-  console.warn = (message) => warnings.push(message);
+  using warnings = captureWarnings();
   for (let count = 0; count < 8; count++) {
     const clerk = new Clerk(addresses, simulation.process(`client${count}`).start());
     await using watch = clerk.watch({ key: "key" }, { snapshot: "first" });
@@ -88,5 +87,5 @@ test("a client with the addresses of two clusters watches the cluster that it wr
     await clerk.put("key", "value");
     assertEquals((await watch.next()).value?.kind, "put");
   }
-  assertEquals(warnings.filter((message) => message.includes("addresses from only one cluster")).length, 8);
+  assertEquals(warnings.lines.filter((message) => message.includes("addresses from only one cluster")).length, 8);
 });

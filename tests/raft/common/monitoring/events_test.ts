@@ -1,5 +1,6 @@
 /** Events of a node, and their log lines. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { consoleLog, EventLog, jsonLine, type NodeEvent, textLine } from "../../../../raft/common/monitoring/events.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
@@ -84,19 +85,14 @@ Deno.test("log: each level uses its console method, and levels below the thresho
 
 Deno.test("events: if a listener throws or rejects, the event goes to the console and nothing crashes", async () => {
   const lines: string[] = [];
-  const { error } = console;
-  console.error = (line: string) => void lines.push(line);
-  try {
-    const listeners: readonly (() => void)[] = [() => {
-      throw new Error("no room");
-    }, () => Promise.reject(new Error("no network"))];
-    for (const onEvent of listeners) {
-      new EventLog({ node: "n1", clock: new ManualClock(), onEvent }).tell("diskFull", "it is full");
-      await Promise.resolve();
-      await new Promise((resolve) => setTimeout(resolve));
-    }
-  } finally {
-    console.error = error;
+  using _error = stub(console, "error", (line) => void lines.push(line));
+  const listeners: readonly (() => void)[] = [() => {
+    throw new Error("no room");
+  }, () => Promise.reject(new Error("no network"))];
+  for (const onEvent of listeners) {
+    new EventLog({ node: "n1", clock: new ManualClock(), onEvent }).tell("diskFull", "it is full");
+    await Promise.resolve();
+    await new Promise((resolve) => setTimeout(resolve));
   }
   assertEquals(lines.map((line) => line.slice(25)), [
     "error n1 diskFull: it is full (onEvent has thrown: Error: no room)",

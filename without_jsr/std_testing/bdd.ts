@@ -1,0 +1,6 @@
+/**
+ * Stands in for `@std/testing/bdd` where JSR cannot be reached.
+ *
+ * @module
+ */
+export { beforeEach, describe, it } from "node:test";
