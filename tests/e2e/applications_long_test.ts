@@ -7,35 +7,23 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
 import { connect, type Replicated, type ReplicatedMap } from "../../mod.ts";
 import { consecutivePorts, freePorts } from "../support/free_ports.ts";
+import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
 
 const examples = new URL("../../examples/", import.meta.url);
 
 /** An example application that is running in a temporary directory. */
-class Application implements AsyncDisposable {
+class Application extends Subprocess {
   /** The URLs of the application's web servers, without a trailing slash. */
   readonly hosts: readonly string[];
   /** The addresses of its nodes. */
   nodes: readonly string[] = [];
-  /** The application's output so far. */
-  text = "";
   readonly #folder: string;
-  readonly #process: Deno.ChildProcess;
-  readonly #reading: Promise<unknown>;
 
   private constructor(folder: string, name: string, hosts: readonly string[]) {
+    super([Deno.execPath(), "run", "--quiet", "-A", "three.ts", name], { cwd: folder });
     this.#folder = folder;
     this.hosts = hosts;
-    this.#process = new Deno.Command(Deno.execPath(), {
-      args: ["run", "--quiet", "-A", "three.ts", name],
-      cwd: folder,
-      stdin: "null",
-      stdout: "piped",
-      stderr: "piped",
-    }).spawn();
-    this.#reading = Promise.all([this.#process.stdout, this.#process.stderr].map(async (stream) => {
-      for await (const text of stream.pipeThrough(new TextDecoderStream())) this.text += text;
-    }));
   }
 
   /** Starts a copy of the example in which only the ports are changed, to unused ones. */
@@ -54,24 +42,22 @@ class Application implements AsyncDisposable {
     application.nodes = ports.slice(0, 3).map((port) => `127.0.0.1:${port}`);
     const answers = (host: string): Promise<boolean> =>
       fetch(host).then(async (answer) => await answer.body?.cancel() === undefined && answer.ok, () => false);
-    await until(
+    await application.until(
       `${name} to respond`,
       async () => (await Promise.all(application.hosts.map(answers))).every((isUp) => isUp),
-      { details: () => `its output: ${application.text}` },
     );
     return application;
   }
 
   /** Sends a signal to one of the three processes. */
   kill(id: string, signal: Deno.Signal = "SIGKILL"): void {
-    const [, pid] = new RegExp(`${id} is process (\\d+)`).exec(this.text) ?? [];
+    const [, pid] = new RegExp(`${id} is process (\\d+)`).exec(this.printed) ?? [];
     Deno.kill(Number(pid), signal);
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#process.kill("SIGTERM");
-    await this.#process.status;
-    await this.#reading;
+  override async [Symbol.asyncDispose](): Promise<void> {
+    // SIGKILL would leave the three processes running.
+    await this.stop("SIGTERM");
     await Deno.remove(this.#folder, { recursive: true });
   }
 }
@@ -218,7 +204,7 @@ Deno.test("example registry: when the leader is killed, it is deregistered and a
       return ids.includes(leader ?? "") &&
         isDeepStrictEqual(instances, Object.fromEntries(ids.map((id) => [id, hostOf(id)]))) &&
         isDeepStrictEqual(new Set(partitions), new Set(ids));
-    }, { details: () => `the last answer: ${text}; its output: ${application.text}` });
+    }, { details: () => `the last answer: ${text}; its output: ${application.printed}` });
     return JSON.parse(text).leader;
   };
   const leader = await untilOnly(all);
@@ -231,7 +217,7 @@ Deno.test("example flags: a server that was cut off for longer than the timeout 
   const [first = ""] = application.hosts;
   for (const id of ["n2", "n3"]) application.kill(id, "SIGSTOP");
   try {
-    await until("n1 to report the outage", () => application.text.includes("n1 keeps its last known flags"));
+    await until("n1 to report the outage", () => application.printed.includes("n1 keeps its last known flags"));
   } finally {
     for (const id of ["n2", "n3"]) application.kill(id, "SIGCONT");
   }

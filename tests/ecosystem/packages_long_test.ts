@@ -98,9 +98,9 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const settings = instances(3);
   const apps = settings.map((env) => stack.use(new Program([node, "--import", "./cron.mjs", "express.mjs"], cwd, env)));
-  const ticks = () => apps.flatMap((app) => app.output.match(/^tick .*Z$/gm) ?? []);
+  const ticks = () => apps.flatMap((app) => app.printed.match(/^tick .*Z$/gm) ?? []);
   const moreTicks = (count = ticks().length + 3) =>
-    until("three ticks", () => ticks().length >= count, { details: () => apps.map((app) => app.output).join("\n") });
+    until("three ticks", () => ticks().length >= count, { details: () => apps.map((app) => app.printed).join("\n") });
   await Promise.all(apps.map((app) => app.listens()));
   await moreTicks();
 
@@ -152,7 +152,7 @@ async function cacheNitroPage(node: string, cwd: string): Promise<void> {
   const env = { HOST: "127.0.0.1", PORT: String(webPort), CACHE_SERVERS: listen };
   await using app = new Program([node, ".output/server/index.mjs"], cwd, env);
   await app.listens();
-  const polling = { intervalMs: 100, details: () => app.output };
+  const polling = { intervalMs: 100, details: () => app.printed };
   const serves = async (length: number) => (await app.fetch(`/page?length=${length}`)).text.length === length;
   await until("the cached page", async () => await serves(10) && await clerk.count() === 1, polling);
   const { entries } = await clerk.keys({ prefix: "cache/" });
@@ -227,8 +227,8 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
     await using app = new Program([...deno, "traced.mjs"], cwd, { ...instances(1)[0], ...telemetry });
     await app.listens();
     await app.fetch("/");
-    const request = () => /SPAN GET \[\w+\/(\w+)\]/.exec(app.output)?.[1];
-    await until("the request's span", () => request() !== undefined, { details: () => app.output });
-    assert(new RegExp(`SPAN increment balsa .* Client .*\\s+parent: ${request()}`).test(app.output), app.output);
+    const request = () => /SPAN GET \[\w+\/(\w+)\]/.exec(app.printed)?.[1];
+    await until("the request's span", () => request() !== undefined, { details: () => app.printed });
+    assert(new RegExp(`SPAN increment balsa .* Client .*\\s+parent: ${request()}`).test(app.printed), app.printed);
   });
 });

@@ -1,7 +1,6 @@
 /** SIGTERM ends a program that embeds a node and exports a `fetch` handler, however it was started. */
 import { assertEquals } from "@std/assert";
 import { freePorts } from "../support/free_ports.ts";
-import { until } from "../support/until.ts";
 import { Program } from "./program.ts";
 
 const program = `
@@ -42,8 +41,8 @@ for (
       );
       await app.listens();
       assertEquals((await app.fetch("/")).text, "1");
-      await until(() => app.output.includes("Balsa listens"));
-      assertEquals(await app.stop("SIGTERM"), code, app.output);
+      await app.prints("Balsa listens");
+      assertEquals(await app.stop("SIGTERM"), code, app.printed);
     });
   }
 }
@@ -99,6 +98,6 @@ Deno.test("SIGTERM ends a web app whose earlier listener cleans up and sends the
     process.once("SIGTERM", () => process.kill(process.pid, "SIGTERM"));`;
   await Deno.writeTextFile(`${cwd}/main.js`, cleanup + program);
   await using app = new Program([Deno.execPath(), "run", "-A", "main.js", "running"], cwd, { PORT: "0" });
-  await until(() => app.output.includes("Balsa listens"));
-  assertEquals(await app.stop("SIGTERM"), 143, app.output);
+  await app.prints("Balsa listens");
+  assertEquals(await app.stop("SIGTERM"), 143, app.printed);
 });

@@ -3,14 +3,12 @@
  *
  * @module
  */
-import { Clerk, KvServer } from "../../../kv/mod.ts";
+import type { Clerk } from "../../../kv/mod.ts";
 import { median } from "../measure.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { type LinkProfile, SlowLink } from "../slow_link.ts";
-import { freePorts } from "../../support/free_ports.ts";
-
-const names = ["n1", "n2", "n3"] as const;
+import { InProcessCluster } from "../../support/in_process_cluster.ts";
 
 /** The links to measure, as pairs of round-trip time in milliseconds and bandwidth in Mbit/s. */
 const links: readonly (readonly [roundTripMs: number, megabits: number])[] = [
@@ -26,48 +24,42 @@ const links: readonly (readonly [roundTripMs: number, megabits: number])[] = [
 ];
 
 /** Three servers in this process, with a slow link between each pair. Clients connect to the servers directly. */
-class DistantServers implements AsyncDisposable {
-  readonly clerk: Clerk;
-  readonly #servers = new Map<string, KvServer>();
+class DistantServers extends InProcessCluster {
+  readonly clerk: Clerk = this.client({ timeoutMs: 120_000 });
   readonly #links: (readonly [from: string, to: string, link: SlowLink])[] = [];
-  readonly #directory = Deno.makeTempDirSync({ prefix: "balsa-links-" });
 
-  private constructor(ports: ReadonlyMap<string, number>) {
-    this.clerk = new Clerk([...ports.values()].map((port) => `127.0.0.1:${port}`), { timeoutMs: 120_000 });
-  }
-
-  static async start(profile: LinkProfile): Promise<DistantServers> {
-    const ports = new Map(names.map((name) => [name, freePorts(1)[0] ?? 0]));
-    const all = new DistantServers(ports);
-    await Promise.all(names.map(async (id) => {
-      const peers: Record<string, string> = { [id]: `127.0.0.1:${ports.get(id)}` };
-      for (const other of names) {
-        if (other === id) continue;
-        const link = new SlowLink(() => ports.get(other) ?? 0, profile);
-        all.#links.push([id, other, link]);
-        peers[other] = link.address;
-      }
-      const dataDir = `${all.#directory}/${id}`;
-      all.#servers.set(id, await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir }));
-    }));
-    return all;
+  static async over(profile: LinkProfile): Promise<DistantServers> {
+    const cluster = new DistantServers(3);
+    await Promise.all(
+      Object.keys(cluster.peers).map((id) => {
+        const peers = { ...cluster.peers };
+        for (const [other, address] of Object.entries(cluster.peers)) {
+          if (other === id) continue;
+          const link = new SlowLink(() => Number(address.split(":")[1]), profile);
+          cluster.#links.push([id, other, link]);
+          peers[other] = link.address;
+        }
+        return cluster.start(id, { peers });
+      }),
+    );
+    return cluster;
   }
 
   get term(): number {
-    return Math.max(...[...this.#servers.values()].map((server) => server.status().term));
+    return Math.max(...[...this.servers.values()].map((server) => server.status().term));
   }
 
   /** Partitions the leader from the other servers by silently dropping its traffic. */
   cutLeaderOff(): void {
-    const leader = [...this.#servers].find(([, server]) => server.status().role === "leader")?.[0];
+    const leader = [...this.servers].find(([, server]) => server.status().role === "leader")?.[0];
     for (const [from, to, link] of this.#links) if (from === leader || to === leader) link.isCut = true;
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  override async [Symbol.asyncDispose](): Promise<void> {
     await this.clerk.close();
     for (const [, , link] of this.#links) link[Symbol.dispose]();
-    await Promise.all([...this.#servers.values()].map((server) => server[Symbol.asyncDispose]()));
-    await Deno.remove(this.#directory, { recursive: true });
+    await Promise.all(Object.keys(this.peers).map((id) => this.stop(id)));
+    await super[Symbol.asyncDispose]();
   }
 }
 
@@ -80,7 +72,7 @@ async function seconds(work: () => Promise<unknown>): Promise<number> {
 async function row(roundTripMs: number, megabits: number, trials: number): Promise<(string | number)[]> {
   const profile = { delayMs: roundTripMs / 2, bytesPerSecond: megabits * 1e6 / 8 };
   const sinceMs = performance.now();
-  await using servers = await DistantServers.start(profile);
+  await using servers = await DistantServers.over(profile);
   const { clerk } = servers;
   await clerk.put("ready", "yes");
   const startS = (performance.now() - sinceMs) / 1_000;

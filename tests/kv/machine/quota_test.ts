@@ -3,39 +3,12 @@
  * until the `countMemory` command switches it to memory use. See the invariants in `kv/state/memory.ts`.
  */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
-import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { Outcome } from "../../../kv/state/store.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { dataKinds } from "../../support/data_kinds.ts";
+import { Replica, restoredFrom } from "../replica.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
-
-/** A state machine that starts with one lease, whose id is 1. */
-class Replica {
-  readonly machine = new KvMachine();
-  #sequence = 0;
-
-  constructor(...operations: Operation[]) {
-    this.run({ kind: "grantLease", ttlMs: 60_000 });
-    for (const operation of operations) assertEquals(typeof this.run(operation), "number");
-  }
-
-  get bytes(): number {
-    return this.machine.figures().storeBytes;
-  }
-
-  run(operation: Operation): Outcome {
-    return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: 1 });
-  }
-}
-
-function restoredFrom(machine: KvMachine, into = new KvMachine()): KvMachine {
-  const restoring = into.restoring();
-  for (const slice of machine.snapshot()) restoring.push(slice);
-  restoring.end();
-  return into;
-}
 
 const put = (key: string, value: string | Uint8Array): Operation => ({ kind: "put", key, value });
 const leasedPut = (key: string): Operation => ({ kind: "putWithLease", key, value: "", lease: 1 });
@@ -86,7 +59,7 @@ Deno.test("quota: a store that countMemory puts above its quota can be restored,
   replica.run(countMemory);
   assertNotEquals(replica.machine.newerDigest(), digest);
   assert(replica.bytes > 6_000);
-  assertEquals(restoredFrom(replica.machine).figures(), replica.machine.figures());
+  assertEquals(restoredFrom(replica.machine.snapshot()).figures(), replica.machine.figures());
   assertEquals(replica.run(put("d", "")), storeFull);
   assertEquals([replica.run(put("a", value)), replica.run(put("a", "short"))], [2, 3]);
   assertEquals(replica.run({ kind: "delete", key: "b" }), 1);
@@ -119,7 +92,7 @@ Deno.test("quota: after any writes, the size is within the quota, and equals tha
     );
     if (typeof outcome !== "number" && "reason" in outcome && outcome.reason === "storeFull") refused++;
     assert(replica.bytes <= 2_000);
-    assertEquals(restoredFrom(replica.machine).figures(), replica.machine.figures());
+    assertEquals(restoredFrom(replica.machine.snapshot()).figures(), replica.machine.figures());
   }
   assert(refused > 10, `only ${refused} writes hit the quota`);
 });
@@ -130,5 +103,5 @@ Deno.test("quota: a machine that has discarded its state reports its last statis
   const before = machine.figures();
   machine.discard();
   assertEquals([machine.state.store.size, machine.figures()], [0, before]);
-  assertEquals(restoredFrom(newer, machine).figures(), newer.figures());
+  assertEquals(restoredFrom(newer.snapshot(), machine).figures(), newer.figures());
 });

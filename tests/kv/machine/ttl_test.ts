@@ -6,60 +6,18 @@ import { entriesIn } from "../../../kv/machine/snapshot_entries.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
-import type { Outcome } from "../../../kv/state/store.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
+import { Replica } from "../replica.ts";
 
-/** A state machine that starts with one lease, whose id is 1. Its quota counts memory use, not encoded sizes. */
-class Replica {
-  machine = new KvMachine();
-  nowMs = 1_800_000_000_000;
-  #sequence = 0;
-
-  constructor(...operations: Operation[]) {
-    for (
-      const one of [
-        { kind: "grantLease", ttlMs: 2_000_000_000 } as const,
-        { kind: "countMemory" } as const,
-        ...operations,
-      ]
-    ) {
-      assertEquals(typeof this.run(one), "number");
-    }
-  }
-
-  get keys(): string[] {
-    return [...this.machine.state.store.entries.range()].map(([key]) => key);
-  }
-
-  run(operation: Operation): Outcome {
-    return this.machine.apply(operation, { sequence: ++this.#sequence, clusterTimeMs: this.nowMs });
-  }
-
-  /** Advances cluster time, runs one `expireKeys` command, and returns the number of keys that it deleted. */
-  expireAfter(elapsedMs: number, limit = 10_000): Outcome {
-    this.nowMs += elapsedMs;
-    return this.run({ kind: "expireKeys", limit });
-  }
-
-  step(byMs: number): void {
-    this.nowMs += byMs;
-    this.machine.postpone(byMs);
-  }
-
-  restart(slices: Iterable<Uint8Array> = this.machine.snapshot()): void {
-    this.machine = new KvMachine();
-    const restoring = this.machine.restoring();
-    for (const slice of slices) restoring.push(slice);
-    restoring.end();
-  }
-}
+/** Returns a replica whose quota counts memory use, not encoded sizes. */
+const replicaWith = (...operations: Operation[]): Replica => new Replica({ kind: "countMemory" }, ...operations);
 
 const put = (key: string, ttlMs: number): KeyWrite => ({ kind: "putWithTtl", key, value: "1", ttlMs });
 
 Deno.test("TTL: keys are deleted at their time, earliest first, and no more than the command allows", () => {
-  const replica = new Replica(put("c", 100), put("b", 100), put("d", 50), put("a", 2 ** 33));
+  const replica = replicaWith(put("c", 100), put("b", 100), put("d", 50), put("a", 2 ** 33));
   assertEquals([replica.expireAfter(49), replica.expireAfter(51, 2), replica.keys], [0, 2, ["a", "c"]]);
   assertEquals([replica.expireAfter(0), replica.expireAfter(2 ** 33 - 101), replica.expireAfter(1)], [1, 0, 1]);
   assertEquals([replica.machine.figures().storeBytes, replica.machine.state.expiries.nextExpiryMs(Infinity)], [
@@ -88,7 +46,7 @@ Deno.test("TTL: a write that replaces or deletes the value removes the TTL, and 
     [[{ kind: "transaction", comparisons: [], then: [put("new", 500), put("k", 500), failing], else: [] }], []],
   ];
   for (const [operations, survivors] of cases) {
-    const replica = new Replica(put("k", 100));
+    const replica = replicaWith(put("k", 100));
     for (const operation of operations) replica.run(operation);
     replica.expireAfter(100);
     assertEquals(replica.keys, survivors, JSON.stringify(operations));
@@ -97,7 +55,7 @@ Deno.test("TTL: a write that replaces or deletes the value removes the TTL, and 
 });
 
 Deno.test("TTL: before cluster version 8, a clock jump postpones the expiry of existing keys, but not of keys that are put later", () => {
-  const replica = new Replica(put("old", 100));
+  const replica = replicaWith(put("old", 100));
   replica.step(1_000_000);
   replica.run(put("new", 50));
   assertEquals([replica.expireAfter(49), replica.expireAfter(1), replica.keys], [0, 1, ["old"]]);
@@ -105,7 +63,7 @@ Deno.test("TTL: before cluster version 8, a clock jump postpones the expiry of e
 });
 
 Deno.test("TTL: a full store refuses a new TTL, but lets one be changed", () => {
-  const replica = new Replica(put("a", 100), { kind: "put", key: "b", value: "1" });
+  const replica = replicaWith(put("a", 100), { kind: "put", key: "b", value: "1" });
   replica.run({ kind: "setQuota", bytes: replica.machine.figures().storeBytes });
   assertEquals([replica.run(put("b", 100)), replica.run(put("a", 200))], [{ kind: "failed", reason: "storeFull" }, 2]);
   assertEquals([replica.expireAfter(199), replica.expireAfter(1), replica.keys], [0, 1, ["b"]]);
@@ -113,7 +71,7 @@ Deno.test("TTL: a full store refuses a new TTL, but lets one be changed", () => 
 
 Deno.test("TTL: a replica that restarts from snapshots does the same as one that does not", () => {
   const random = new SeededRandom("ttl");
-  const replicas = [new Replica(), new Replica()] as const;
+  const replicas = [replicaWith(), replicaWith()] as const;
   const key = (): string => random.pick(["k", "é", "€", "\0"]) + random.integer(40);
   for (let round = 0; round < 2_000; round++) {
     const operation = random.pick<Operation>([
@@ -137,7 +95,7 @@ Deno.test("TTL: a replica that restarts from snapshots does the same as one that
 });
 
 Deno.test("TTL: a snapshot has the expiry times as of its start, and is refused if they do not match its keys", async () => {
-  const replica = new Replica(put("a", 10), put("c", 500), { kind: "put", key: "b", value: "" });
+  const replica = replicaWith(put("a", 10), put("c", 500), { kind: "put", key: "b", value: "" });
   replica.nowMs += 100;
   replica.run({ kind: "delete", key: "missing" });
   const lazy = replica.machine.snapshot();
@@ -150,7 +108,7 @@ Deno.test("TTL: a snapshot has the expiry times as of its start, and is refused 
 });
 
 Deno.test("TTL: a batch has 500 keys, and after a backlog also twice as many as were added, in several commands", () => {
-  const { machine, nowMs } = new Replica(...Array.from({ length: 2_000 }, (_, at) => put(`k${at}`, 10)));
+  const { machine, nowMs } = replicaWith(...Array.from({ length: 2_000 }, (_, at) => put(`k${at}`, 10)));
   const limits = (budget: ExpiryBudget): unknown[] =>
     machine.expiryOperations(nowMs + 10, budget).map((one) => one.kind === "expireKeys" && one.limit);
   const shared = new ExpiryBudget();
@@ -161,7 +119,7 @@ Deno.test("TTL: a batch has 500 keys, and after a backlog also twice as many as 
 });
 
 Deno.test("TTL: from cluster version 8, a jump of cluster time counts for keys, but not for leases", () => {
-  const replica = new Replica(put("ttl", 100), { kind: "putWithLease", key: "leased", value: "", lease: 1 });
+  const replica = replicaWith(put("ttl", 100), { kind: "putWithLease", key: "leased", value: "", lease: 1 });
   replica.machine.usesVersion(8);
   replica.step(3_000_000_000);
   assertEquals(replica.machine.activity(), {
@@ -177,13 +135,13 @@ Deno.test("TTL: from cluster version 8, a jump of cluster time counts for keys, 
 });
 
 Deno.test("TTL: the export of a snapshot counts the time since it was taken", async () => {
-  const { machine, nowMs } = new Replica(put("a", 10), put("b", 500));
+  const { machine, nowMs } = replicaWith(put("a", 10), put("b", 500));
   const entries = entriesIn(ReadableStream.from(machine.snapshot()), undefined, true, nowMs + 100);
   assertEquals((await Array.fromAsync(entries)).map(({ ttlMs }) => ttlMs), [1, 400]);
 });
 
 Deno.test("TTL: in a new term, every form of a call that could see an expired key waits for its deletion", () => {
-  const replica = new Replica({ kind: "putWithTtl", key: "codes/1", value: "", ttlMs: 10 });
+  const replica = replicaWith({ kind: "putWithTtl", key: "codes/1", value: "", ttlMs: 10 });
   replica.nowMs += 10;
   replica.run({ kind: "put", key: "other", value: "" });
   const revive = { kind: "expire", key: "codes/1", ttlMs: 60_000 } as const;
@@ -205,7 +163,7 @@ Deno.test("TTL: in a new term, every form of a call that could see an expired ke
 });
 
 Deno.test("TTL: a key that is overdue within a term is served, and withheld again in the next term", () => {
-  const replica = new Replica(put("a", 10));
+  const replica = replicaWith(put("a", 10));
   const withholds = (term: number): boolean => replica.machine.preflight.withholds({ kind: "get", key: "a" }, term);
   assert(!withholds(1));
   replica.nowMs += 10;
@@ -214,7 +172,7 @@ Deno.test("TTL: a key that is overdue within a term is served, and withheld agai
 });
 
 Deno.test("TTL: a clock that is ahead hides no key, and delays its reads only until it is corrected", () => {
-  const replica = new Replica(put("a", 10));
+  const replica = replicaWith(put("a", 10));
   const { machine } = replica;
   machine.usesVersion(9);
   let aheadMs = 3_600_000;
@@ -230,7 +188,7 @@ Deno.test("TTL: a clock that is ahead hides no key, and delays its reads only un
 });
 
 Deno.test("TTL: neither an idle log nor a jump of the clock counts as a stall", () => {
-  const replica = new Replica(put("a", 60_000));
+  const replica = replicaWith(put("a", 60_000));
   const { machine } = replica;
   machine.usesVersion(9);
   const isStalled = (idleMs: number, aheadMs: number): boolean => {
@@ -241,7 +199,7 @@ Deno.test("TTL: neither an idle log nor a jump of the clock counts as a stall", 
 });
 
 Deno.test("TTL: a count omits expired keys, whether its range has few or most of the TTLs", () => {
-  const replica = new Replica(...[..."abdef"].map((key) => put(key, 10)), put("c", 11), put("g", 11));
+  const replica = replicaWith(...[..."abdef"].map((key) => put(key, 10)), put("c", 11), put("g", 11));
   replica.machine.usesVersion(9);
   replica.nowMs += 10;
   replica.run({ kind: "put", key: "z", value: "" });
@@ -250,7 +208,7 @@ Deno.test("TTL: a count omits expired keys, whether its range has few or most of
 });
 
 Deno.test("TTL: an export skips a mass of expired keys, and a range over them waits for their cleanup", async () => {
-  const replica = new Replica();
+  const replica = replicaWith();
   const { machine } = replica;
   for (let n = 0; n <= 50_000; n++) replica.run(put(`a${n}`, 10));
   replica.nowMs += 10;
@@ -279,7 +237,7 @@ Deno.test("TTL: an export skips a mass of expired keys, and a range over them wa
 });
 
 Deno.test("expiry: each TTL, lease, leased key, lock and waiter counts towards the size of the next batch", () => {
-  const replica = new Replica();
+  const replica = replicaWith();
   const operations: readonly Operation[] = [
     put("a", 10),
     { kind: "grantLease", ttlMs: 1_000 },
