@@ -13,8 +13,10 @@ import { writeFailedJobs } from "./failed_jobs_program.ts";
 import { writeLockQueues } from "./lock_queues.ts";
 import { writeMemoryQuotas } from "./memory_quota.ts";
 import { writeMovingShards, writeRecoveredMove } from "./moving_shards.ts";
+import { writeNonVoters } from "./non_voters.ts";
 import { writePolledLocks } from "./polled_locks.ts";
 import { program } from "./program.ts";
+import { writeRecoveredGroup } from "./recovered_group.ts";
 import { writeSchedulingProgram } from "./scheduling_program.ts";
 import { address, soleNode } from "./stages.ts";
 
@@ -228,5 +230,9 @@ if ("./adapters" in exports) {
   await writeAdapterData({ balsa, raft }, await import(`${root}/${exports["./adapters"]}`), out);
   await writeRecoveredMove({ balsa, raft }, out);
   await writeOtherKinds();
+}
+// Non-voters came with cluster version 10.
+if ("promote" in balsa.MembersClient.prototype) {
+  for (const write of [writeNonVoters, writeRecoveredGroup]) await write({ balsa, raft }, out);
 }
 console.log(`Wrote the data of ${checkout} to ${out}`);

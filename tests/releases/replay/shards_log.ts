@@ -179,6 +179,34 @@ async function exceedRecordLimit(run: Run): Promise<void> {
   await group.snapshot();
 }
 
+/**
+ * Recovers a group as cluster version 10 does: by clocks that are right, behind or far ahead. The group first serves its
+ * shards, then keeps their copies as the last group to leave, and then serves them again.
+ */
+async function recoverByClock(run: Run): Promise<void> {
+  const { machines } = run;
+  const yearMs = 365 * 86_400_000;
+  const group: Group = new Replica(run, () => new machines.ShardGroupMachine(1, () => {}));
+  let configuration = machines.firstConfiguration(shardCount, "store", true);
+  const join = () => machines.join(configuration, { 1: ["g1:1"] });
+  const leave = () => machines.leave(configuration, [1]);
+  group.bootstrap();
+  await group.apply({ kind: "configure", configuration, isScoped: true });
+  await group.apply({ kind: "open", term: group.term, quotaBytes: 2 ** 30 });
+  for (const change of [join, leave, join]) {
+    const changed = change();
+    if (changed.kind !== "changed") throw new Error(`the group cannot ${change.name}`);
+    configuration = changed.configuration;
+    await group.apply({ kind: "configure", configuration, isScoped: true });
+    for (const errorMs of [0, -60_000, 3 * yearMs, 0]) {
+      group.nowMs += 120_000;
+      group.machine.recovered(group.nowMs, group.nowMs + errorMs);
+      await group.apply({ kind: "shard", shard: 0, command: { kind: "open" } });
+      await group.snapshot();
+    }
+  }
+}
+
 export async function shardsLog(run: Run): Promise<void> {
   for (const isBootstrapped of [false, true]) {
     const store = new ShardedStore(run, isBootstrapped);
@@ -186,4 +214,5 @@ export async function shardsLog(run: Run): Promise<void> {
   }
   await new ShardedStore(run, false).dropAfterGivingUp();
   if (run.clusterVersion >= 9) await exceedRecordLimit(run);
+  if (run.clusterVersion >= 10) await recoverByClock(run);
 }

@@ -102,6 +102,25 @@ async function exceedRecordLimits(run: Run, dataBytes: number): Promise<void> {
   await replica.snapshot();
 }
 
+/**
+ * Recovers a store until the offset of its ids reaches the bound of cluster version 10. If the recoveries begin in an
+ * earlier version, the offset is already above that bound.
+ */
+async function exceedRecoveryOffset(run: Run, firstVersion: number): Promise<void> {
+  const create = () => new run.machines.Sessions(new run.machines.KvMachine());
+  const replica = new Replica<StoreCommand, SessionResult<Outcome>, ReturnType<typeof create>>(run, create);
+  replica.bootstrap();
+  for (const clusterVersion of [firstVersion, run.clusterVersion]) {
+    for (let count = 0; count < 70; count++) {
+      replica.machine.usesVersion(clusterVersion);
+      replica.machine.recovered(replica.nowMs, replica.nowMs + run.random.pick([-60_000, 0, 60_000]));
+      replica.nowMs += 120_000;
+      await replica.apply({ kind: "open" });
+    }
+  }
+  await replica.snapshot();
+}
+
 export async function storeLog(run: Run): Promise<void> {
   const { machines: { Sessions, KvMachine }, random, clusterVersion } = run;
   const create = () => new Sessions(new KvMachine(smallLimits), { maxSessions: 4 });
@@ -124,4 +143,6 @@ export async function storeLog(run: Run): Promise<void> {
   if (clusterVersion >= 8) await exceedAllowances(run);
   if (clusterVersion < 9) return;
   for (const dataBytes of [0, 50_000]) await exceedRecordLimits(run, dataBytes);
+  if (clusterVersion < 10) return;
+  for (const firstVersion of [9, 10]) await exceedRecoveryOffset(run, firstVersion);
 }
