@@ -2,10 +2,12 @@
 import { assertEquals } from "@std/assert";
 import * as current from "../../mod.ts";
 import { unpackBundle } from "./bundle.ts";
+import { comparedReleases } from "./releases.ts";
 
-Deno.test("a sharded store works with groups and clients of 0.2.0", () => mixWith("bc2362f2"));
-Deno.test("a sharded store works with groups and clients of 0.3.0", () => mixWith("70b3e3f3"));
-Deno.test("a sharded store works with groups and clients of 0.4.0", () => mixWith("642aa849"));
+// The bundle of 0.1.0 has no sharded store.
+for (const { name } of comparedReleases.slice(1)) {
+  Deno.test(`a sharded store works with groups and clients of ${name}`, () => mixWith(name));
+}
 
 async function mixWith(release: string): Promise<void> {
   const dir = await Deno.makeTempDir({ prefix: "balsa-mixed-shards-" });

@@ -3,6 +3,7 @@ import { assertEquals, assertLess } from "@std/assert";
 import * as current from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { unpackBundle } from "./bundle.ts";
+import { comparedReleases } from "./releases.ts";
 
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const [names, addresses, controllers] = [Object.keys(peers), Object.values(peers), ["127.0.0.1:7000"]];
@@ -10,7 +11,7 @@ const [names, addresses, controllers] = [Object.keys(peers), Object.values(peers
 /** The bundles of these releases have no sharded store. */
 const plainOnly = ["88bbc65", "13b5482"];
 
-for (const release of [...plainOnly, "bc2362f2", "70b3e3f3", "642aa849"]) {
+for (const release of ["88bbc65", ...comparedReleases.map(({ name }) => name)]) {
   for (const isSharded of plainOnly.includes(release) ? [false] : [false, true]) {
     Deno.test(`a ${isSharded ? "ShardClerk" : "Clerk"} fails over between servers of ${release}`, async () => {
       const dir = await Deno.makeTempDir({ prefix: "balsa-old-servers-" });

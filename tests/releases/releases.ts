@@ -32,10 +32,11 @@
  * ```
  *
  * Then pin its gates in `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add
- * `tests/e2e/upgrade_from_RELEASE_long_test.ts`. Add it to `old_servers_long_test.ts` and `mixed_shards_long_test.ts`.
+ * `tests/e2e/upgrade_from_RELEASE_long_test.ts`.
  *
- * Before a release with a new cluster version, add its commands to the logs in `replay/`. If you change the log of an
- * existing version, record all releases again. Always record from a release's checkout, never from the working tree.
+ * Before a release with a new cluster version, add its commands to the logs in `replay/`, and its stored data to
+ * `data/write.ts`. If you change the log of an existing version, record all releases again. Always record from a
+ * release's checkout, never from the working tree.
  *
  * @module
  */
