@@ -30,11 +30,15 @@ class Load {
     this.#loops = Promise.all(loops).catch((error) => this.#failure = error);
   }
 
+  async increment(counter: Counter, key: string): Promise<void> {
+    const count = await counter.increment(key);
+    this.#results.get(key)?.push(count);
+  }
+
   async #loop(counter: Counter, key: string): Promise<void> {
     const at = this.#calls.push(0) - 1;
     for (let calls = 1; !this.#isOver; calls++) {
-      const count = await counter.increment(key);
-      this.#results.get(key)?.push(count);
+      await this.increment(counter, key);
       this.#calls[at] = calls;
       await this.#simulation.sleep(30);
     }
@@ -80,6 +84,8 @@ async function upgradeTwice(
       for (const name of simulation.random.shuffle(group.names)) {
         await startMove?.();
         await group.restart(name, release, restarts++ % 2 === 0 ? "stop" : "powerLoss");
+        // A new client opens a session, whose id all nodes must agree on.
+        await load.increment(connect(release, `client ${restarts}`), "a");
         await load.untilProgress();
       }
     }
