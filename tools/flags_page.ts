@@ -46,7 +46,7 @@ const models: Readonly<Record<string, string>> = {
 };
 
 /** Commands whose detailed help repeats a guide, to which the page links instead. */
-const guides: Readonly<Record<string, string>> = { txn: "store.md#transactions" };
+const guides: Readonly<Record<string, string>> = { txn: "reference/store.md#transactions" };
 
 /** Escapes the characters that Markdown would interpret in a paragraph or a table cell. */
 function escape(text: string): string {

@@ -9,12 +9,33 @@ import { entryPoints } from "./site_api.ts";
 import { escape } from "./site_code.ts";
 import type { Content, Link } from "./site_markdown.ts";
 
-/** The order of the guides, by file name. A guide that is not named here is listed under "Reference". */
+/** The order of the pages, by their path in `docs/`. A page that is not named here is listed under "Project". */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  "Start": ["install", "node", "shell", "playground"],
-  "Develop": ["store", "locks", "frameworks", "http", "deno_kv", "embedding", "state_machine", "mapreduce"],
-  "Operate": ["deploy", "members", "upgrades", "backups", "monitoring", "memory", "tls", "access", "shards"],
-  "Understand": ["guarantees", "architecture", "proof", "figures"],
+  "Start": ["install", "shell", "playground"],
+  "Keys and values": ["store", "locks", "frameworks", "http", "deno_kv"],
+  "Your own state": ["embedding", "timers", "migrations", "state_machine", "raft", "mapreduce"],
+  "Operations": ["tls", "deploy", "access", "members", "monitoring", "backups", "recovery", "upgrades", "shards"],
+  "Reference": [
+    "guarantees",
+    "reference/limits",
+    "memory",
+    "errors",
+    "reference/store",
+    "reference/replicate",
+    "reference/http",
+    "reference/adapters",
+    "flags",
+    "reference/shell",
+    "reference/nodes",
+    "reference/security",
+    "reference/shards",
+    "reference/metrics",
+    "reference/platforms",
+    "figures",
+    "compatibility",
+    "glossary",
+  ],
+  "Internals": ["architecture", "proof"],
 };
 
 const topLinks: readonly Link[] = [
@@ -33,7 +54,7 @@ function grouped(guides: readonly Link[]): [string, Link[]][] {
     names.flatMap((name) => guides.filter(({ target }) => target === `docs/${name}.html`)),
   ]);
   const others = guides.filter((guide) => !known.some(([, links]) => links.includes(guide)));
-  return [...known, ["API", [...entryPoints]], ["Reference", [...others, ...projectLinks]]];
+  return [...known, ["API", [...entryPoints]], ["Project", [...others, ...projectLinks]]];
 }
 
 /** Wraps a page's content in the frame. `path` and the targets of `guides` are relative to the site's root. */

@@ -47,7 +47,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The nodes of {{ $labels.job }} are in {{ $value }} clusters"
-          description: Clients may read the state of either. See "balsa status"; docs/members.md says what to do after a recovery.
+          description: Clients may read the state of either. See "balsa status"; docs/recovery.md says what to do after a recovery.
 
       - alert: BalsaNodeNotReady
         expr: balsa_ready == 0

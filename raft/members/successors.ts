@@ -7,8 +7,10 @@
  * 3. A leader that has not begun to serve gives way only to a voter that passes the check that the leader fails
  *    (`stalled_leader.ts`). So a cause that all voters share moves nothing, and transfers form no circle.
  * 4. A leader with a failing disk stays if all candidates are unable. One that must leave waits only briefly for an
- *    able voter, and then takes any.
+ *    able voter, and then takes any: 100 ms if it stops or is removed, and an election timeout for an operator's
+ *    transfer without a name. In these cases, a candidate that gives no answer is not taken to be unable.
  * 5. Elections, and an operator's transfer to a named node, are not restricted. Rule 3 corrects their outcome.
+ * 6. A voter of an older release cannot be asked. It is presumed able, except under rule 3.
  *
  * @module
  */

@@ -82,7 +82,7 @@ for (const [file, line] of [["lock.ts", "true"], ["election.ts", "10.0.0.1:3000 
 }
 
 Deno.test("recipe: a rolling deploy of prices.ts converts each price once, although its leader dies midway", async () => {
-  const body = blockOf("embedding", "prices.ts").replace(/^import .*|^for await[^]*/gm, "");
+  const body = blockOf("migrations", "prices.ts").replace(/^import .*|^for await[^]*/gm, "");
   const module = `export default async (replicate, ReplicatedMap) => { ${body} }`;
   const recipe = (await import(`data:application/typescript,${encodeURIComponent(module)}`)).default;
   type Prices = Record<"dollars" | "cents", ReplicatedMap<number, number>>;

@@ -159,13 +159,14 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
 const guidesWithOutput = ["store", "locks"];
 const guides = [
   "install",
-  "node",
   "shell",
   "store",
   "locks",
   "http",
   "deno_kv",
   "embedding",
+  "timers",
+  "migrations",
   "state_machine",
   "raft",
   "mapreduce",

@@ -170,7 +170,7 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
 
   await test.step("Jest, without configuration", async () => {
     const flags = ["--runInBand", "--testTimeout=60000", "--cacheDirectory=cache"];
-    assertMatch(await run("node_modules/.bin/jest", ...flags, "jest.spec", "codes.test"), /Tests: +12 passed/);
+    assertMatch(await run("node_modules/.bin/jest", ...flags, "jest.spec"), /Tests: +11 passed/);
   });
   await test.step("Vitest, with the adapters and Keyv's own suite", async () => {
     assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +56 passed/);

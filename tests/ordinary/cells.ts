@@ -1,6 +1,12 @@
 /**
  * The cells of the matrix, and how one is measured.
  *
+ * A `Clerk` runs each pair of a workload and a condition with a timeout of 1 s and with the default. A `ShardClerk`
+ * runs it with one of the two, and so does either the HTTP handler or `connect()`. Bulk transfers use only the default
+ * timeout. Jobs use only `connect()`, leases only the two Clerks, and locks and TTLs all but `connect()`. Two more
+ * workloads `update` one key through the two Clerks, steadily and in a burst of 1,000, under conditions that leave them
+ * enough capacity.
+ *
  * @module
  */
 import { type ClientName, clients } from "./clients.ts";

@@ -1,6 +1,8 @@
 /**
  * The cells that CI runs.
  *
+ * In the sample, each workload and each condition meets each of its clients and timeouts.
+ *
  * @module
  */
 import { type Cell, cells, nameOf } from "./cells.ts";

@@ -123,7 +123,7 @@ function normalize(text: string): string {
 }
 
 async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
-  for (const page of ["docs/node.md", ...(supportsUsing ? ["README.md"] : [])]) {
+  for (const page of ["docs/install.md", ...(supportsUsing ? ["README.md"] : [])]) {
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {

@@ -149,7 +149,9 @@ async function readNewGuide(page: BrowserPage, site: string): Promise<void> {
 }
 
 async function fitPhone(page: BrowserPage, site: string, directory: string): Promise<void> {
-  const guides = [...Deno.readDirSync(`${directory}/docs`)].filter(({ name }) => name.endsWith(".html"));
+  const guides = ["docs", "docs/reference"].flatMap((folder) =>
+    [...Deno.readDirSync(`${directory}/${folder}`)].map(({ name }) => `${folder}/${name}`)
+  ).filter((path) => path.endsWith(".html"));
   const others = [
     "index.html",
     "raft/core/leader.ts.html",
@@ -159,7 +161,7 @@ async function fitPhone(page: BrowserPage, site: string, directory: string): Pro
   ];
   const tooWide: string[] = [];
   await page.resize(360, 740);
-  for (const path of [...guides.map(({ name }) => `docs/${name}`), ...others]) {
+  for (const path of [...guides, ...others]) {
     await load(page, `${site}/${path}`);
     if (Number(await page.evaluate("document.documentElement.scrollWidth")) > 360) tooWide.push(path);
     if (await page.evaluate(anyScrolls("table")) === true) tooWide.push(`a table of ${path}`);

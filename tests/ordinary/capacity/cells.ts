@@ -2,6 +2,10 @@
  * The cells near and above capacity. Each must do as well as in the last release. Earlier releases set no limit: 0.2.0
  * has no flow control, and 0.3.0 gains under overload by failing healthy calls.
  *
+ * In the six cells that are `near` capacity, no call may fail, and the median latency has the tolerance of the main
+ * matrix. The others offer `2x` or `4x` the capacity of a link, a disk or a processor. Completed calls and `unknown`
+ * outcomes may be worse by 2 % of the capacity. CI omits `4x`.
+ *
  * @module
  */
 import type { Metrics } from "../cells.ts";

@@ -2,6 +2,11 @@
  * The features of one run of the crossings scenario. Each is drawn from its own random stream, so all combinations
  * occur, and a new feature leaves the others of a seed as they are.
  *
+ * The features are: shards, non-voters, prefix tokens, idempotency keys, a full quota or full idempotency records, a
+ * preferred leader, slow loading of snapshots, an unreachable controller, repeated recovery or adoption, and handles
+ * that are closed or aborted at any moment. Shards move during outages and recoveries, unless the controller may fail.
+ * No client uses HTTP.
+ *
  * @module
  */
 import type { SeededRandom } from "../../../raft/testing/mod.ts";

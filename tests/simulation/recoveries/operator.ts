@@ -203,7 +203,7 @@ export class RecoveryOperator {
       await this.#recoverFrom(other, formerId, this.#fullyReplicated);
     }
     // Do not partition after two recoveries. If two recovered nodes cannot reach each other, each starts serving as its
-    // own cluster, and the two clusters never merge (docs/members.md).
+    // own cluster, and the two clusters never merge (docs/recovery.md).
     await this.#comeBack(names.filter((name) => name !== chosen), chosen, !recoversTwice);
   }
 

@@ -1,4 +1,4 @@
-/** The alerts and the dashboard use only metrics that exist, and docs/monitoring.md lists all metrics and events. */
+/** The alerts and the dashboard use only metrics that exist, and the reference lists all metrics and events. */
 import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import {
@@ -126,14 +126,14 @@ Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so t
   }
 });
 
-Deno.test("docs/monitoring.md lists every metric and every event, exactly as the code defines them", async () => {
-  const page = await Deno.readTextFile(new URL("monitoring.md", docs));
+Deno.test("docs/reference/metrics.md lists every metric and every event, exactly as the code defines them", async () => {
+  const page = await Deno.readTextFile(new URL("reference/metrics.md", docs));
   const rowsUnder = (heading: string): string[][] =>
     (page.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? "").split("\n")
       .filter((line) => line.startsWith("| `"))
       .map((line) => line.split("|").slice(1, -1).map((cell) => cell.trim().replace(/^`|`$/g, "")));
   const metrics = Object.values(nodeMetrics);
-  assertEquals(rowsUnder("Prometheus and Grafana"), metrics.map(([, name, help]) => [name, help]));
+  assertEquals(rowsUnder("Metrics"), metrics.map(([, name, help]) => [name, help]));
   // The page states this rule instead of each metric's kind.
   for (const [kind, name] of metrics) {
     const named = name.endsWith("_total") ? "counter" : name.endsWith("_duration_seconds") ? "histogram" : "gauge";

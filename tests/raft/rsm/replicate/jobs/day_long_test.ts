@@ -38,7 +38,7 @@ interface Seats {
 type Commands = Record<"hold" | "buy", (state: Seats, seat: number) => void>;
 
 Deno.test("recipe: seats.ts releases, charges and starts a daily show, in three instances across a failover", async () => {
-  const guide = await Deno.readTextFile(new URL("../../../../../docs/embedding.md", import.meta.url));
+  const guide = await Deno.readTextFile(new URL("../../../../../docs/timers.md", import.meta.url));
   const [, options] = /dataDir: "\.\/data\/seats",([^]*?)^\}\);/m.exec(guide)!;
   const module = `export default (seats, fetch) => ({ ${options} });`;
   const { default: programOf } = await import(`data:application/typescript,${encodeURIComponent(module)}`);
