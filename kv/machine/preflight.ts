@@ -1,6 +1,16 @@
 /**
  * What a node checks before it serves a call to the store.
  *
+ * Expired keys (see `kv/state/expiries.ts`):
+ *
+ * - A read that finds a key whose TTL has ended since the last commit waits for the next. If nothing is committed for
+ *   10 seconds, or for one second on a node whose disk is full, it reports the key as missing. A stale read does so at
+ *   once, by its node's clock. In both cases the key reappears if the node later applies a renewal that was made in
+ *   time.
+ * - Exports include such a key until the next commit, with a TTL of 1 ms.
+ * - If more than 50,000 keys await deletion, ranges and counts over that many TTLs wait for the cleanup; stale ones may
+ *   include expired keys instead. The count of a `deletePrefix` that needs several batches can include expired keys.
+ *
  * @module
  */
 import { ExpiredKeyGuard } from "./legacy_expired_keys.ts";
