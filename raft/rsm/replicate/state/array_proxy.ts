@@ -9,17 +9,8 @@ import { isScalar, maxCopied, proxyKey, StateError } from "./copy.ts";
 import { StateHandler } from "./state_handler.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 
-type Method = (...values: never[]) => unknown;
-
-/**
- * Returns a function that runs `method` when it is called on `proxy`. When it is called on another array, as in
- * `a.push.call(b, 1)`, it runs `builtIn`.
- */
-function boundTo(proxy: unknown, method: Method, builtIn: Method): Method {
-  return function (this: unknown, ...values) {
-    return this === proxy || this === undefined ? method(...values) : builtIn.apply(this, values);
-  };
-}
+/** A method of an array. */
+export type Method = (...values: never[]) => unknown;
 
 type Compare = (left: unknown, right: unknown) => number;
 
@@ -32,9 +23,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     if (typeof found === "function") {
       const method = this.#method(key, proxy);
       if (method === undefined) return found;
-      return this.isOld ? method : boundTo(proxy, method, found as Method);
+      return this.bind(proxy, method, found as Method);
     }
-    if (key === "__proto__" && !this.isOld) return undefined;
+    if (key === "__proto__") return undefined;
     return typeof found === "object" && typeof key === "string"
       ? this.view.wrap(found, this.place, Number(key))
       : found;
@@ -109,12 +100,26 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     target[at] = copy;
   }
 
+  /**
+   * Returns a function that runs `method` when it is called on `proxy`. When it is called on another array, as in
+   * `a.push.call(b, 1)`, it runs `builtIn`.
+   */
+  protected bind(proxy: unknown, method: Method, builtIn: Method): Method {
+    return function (this: unknown, ...values) {
+      return this === proxy || this === undefined ? method(...values) : builtIn.apply(this, values);
+    };
+  }
+
+  /** Throws unless an array can have this length. */
+  protected checkLength(length: number): void {
+    if (Number.isInteger(length) && length >= 0) return;
+    throw new StateError(`Cannot set the length to ${length} of ${this.path}: it must be an integer of 0 or more`);
+  }
+
   #setLength(length: number): void {
     const more = length - this.target.length;
     if (!(more <= 0)) throw new StateError(replicatedMessages.lengthen(this.path, length));
-    if (!this.isOld && !(Number.isInteger(length) && length >= 0)) {
-      throw new StateError(`Cannot set the length to ${length} of ${this.path}: it must be an integer of 0 or more`);
-    }
+    this.checkLength(length);
     this.#splice(length, -more, []);
   }
 

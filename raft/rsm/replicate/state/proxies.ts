@@ -118,7 +118,7 @@ abstract class CollectionHandler<Target extends AnyMap | AnySet> extends KeyedHa
    * the same way.
    */
   protected resumable<Item>(items: Generator<Item>): Iterator<Item> {
-    return this.isOld ? items : Object.assign(items, { return: undefined });
+    return Object.assign(items, { return: undefined });
   }
 
   protected *entries(): Generator<[unknown, unknown]> {
@@ -214,8 +214,10 @@ const inspectable = {
 for (const prototype of viewPrototypes) {
   Object.defineProperties(prototype, Object.getOwnPropertyDescriptors(inspectable));
 }
-const objectPlaceholder: object = Object.create(inspectable);
-const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
+/** The target of every proxy for an object. */
+export const objectPlaceholder: object = Object.create(inspectable);
+/** The target of every proxy for an array. */
+export const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
   [],
   Object.assign(Object.create(Array.prototype), inspectable),
 );
@@ -223,19 +225,15 @@ const arrayPlaceholder: unknown[] = Object.setPrototypeOf(
 /** Returns a proxy for a part of the state that is not {@link Opaque}. */
 export function createProxy(transaction: Transaction, target: object, place: Place): object {
   if (Array.isArray(target)) return new Proxy(arrayPlaceholder, new ArrayHandler(transaction, target, place));
-  if (target instanceof Map || target instanceof Set) {
-    const isMap = target instanceof Map;
-    const handler = isMap ? new MapHandler(transaction, target, place) : new SetHandler(transaction, target, place);
-    return transaction.kind === "oldCommand"
-      ? new Proxy(objectPlaceholder, handler as ProxyHandler<object>)
-      : createView(isMap, handler);
-  }
+  if (target instanceof Map) return createView(true, new MapHandler(transaction, target, place));
+  if (target instanceof Set) return createView(false, new SetHandler(transaction, target, place));
   return new Proxy(objectPlaceholder as Properties, new ObjectHandler(transaction, target as Properties, place));
 }
 
 const plainString = (): string => "[object Object]";
 
-class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Properties> {
+/** The proxy handler of an object. */
+export class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Properties> {
   /** The names, such as `constructor`, for which this proxy has returned a member of `Object.prototype`. */
   #inherited: Set<string> | null = null;
   /** The keys that were deleted by assigning undefined. */
@@ -244,7 +242,7 @@ class ObjectHandler extends KeyedHandler<Properties> implements ProxyHandler<Pro
   get(_target: object, key: string | symbol): unknown {
     if (typeof key === "symbol") {
       if (key === proxyKey) return this;
-      return key === Symbol.toPrimitive && !this.isOld ? plainString : undefined;
+      return key === Symbol.toPrimitive ? plainString : undefined;
     }
     const value = this.readKey(key);
     if (value !== undefined || !InheritedNames.has(key)) return value;

@@ -53,6 +53,7 @@ import {
 } from "./copy.ts";
 import { InheritedNames, type Invocation } from "./inherited.ts";
 import { moveFinder } from "./moved_maps.ts";
+import { createLegacyProxy } from "./legacy_proxies.ts";
 import { createProxy } from "./proxies.ts";
 import { bytesOf, decodeState, encodeState, FrozenState, StateReader } from "./slices.ts";
 import { installClone, restoreClone } from "./structured_clone.ts";
@@ -135,7 +136,9 @@ export class PlainState<State extends object> {
    * holds the command's code and argument, which help to guess what must be visible; see `inherited.ts`.
    */
   run<Result>(command: (state: State) => Result, changes?: ChangeRecorder, invocation?: Invocation): Result {
-    if (changes === undefined) return this.#run(command, new Transaction(this.entries, "oldCommand", createProxy));
+    if (changes === undefined) {
+      return this.#run(command, new Transaction(this.entries, "oldCommand", createLegacyProxy));
+    }
     const names = new InheritedNames(invocation ?? { code: command });
     return untilConsistent(
       names,

@@ -42,15 +42,7 @@ export abstract class StateHandler<Target extends object> implements ProxyInfo {
 
   /** Handles `Object.getPrototypeOf` and `instanceof`. */
   getPrototypeOf(): object | null {
-    return Reflect.getPrototypeOf(this.target) ?? (this.isOld ? null : Object.prototype);
-  }
-
-  /**
-   * Whether the command comes from a log entry that predates cluster version 4. Such a command must behave as it did in
-   * the release that wrote the entry, bugs included; see `TransactionKind`.
-   */
-  protected get isOld(): boolean {
-    return this.view.kind === "oldCommand";
+    return Reflect.getPrototypeOf(this.target) ?? Object.prototype;
   }
 
   /** Handles `Object.setPrototypeOf`. */
