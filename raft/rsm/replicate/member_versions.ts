@@ -49,8 +49,10 @@ export function untriedPeerIn(cluster: ClusterStatus, version: number): string |
  * the most entries. `canMigrate` is whether the cluster version allows a migration.
  */
 export function successorIn(cluster: ClusterStatus, required: number, canMigrate: boolean): string | undefined {
-  const canServe = (version: number): boolean =>
-    version === required || (version > required && canMigrate && hasMajority(cluster, version));
+  const canServe = (version: number): boolean => {
+    if (version === required) return true;
+    return version > required && canMigrate && hasMajority(cluster, version);
+  };
   return runningVoters(cluster)
     .filter((voter) => voter.id !== cluster.self && voter.figures.programProblem === undefined)
     .filter((voter) => canServe(versionOf(voter)))

@@ -40,7 +40,9 @@ export async function tryMigration<State extends object>(
     const peers = peersWith(cluster, program.version);
     if (peers.some(({ figures }) => figures.migrationTrial === "passed")) return "skip";
     const isFirst = !peers.some(({ id, figures }) => figures.migrationTrial === "pending" && id < cluster.self);
-    return isFirst || ++deferrals > maxDeferrals ? "try" : "wait";
+    if (isFirst) return "try";
+    deferrals++;
+    return deferrals > maxDeferrals ? "try" : "wait";
   };
   machine.trial = "pending";
   machine.trialProblem = `the migration to version ${program.version} has not been tried yet`;

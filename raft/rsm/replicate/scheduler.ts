@@ -235,7 +235,8 @@ export class Scheduler<State extends object> implements Disposable {
     const [machine, service] = [this.#machine, this.#service];
     const { program } = machine;
     const hasBegun = requiredVersion(machine.system) >= program.version;
-    if ((!hasBegun || machine.hasTriedMigration) && program.majority !== "present") {
+    const needsMajority = !hasBegun || machine.hasTriedMigration;
+    if (needsMajority && program.majority !== "present") {
       const cluster = await service.clusterStatus(signal);
       if (signal.aborted) return retryMs;
       const mayMigrate = hasBegun || hasMajority(cluster, program.version);

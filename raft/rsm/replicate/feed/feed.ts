@@ -72,7 +72,8 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
 
   /** Resolves when the state has changed. */
   get changed(): Promise<void> {
-    return (this.#change ??= Promise.withResolvers()).promise;
+    this.#change ??= Promise.withResolvers();
+    return this.#change.promise;
   }
 
   /** Announces that the state now has the id `id`. `changes` is null if the state was replaced as a whole. */

@@ -168,11 +168,15 @@ export class StateCopy {
     // The caller's own query then fails at once, with the cause of the timeout.
     if (nowMs >= sinceMs + timeoutMs) return false;
     const [overdueAtMs = Infinity] = this.#queries.values();
-    return nowMs > overdueAtMs || this.#lastQuery > lastQuery && this.#queries.has(this.#lastQuery);
+    if (nowMs > overdueAtMs) return true;
+    return this.#lastQuery > lastQuery && this.#queries.has(this.#lastQuery);
   }
 
   async #fetchChanges(caller: Caller): Promise<void> {
-    const [number, origin, sentMs] = [++this.#lastQuery, this.#origin(), this.#settings.clock.monotonicMs()];
+    this.#lastQuery++;
+    const number = this.#lastQuery;
+    const origin = this.#origin();
+    const sentMs = this.#settings.clock.monotonicMs();
     this.#queries.set(number, sentMs + 2 * this.#latencyMs + overdueMs);
     try {
       const answer = await this.#ask({ kind: "since", id: origin.id }, caller);
@@ -252,7 +256,10 @@ export class StateCopy {
     this.#isLoading = true;
     try {
       while (this.#completed === completed) {
-        this.#load ??= { number: ++this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        if (this.#load === null) {
+          this.#started++;
+          this.#load = { number: this.#started, reader: new StateReader(), last: null, checksum: 0 };
+        }
         const load = this.#load;
         const query: FeedQuery = load.last === null
           ? { kind: "since", id: 0 }

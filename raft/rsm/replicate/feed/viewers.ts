@@ -168,7 +168,8 @@ export class Viewers {
   /** Queues a waiting viewer, unless it has seen the current state. */
   #advance(viewer: Viewer): void {
     const { watch, selector, settle } = viewer;
-    if (settle === null || (watch !== null && watch === this.#watch)) return;
+    const isCurrent = watch !== null && watch === this.#watch;
+    if (settle === null || isCurrent) return;
     if (watch?.failure) return this.#settle(viewer, watch.failure);
     this.#queue.set(selector, (this.#queue.get(selector) ?? new Set<Viewer>()).add(viewer));
     if (this.#isServing) return;
@@ -193,7 +194,8 @@ export class Viewers {
         // Let the application handle the value now, so that the time it takes counts towards `sliceMs`, too.
         await undefined;
         this.#slice.ms += clock.monotonicMs() - sinceMs;
-        if (++this.#slice.viewers >= thresholds.sliceViewers || this.#slice.ms >= sliceMs) {
+        this.#slice.viewers++;
+        if (this.#slice.viewers >= thresholds.sliceViewers || this.#slice.ms >= sliceMs) {
           await sleep(clock, 0);
           this.#slice = { viewers: 0, ms: 0 };
         }

@@ -100,11 +100,16 @@ export function pageOfJobs(system: SystemArea, { state, cursor }: JobsQuery): Ui
   return encodeCopy([jobs, ""] satisfies Page);
 }
 
+function kindOf({ id, index }: Job): JobInfo["kind"] {
+  if (index === migrationIndex) return "migration";
+  return id === "" ? "timer" : "effect";
+}
+
 function infoOf(job: Job): JobInfo {
-  const { origin, id, index, name, attempts } = job;
+  const { origin, index, name, attempts } = job;
   return {
     id: origin,
-    kind: index === migrationIndex ? "migration" : id === "" ? "timer" : "effect",
+    kind: kindOf(job),
     name,
     argument: decodeOrdinary(job.argument),
     key: index.startsWith(tables.timerKeys) ? index.slice(1) : null,

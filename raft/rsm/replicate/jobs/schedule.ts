@@ -370,12 +370,13 @@ export class Schedule {
       ...given,
       slot,
       id: given.id || (table === tables.effects ? this.#newId() : ""),
-      origin: hasHistory && given.origin || slot,
+      origin: hasHistory && given.origin !== "" ? given.origin : slot,
       unfinished: hasHistory ? given.unfinished : 0,
       error: truncate(given.error, maxErrorLength),
     };
     system.setNumber(serialCounter, serial);
-    system.write(slot, encodeJob(job, hasHistory && (job.origin !== slot || job.error !== "")));
+    const hasPast = job.origin !== slot || job.error !== "";
+    system.write(slot, encodeJob(job, hasHistory && hasPast));
     this.#link(job, slot, 1);
     return slot;
   }

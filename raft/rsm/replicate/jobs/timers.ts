@@ -81,7 +81,9 @@ export class TimerRunner {
   }
 
   #isSuspect({ slot, unfinished }: Job): boolean {
-    return unfinished > 0 || (this.#suspectsLeft > 0 && timeOf(slot) <= this.#termStartMs && this.#options.canClaim());
+    if (unfinished > 0) return true;
+    const wasDueBeforeTerm = timeOf(slot) <= this.#termStartMs;
+    return this.#suspectsLeft > 0 && wasDueBeforeTerm && this.#options.canClaim();
   }
 
   async #runClaimed(batch: readonly Job[]): Promise<void> {

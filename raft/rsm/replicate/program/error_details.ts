@@ -43,7 +43,8 @@ export function detailsOf(thrown: unknown): Uint8Array | undefined {
       chain.push([truncate(String(name), maxNameLength), message, stackOf(error), properties]);
       let cause: unknown;
       for (const key of Object.getOwnPropertyNames(error)) {
-        if (key === "name" || key === "stack" || (key === "message" && error instanceof Error)) continue;
+        if (key === "name" || key === "stack") continue;
+        if (key === "message" && error instanceof Error) continue;
         const value: unknown = Object.getOwnPropertyDescriptor(error, key)?.value;
         if (key === "cause" && value instanceof Error) cause = value;
         const bytes = value === undefined ? null : encodeIfPlain(value);

@@ -203,7 +203,8 @@ export const objectProtocol: Protocol<ObjectCommand, ObjectResult, FeedQuery, Fe
     return rest;
   },
   sinceOf(command) {
-    if (command.kind === "initialize" || (command.kind === "call" && command.key === undefined)) return 0;
+    if (command.kind === "initialize") return 0;
+    if (command.kind === "call" && command.key === undefined) return 0;
     return command.kind === "cancel" || command.kind === "retry" ? jobHistorySince : systemAreaSince;
   },
   keptBytesOf: (result) => result.kind === "done" ? result.value.length : result.details?.length ?? 0,
@@ -217,10 +218,10 @@ function readCommand(from: CborReader): ObjectCommand {
   const kind = from.unsigned();
   if (kind === 0) return { kind: "initialize", ...initializeFields.read(from) };
   if (kind === 3 && fields === 1) return { kind: "prepare" };
-  if ((kind === 4 || kind === 5) && fields === 2) {
-    return { kind: kind === 4 ? "cancel" : "retry", ...jobFields.read(from) };
-  }
-  return { kind: "call", ...(kind === 2 && fields === 4 ? keyedCallFields : callFields).read(from) };
+  if (kind === 4 && fields === 2) return { kind: "cancel", ...jobFields.read(from) };
+  if (kind === 5 && fields === 2) return { kind: "retry", ...jobFields.read(from) };
+  if (kind === 2 && fields === 4) return { kind: "call", ...keyedCallFields.read(from) };
+  return { kind: "call", ...callFields.read(from) };
 }
 
 /**

@@ -217,7 +217,8 @@ export class Program<State extends object> {
     if (!Number.isSafeInteger(version) || version < 0) {
       throw invalid(`version is ${describeNumber(version)}; give an integer of 0 or more`);
     }
-    if (migrate !== undefined && (typeof migrate !== "function" || version === 0)) {
+    const canMigrate = typeof migrate === "function" && version > 0;
+    if (migrate !== undefined && !canMigrate) {
       throw invalid("`migrate` must be a function, and needs a `version` of 1 or more");
     }
     for (const [option, value] of Object.entries({ migrations, effects, every })) {
