@@ -25,8 +25,14 @@ document.querySelectorAll<HTMLElement>(".block").forEach((block) => {
   if (code === null) return;
   const button = Object.assign(document.createElement("button"), { type: "button", textContent: "Copy" });
   button.setAttribute("aria-live", "polite");
-  button.onclick = async () => button.textContent = await copy(block, code);
-  button.onblur = button.onmouseleave = () => button.textContent = "Copy";
+  button.onclick = async () => {
+    button.textContent = await copy(block, code);
+  };
+  const reset = (): void => {
+    button.textContent = "Copy";
+  };
+  button.onblur = reset;
+  button.onmouseleave = reset;
   block.append(button);
 });
 

@@ -65,7 +65,8 @@ export function enableSearch(form: HTMLFormElement): void {
     panel.hidden = input.value.trim() === "";
     try {
       if (index === null) status.textContent = "Loading the index …";
-      const loaded = await (index ??= loadIndex(root));
+      index ??= loadIndex(root);
+      const loaded = await index;
       const found = find(loaded, input.value);
       status.textContent = found.length === 0 ? `Nothing found for "${input.value}"` : "";
       results.replaceChildren(...found.map((result) => linkTo(result, root)));
@@ -75,7 +76,8 @@ export function enableSearch(form: HTMLFormElement): void {
     }
   }
 
-  input.oninput = input.onfocus = update;
+  input.oninput = update;
+  input.onfocus = update;
   form.onsubmit = async (event) => {
     event.preventDefault();
     await update();

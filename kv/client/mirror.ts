@@ -167,7 +167,8 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
       const after = new Map(event.entries.map(({ key, value }) => [key, value]));
       this.#values = after;
       return [...new Set([...before.keys(), ...after.keys()])].filter((key) => {
-        const [was, now] = [before.get(key), after.get(key)];
+        const was = before.get(key);
+        const now = after.get(key);
         return was === undefined || now === undefined || !valuesEqual(was, now);
       });
     });

@@ -113,7 +113,8 @@ function readStep(members: Members): TransactionStep {
   if (kind === "expire" && !members.has("ttlMs")) throw parseError('expire needs "ttlMs", or "ttlMs":null for no TTL');
   const fields = names.filter((name) => members.has(name)).map((name) => [name, members.get(name)] as const);
   for (const [name, value] of fields) {
-    const [type, found] = [fieldTypes[name] ?? "string", typeof value];
+    const type = fieldTypes[name] ?? "string";
+    const found = typeof value;
     const isNullable = name === "cursor" || kind === "expire";
     if (value === null && isNullable) continue;
     if (found !== type) throw parseError(`"${name}" is not a ${type}`);

@@ -24,7 +24,8 @@ export function hasBody(request: Incoming): boolean {
 
 /** Throws unless the body is a whole value, as it is to be stored. */
 function checkPlain(request: Incoming): void {
-  const [transfer, coding] = [request.header("transfer-encoding"), request.header("content-encoding")];
+  const transfer = request.header("transfer-encoding");
+  const coding = request.header("content-encoding");
   if (transfer !== null && transfer.toLowerCase() !== "chunked") {
     throw new Problem("unsupported", `Cannot read the transfer coding ${quote(transfer)}: use only chunked`);
   }

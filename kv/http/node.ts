@@ -176,7 +176,8 @@ function serve(server: Server, api: HttpApi, { listen, emit }: NodeApiOptions, c
   });
   // With a listener for "checkContinue", the server leaves the status 100 to `NodeIncoming.readBody`.
   server.on("request", listener).on("checkContinue", listener);
-  let [open, reportedMs] = [0, -Infinity];
+  let open = 0;
+  let reportedMs = -Infinity;
   // Count the connections to notice when the limit is reached, because Deno does not emit the "drop" event when it
   // refuses a connection.
   server.on("connection", (socket) => {

@@ -49,7 +49,8 @@ function versionsOf(name: "If-Match" | "If-None-Match", header: string | null, i
 
 /** Parses a request's preconditions. */
 export function preconditionsOf(request: Incoming): Preconditions {
-  const [match, noneMatch] = [request.header("if-match"), request.header("if-none-match")];
+  const match = request.header("if-match");
+  const noneMatch = request.header("if-none-match");
   if (match === null && noneMatch === null) return unconditional;
   // A read loses nothing by an invalid If-None-Match: it gets the value.
   const isRead = request.method === "GET" || request.method === "HEAD";

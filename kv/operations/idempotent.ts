@@ -38,7 +38,8 @@ export interface Idempotent<Inner> {
 
 const owner: TextLimits = { name: "the owner", least: 0, most: 64 };
 const hash = (name: string): TextLimits => ({ name, least: 0, most: fingerprintBytes });
-const [id, request] = [hash("the id"), hash("the fingerprint")];
+const id = hash("the id");
+const request = hash("the fingerprint");
 /** The limits of the time for which an idempotency key is stored. */
 export const retentionMs: IntegerLimits = { name: "idempotency.retentionMs", least: 1, most: maxRetentionMs };
 const single: ListLimits = { name: "operations", item: "operation", most: 1 };

@@ -60,7 +60,7 @@ export function describe({ verb, names = "key" }: Described, item: { readonly ki
 export interface OperationDefinition<Item extends { readonly kind: string }, Result extends Outcome = NumericOutcome>
   extends Definition<Item>, Described {
   /**
-   * The first cluster version that supports the operation, or 0 if the first release (commit 88bbc65) already had it. A
+   * The first cluster version that supports the operation, or 0 if early 0.1 already had it. A
    * new operation needs a new cluster version (see `raft/core/version.ts`). Otherwise the operation would reach
    * replicas that cannot decode it.
    */

@@ -520,7 +520,9 @@ function pageOf({ live, history }: ReadableState, query: RangeQuery): RangeAnswe
 function sizesOf({ store }: ReadableState, { prefix, separators, cursor }: SizesQuery): KvAnswer {
   const [first, until] = boundsOf({ prefix, from: "", to: null });
   const groups = new Map<string, { prefix: string; keys: number; bytes: number }>();
-  let [seen, answerBytes, last] = [0, 0, cursor];
+  let seen = 0;
+  let answerBytes = 0;
+  let last = cursor;
   // Access tokens are checked against the prefix, so a cursor must not give access to keys outside the prefix.
   const from = cursor === null || cursor < first ? first : `${cursor}\0`;
   for (const [key, entry] of store.entries.range(from, until)) {

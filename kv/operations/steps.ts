@@ -78,7 +78,9 @@ export type Step = WriteStep | ReadStep;
  * checks that it has a tag.
  */
 const rangePrefix: TextLimits = { ...prefix, isKey: true };
-const [from, to, cursor] = [{ ...prefix, name: "from" }, { ...prefix, name: "to" }, { ...prefix, name: "the cursor" }];
+const from = { ...prefix, name: "from" };
+const to = { ...prefix, name: "to" };
+const cursor = { ...prefix, name: "the cursor" };
 const limit: IntegerLimits = { name: "limit", least: 1, most: maxResultEntries };
 
 const get: Definition<GetStep> = {

@@ -87,7 +87,8 @@ export function wantedQuota(
 
 /** Describes the quota for `balsa node --check`. Throws if the option is invalid. */
 export function describeQuota(options: QuotaOptions): string {
-  const [{ bytes, source }, fitBytes] = [wantedQuota(options), quotaFor(options.platform)];
+  const { bytes, source } = wantedQuota(options);
+  const fitBytes = quotaFor(options.platform);
   const warning = bytes > fitBytes ? `, but only ${sizeText(fitBytes)} fit in this node's memory` : "";
   return `The quota is ${sizeText(bytes)}, from ${source}${warning}`;
 }

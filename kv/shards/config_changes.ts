@@ -208,7 +208,8 @@ function balanced(shards: readonly GroupId[], groups: Groups): readonly GroupId[
   // The groups with the most shards may keep one more than the others. The order is total, so the result is
   // deterministic.
   const byLoad = ids.toSorted((left, right) => (owned.get(right) ?? 0) - (owned.get(left) ?? 0) || left - right);
-  const [share, extra] = [Math.floor(shards.length / ids.length), shards.length % ids.length];
+  const share = Math.floor(shards.length / ids.length);
+  const extra = shards.length % ids.length;
   const capacity = new Map<GroupId, number>(byLoad.map((group, place) => [group, share + (place < extra ? 1 : 0)]));
   const kept = shards.map((group) => {
     const left = capacity.get(group) ?? 0;

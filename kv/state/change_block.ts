@@ -33,8 +33,13 @@ export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
 /** Values up to this length are joined. A longer one costs more to copy than to collect. */
 const maxJoinedLength = 256;
 
-/** The places of a change's numbers. `size` is what the change counts for in the history's limit. */
-const [indexField, offsetField, versionField, bytesField, sizeField, fieldCount] = [0, 1, 2, 3, 4, 5];
+// The places of a change's numbers. `size` is what the change counts for in the history's limit.
+const indexField = 0;
+const offsetField = 1;
+const versionField = 2;
+const bytesField = 3;
+const sizeField = 4;
+const fieldCount = 5;
 
 const encoder = new TextEncoder();
 
@@ -125,7 +130,8 @@ export class ChangeBlock {
   }
 
   changeAt(slot: number): PlacedChange {
-    const [stored = "", bytes] = [this.#values[slot], this.#number(slot, bytesField)];
+    const stored = this.#values[slot] ?? "";
+    const bytes = this.#number(slot, bytesField);
     return {
       index: this.indexAt(slot),
       offset: this.#number(slot, offsetField),

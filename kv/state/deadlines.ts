@@ -14,7 +14,8 @@ const sortableLength = 7;
  * that V8 stores it in one byte.
  */
 export function sortable(number: number): string {
-  const [high, low] = [Math.floor(number / 2 ** 24), number % 2 ** 24];
+  const high = Math.floor(number / 2 ** 24);
+  const low = number % 2 ** 24;
   const byte = 0xff;
   return String.fromCharCode(
     high >>> 24,

@@ -104,7 +104,8 @@ function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<CborV
     bytes += key.length + record.length;
     if (bytes < snapshotThresholds.frameBytes) continue;
     yield fields;
-    [fields, bytes] = [[], 0];
+    fields = [];
+    bytes = 0;
   }
   if (fields.length > 0) yield fields;
 }

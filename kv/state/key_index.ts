@@ -26,7 +26,8 @@ export function overlaps(selection: WatchSelection, first: string, last: string)
 
 /** Returns the first number below `length` for which `isPast` holds, or `length`. It must hold for all greater ones. */
 export function firstWhere(length: number, isPast: (at: number) => boolean): number {
-  let [low, high] = [0, length];
+  let low = 0;
+  let high = length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (isPast(middle)) high = middle;

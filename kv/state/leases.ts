@@ -216,7 +216,8 @@ export class LeaseTable {
     for (const [, lease] of this.#deadlines.due(nowMs - this.#offset.ms)) {
       if (cost > 0 && cost + lease.keyCount + 1 > Math.min(this.#maxKeys, thresholds.expiryBatch)) {
         yield { batch, cost };
-        [batch, cost] = [[], 0];
+        batch = [];
+        cost = 0;
       }
       batch.push(lease);
       cost += lease.keyCount + 1;

@@ -278,7 +278,8 @@ export class LockTable {
    * the view takes time in proportion to the number of waiters.
    */
   freeze(nowMs: number): Iterable<FrozenLock> {
-    const [view, offsetMs] = [this.#locks.snapshotView(), this.#offsetMs];
+    const view = this.#locks.snapshotView();
+    const offsetMs = this.#offsetMs;
     const queues = new Map([...this.#queues].map(([name, { waiters }]) => [name, [...waiters.values()]]));
     return {
       *[Symbol.iterator]() {

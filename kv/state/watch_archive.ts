@@ -176,7 +176,8 @@ class Generation {
  * there is only one group, or the shares would be too small, all items become a single gap.
  */
 function shrink(items: readonly Item[], maxBytes: number): readonly Item[] {
-  const [first, last] = [items[0], items.at(-1)];
+  const first = items[0];
+  const last = items.at(-1);
   if (first === undefined || last === undefined || totalWeightOf(items) <= maxBytes) return items;
   const lastKey = "lastKey" in last ? last.lastKey : last.key;
   let shared = 0;

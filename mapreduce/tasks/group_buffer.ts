@@ -55,7 +55,10 @@ class KeyTable {
   numberOf(text: string): number {
     const { length } = text;
     if (length === 0 || length > maxPackedLength) return this.#numberOfOther(text);
-    let [first, second, third, codes] = [0, 0, 0, 0];
+    let first = 0;
+    let second = 0;
+    let third = 0;
+    let codes = 0;
     for (let position = 0; position < length; position++) {
       const code = text.charCodeAt(position);
       if (code === 0) return this.#numberOfOther(text);
@@ -104,7 +107,9 @@ class KeyTable {
     const old = this.#cells;
     const cells = new Int32Array(2 * old.length);
     for (let from = 0; from < old.length; from += slotLength) {
-      const [first, second, third] = [old[from] ?? 0, old[from + 1] ?? 0, old[from + 2] ?? 0];
+      const first = old[from] ?? 0;
+      const second = old[from + 1] ?? 0;
+      const third = old[from + 2] ?? 0;
       if (first === 0) continue;
       const to = findCell(cells, first, second, third);
       cells[to] = first;
@@ -208,7 +213,8 @@ export class GroupBuffer {
   }
 
   #group(number: number, key: string): Group {
-    const [value, times] = [this.#values[number] ?? "", this.#times[number] ?? 0];
+    const value = this.#values[number] ?? "";
+    const times = this.#times[number] ?? 0;
     const earlier = this.#earlier[number] ?? null;
     if (earlier === null) return { key, values: [value], times: [times] };
     return { key, values: [...earlier.values, value], times: [...earlier.times, times] };
@@ -217,7 +223,10 @@ export class GroupBuffer {
   /** Adds a value that differs from the previous one. */
   #addOther(number: number, key: string, value: string): void {
     let earlier = this.#earlier[number] ?? null;
-    if (earlier === null) this.#earlier[number] = earlier = { values: [], times: [] };
+    if (earlier === null) {
+      earlier = { values: [], times: [] };
+      this.#earlier[number] = earlier;
+    }
     earlier.values.push(this.#values[number] ?? "");
     earlier.times.push(this.#times[number] ?? 0);
     this.#values[number] = value;

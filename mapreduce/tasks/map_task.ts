@@ -202,7 +202,8 @@ function* combined(groups: Iterable<Group>, combine: (group: Group) => string): 
   for (const next of groups) {
     if (next.key !== key && values.length > 0) {
       yield group();
-      [values, times] = [[], []];
+      values = [];
+      times = [];
     }
     key = next.key;
     values.push(...next.values);

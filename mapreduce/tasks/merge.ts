@@ -72,7 +72,8 @@ export function fewerRuns(paths: readonly string[], directory: string, progress:
 }
 
 function isBefore(a: Source, b: Source): boolean {
-  const [first, second] = [a.reader.group.key, b.reader.group.key];
+  const first = a.reader.group.key;
+  const second = b.reader.group.key;
   return first === second ? a.order < b.order : first < second;
 }
 
@@ -89,7 +90,8 @@ function siftDown(heap: Source[]): void {
   for (let parent = 0;;) {
     const left = 2 * parent + 1;
     const right = left + 1;
-    const [a, b] = [heap[left], heap[right]];
+    const a = heap[left];
+    const b = heap[right];
     if (a === undefined) return;
     const child = b !== undefined && isBefore(b, a) ? right : left;
     if (!swapIfBefore(heap, child, parent)) return;
@@ -99,7 +101,8 @@ function siftDown(heap: Source[]): void {
 
 /** Swaps two sources if the first one belongs before the second. */
 function swapIfBefore(heap: Source[], position: number, other: number): boolean {
-  const [a, b] = [heap[position], heap[other]];
+  const a = heap[position];
+  const b = heap[other];
   if (a === undefined || b === undefined || !isBefore(a, b)) return false;
   heap[position] = b;
   heap[other] = a;

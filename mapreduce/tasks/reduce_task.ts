@@ -153,7 +153,9 @@ export async function runSequential(
   const tools = { job, context, progress };
   for (const input of inputs) await mapFile(tools, inputDirectory, input, buffer);
   let all: Group[] = [];
-  buffer.drain(() => 0, 1, (_, groups) => all = [...groups]);
+  buffer.drain(() => 0, 1, (_, groups) => {
+    all = [...groups];
+  });
   const lines: string[] = [];
   for (const group of all) {
     lines.push(outputLine(group.key, await reduceChecked(job.reduce, group.key, eachValue(group), context)));

@@ -134,7 +134,8 @@ class Tasks implements AsyncDisposable {
     const { clock = realClock, signal, bufferBytes = defaultBufferBytes, threadScript = ownThreadScript } =
       this.#options;
     if (this.#thread?.job !== grant.id.job) await this[Symbol.asyncDispose]();
-    const thread = this.#thread ??= new JobThread(grant.id.job, bufferBytes, threadScript);
+    this.#thread ??= new JobThread(grant.id.job, bufferBytes, threadScript);
+    const thread = this.#thread;
     using lease = new Lease(this.#client, clock, grant, () => thread.progress.steps);
     const aborted = Promise.withResolvers<never>();
     const onAbort = (): void => aborted.reject(signal?.reason);
@@ -229,7 +230,8 @@ class Lease implements Disposable {
     const { id, settings: { leaseMs } } = this.#grant;
     this.#timer = this.#clock.after(leaseMs / 3, () => {
       this.#renewLater();
-      const [steps, nowMs] = [this.#steps(), this.#clock.monotonicMs()];
+      const steps = this.#steps();
+      const nowMs = this.#clock.monotonicMs();
       if (steps !== this.#lastSteps) this.#lastProgressMs = nowMs;
       this.#lastSteps = steps;
       const silentMs = nowMs - this.#lastProgressMs;

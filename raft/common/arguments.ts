@@ -364,7 +364,8 @@ function normalized(name: string): string {
 function isTypo(given: string, option: string): boolean {
   let start = 0;
   while (start < given.length && given[start] === option[start]) start++;
-  const [a, b] = [given.slice(start), option.slice(start)];
+  const a = given.slice(start);
+  const b = option.slice(start);
   const isSwap = a[0] === b[1] && a[1] === b[0] && a.slice(2) === b.slice(2);
   if (option.length <= 5) return option.length > 3 && isSwap;
   return isSwap || a.slice(1) === b.slice(1) || a.slice(1) === b || a === b.slice(1);

@@ -62,7 +62,10 @@ export class ClusterClock implements Clock {
   wallMs(): number {
     const wallMs = this.#clock.wallMs();
     // The fast path for nearly every call.
-    if (wallMs >= this.#latestMs && wallMs < this.#trustedUntilMs) return this.#latestMs = wallMs;
+    if (wallMs >= this.#latestMs && wallMs < this.#trustedUntilMs) {
+      this.#latestMs = wallMs;
+      return wallMs;
+    }
     return this.#compare(wallMs);
   }
 

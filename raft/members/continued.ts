@@ -31,7 +31,7 @@
  *   because it has persisted the successor's id. Any other node cannot know that a successor exists.
  * - *A cluster is recovered twice.* Each cluster stores the ids of all its predecessors, and the id of its successor if
  *   it knows of one.
- * - *Nodes run the first release (commit 88bbc65).* Such nodes store none of these ids and ignore them in a helloReply,
+ * - *Nodes run early 0.1.* Such nodes store none of these ids and ignore them in a helloReply,
  *   so their behaviour is unchanged. A cluster that was recovered with that release has no recorded predecessors.
  * - *A recovery is run by mistake while a majority is alive.* The new cluster is not active yet, so it waits when it
  *   finds that the former cluster has a leader.

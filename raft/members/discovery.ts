@@ -115,7 +115,8 @@ export class Discovery {
       if (waiting instanceof LostDataError) return this.#entered.reject(waiting);
       if (isReady(meta.meta)) continue;
       this.#setWaiting(waiting instanceof Error ? `${this.#name} waits: ${waiting.message}` : waiting);
-      const { signal } = this.#wakeUp = new AbortController();
+      this.#wakeUp = new AbortController();
+      const { signal } = this.#wakeUp;
       const pauseMs = Math.min(pauses.next(), Math.ceil(this.#msLeftForDials()) || Infinity);
       await sleep(clock, pauseMs, signal).catch(() => pauses.reset());
     }
@@ -265,12 +266,8 @@ export class Discovery {
       const term = report?.kind === "report" ? ` term ${report.report.currentTerm}` : "";
       const leads = leader === "" ? "" : `${nameOf(leader)} leads${term}`;
       this.#hasFoundSuccessor = true;
-      this.#lastLogged = this.#successorMessage = continuedText(
-        meta.meta,
-        next,
-        leads,
-        this.#cluster.address,
-      );
+      this.#successorMessage = continuedText(meta.meta, next, leads, this.#cluster.address);
+      this.#lastLogged = this.#successorMessage;
       this.#cluster.options.tell?.("twoClusters", this.#successorMessage);
     } else if (successorId !== "" && this.#successorMessage === "") {
       this.#successorMessage =

@@ -190,13 +190,17 @@ export function settleUncertainTail(damaged: DamagedLog, reports: readonly LogRe
   let { last } = damaged;
   let keepsOurs = true;
   for (const { logs: [terms = []] } of reports) {
-    const [start, end] = [terms[0], terms.at(-1)];
+    const start = terms[0];
+    const end = terms.at(-1);
     if (start === undefined || end === undefined) continue;
     const theirs = { index: end.last, term: end.term };
     const agreed = agreement(damaged.log.runs, terms);
     const containsOurs = agreed >= damaged.last.index;
     const replacesOurs = agreed >= start.first && theirs.term >= hardState.currentTerm;
-    if ((containsOurs || replacesOurs) && isLater(theirs, last)) [last, keepsOurs] = [theirs, containsOurs];
+    if ((containsOurs || replacesOurs) && isLater(theirs, last)) {
+      last = theirs;
+      keepsOurs = containsOurs;
+    }
   }
   // A replaced log becomes a former log. The next round finds out which of its entries are still valid.
   const log = keepsOurs ? damaged.log : new KnownLog();

@@ -90,7 +90,9 @@ export class CatchUps {
     const isNewTransfer = snapshot !== null && (catchUp === undefined || !isSameEntry(catchUp.snapshot, snapshot));
     if (isNewTransfer) return this.#start(id, snapshot, catchUp);
     if (catchUp === undefined) return;
-    const [name, nowMs, lastIndex] = [nameOf(id), clock.monotonicMs(), raft.log.last.index];
+    const name = nameOf(id);
+    const nowMs = clock.monotonicMs();
+    const lastIndex = raft.log.last.index;
     const { snapshotBytes } = catchUp.status;
     catchUp.status = { ...catchUp.status, storedBytes: snapshot === null ? snapshotBytes : storedBytes };
     if (snapshot === null && index >= catchUp.goal.index) {

@@ -165,7 +165,10 @@ export class Commands<Result, Command = never> {
     for (const { command, outcome } of proposed) {
       if (typeof outcome === "string" || "onProposed" in command) continue;
       let slots = this.#terms.get(outcome.term);
-      if (slots === undefined) this.#terms.set(outcome.term, slots = new NumberedSlots());
+      if (slots === undefined) {
+        slots = new NumberedSlots();
+        this.#terms.set(outcome.term, slots);
+      }
       slots.add(outcome.index, command);
     }
     if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());

@@ -105,7 +105,8 @@ export class LeaderContact {
     this.#ticks += 1;
     // `newest` drops if this node is deposed with uncommitted entries, so this may also end waits for later indices.
     if (log.lastApplied >= newest) {
-      awaited.length = this.#lastWaitTicks = 0;
+      awaited.length = 0;
+      this.#lastWaitTicks = 0;
       return;
     }
     const last = awaited.at(-1);

@@ -27,8 +27,10 @@ import { DiskFullError } from "../storage/storage.ts";
 /** How many election timeouts a write may take before the leader tries to transfer leadership. */
 const maxWriteTimeouts = 2;
 
-/** The age at which a write is first reported as stalled, and the interval between further reports, in milliseconds. */
-const [stalledMs, stalledRepeatMs] = [5_000, 60_000];
+/** The age at which a write is first reported as stalled, in milliseconds. */
+const stalledMs = 5_000;
+/** The interval between further reports, in milliseconds. */
+const stalledRepeatMs = 60_000;
 
 /** Writes batches, and retries a batch that failed because the disk is full. */
 export class LogWriter {

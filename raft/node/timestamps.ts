@@ -79,7 +79,8 @@ export class Timestamps {
     // Read the monotonic clock first. A pause between the two readings then looks like a forward step, which can only
     // extend leases.
     this.#monotonicMs = this.#clock.monotonicMs();
-    const clusterTimeMs = this.#wallMs = this.#clock.wallMs();
+    this.#wallMs = this.#clock.wallMs();
+    const clusterTimeMs = this.#wallMs;
     if (clusterVersion < timeStepsSince || this.#isContinuous(term)) return { clusterTimeMs, elapsedMs: undefined };
     return { clusterTimeMs, elapsedMs: Math.max(0, Math.floor(this.#monotonicMs - this.#previousMs) - roundingMs) };
   }

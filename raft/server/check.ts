@@ -108,8 +108,10 @@ async function checkCertificate(options: NodeOptions, tls: TlsOptions): Promise<
   return `The certificate expires on ${new Date(expiry.expiresMs).toISOString().slice(0, 10)}; renew it`;
 }
 
-/** Object identifiers in hexadecimal DER. Deno's `X509Certificate` does not report the extended key usage. */
-const [extendedKeyUsage, serverAuth, clientAuth] = ["0603551d25", "06082b06010505070301", "06082b06010505070302"];
+// Object identifiers in hexadecimal DER. Deno's `X509Certificate` does not report the extended key usage.
+const extendedKeyUsage = "0603551d25";
+const serverAuth = "06082b06010505070301";
+const clientAuth = "06082b06010505070302";
 
 /** Returns why a certificate cannot serve as a node certificate, as a sentence fragment; null if it can. */
 function problemOfPurpose(certificate: X509Certificate): string | null {
@@ -181,7 +183,8 @@ async function checkListening(address: string): Promise<string | void> {
 
 /** Throws if the node could not listen on both addresses at the same time. */
 async function checkPortsDiffer(listen: string, http: string): Promise<void> {
-  const [one, other] = [parseAddress(listen), parseAddress(http)];
+  const one = parseAddress(listen);
+  const other = parseAddress(http);
   if (one.port !== other.port || one.port === 0) return;
   // The ports are equal, so the addresses conflict if their hosts overlap, as 0.0.0.0 and 127.0.0.1 do. Test for an
   // overlap by listening on both hosts at once. Use a free port for this, because a running node may occupy the

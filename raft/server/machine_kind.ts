@@ -127,8 +127,12 @@ function kindsOfCommand(reader: CborReader): readonly MachineKind[] {
 /** Returns the kinds that can have written a snapshot. Reads its sessions, and the first frames of the state. */
 async function kindsOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly MachineKind[]> {
   const heads: { outer?: CborValue; inner?: CborValue } = {};
-  const inner = new FrameReader((item) => heads.inner ??= item);
-  const outer = new FrameReader((item) => heads.outer ??= item, (bytes) => inner.push(bytes));
+  const inner = new FrameReader((item) => {
+    heads.inner ??= item;
+  });
+  const outer = new FrameReader((item) => {
+    heads.outer ??= item;
+  }, (bytes) => inner.push(bytes));
   const magicOf = (head?: CborValue): CborValue => Array.isArray(head) ? head[0] : null;
   try {
     for await (const chunk of (await openSnapshot(chunks)).chunks) {

@@ -86,7 +86,10 @@ export class MemoryPlatform implements Platform {
   /** Returns the file system of a directory. Every call for the same directory returns the same instance. */
   fileSystem(directory: string): FileSystem {
     let fileSystem = this.#directories.get(directory);
-    if (fileSystem === undefined) this.#directories.set(directory, fileSystem = new MemoryFileSystem(directory));
+    if (fileSystem === undefined) {
+      fileSystem = new MemoryFileSystem(directory);
+      this.#directories.set(directory, fileSystem);
+    }
     return fileSystem;
   }
 }

@@ -246,7 +246,10 @@ class RecordFinder {
       const isOwn = header.directoryId === this.#directoryId && header.number === number;
       if (isOwn && equalsAt(bytes, preambleBytes + 8, expected)) {
         // This is the first segment, so no record can be missing before it.
-        if (this.found.length === 0) [this.#checksum, this.#isContiguous] = [first.record.previousChecksum, true];
+        if (this.found.length === 0) {
+          this.#checksum = first.record.previousChecksum;
+          this.#isContiguous = true;
+        }
         return expected;
       }
     }

@@ -185,7 +185,10 @@ class NetworkLinks {
 
   /** Unblocks all links and machines. */
   heal(): void {
-    for (const link of this.#links.values()) link.blocked = link.partitioned = null;
+    for (const link of this.#links.values()) {
+      link.blocked = null;
+      link.partitioned = null;
+    }
     for (const machine of this.#machines.values()) machine.isolated = null;
   }
 }

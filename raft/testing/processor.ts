@@ -68,7 +68,8 @@ export class Processor {
   };
 
   #runTurn(event: () => void): void {
-    const before = this.#unitsBeforeTurn = workDone();
+    const before = workDone();
+    this.#unitsBeforeTurn = before;
     this.#scheduler.afterTurn(() => this.#endTurn(workDone() - before));
     countWork();
     event();

@@ -89,7 +89,8 @@ export class SeededRandom implements Random {
     const shuffled = [...items];
     for (let last = shuffled.length - 1; last > 0; last--) {
       const other = this.integer(last + 1);
-      const [left, right] = [shuffled[last], shuffled[other]];
+      const left = shuffled[last];
+      const right = shuffled[other];
       if (left === undefined || right === undefined) continue;
       shuffled[last] = right;
       shuffled[other] = left;

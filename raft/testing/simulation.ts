@@ -122,8 +122,12 @@ export class Simulation implements SimulatedWorld, Disposable {
     const result: { settled: PromiseSettledResult<T> | null } = { settled: null };
     const start = (): void => {
       main().then(
-        (value) => result.settled = { status: "fulfilled", value },
-        (reason) => result.settled = { status: "rejected", reason },
+        (value) => {
+          result.settled = { status: "fulfilled", value };
+        },
+        (reason) => {
+          result.settled = { status: "rejected", reason };
+        },
       );
     };
     this.scheduler.after(0, start);

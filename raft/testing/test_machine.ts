@@ -211,7 +211,8 @@ export function replicatedNodes<State extends object, Commands extends Record<st
     const running = machine.running.bind(machine);
     machine.running = (isChecked) => {
       const copy = running(isChecked);
-      const [run, prepare] = [copy.run.bind(copy), copy.prepare.bind(copy)];
+      const run = copy.run.bind(copy);
+      const prepare = copy.prepare.bind(copy);
       const check = (text: () => string, refusal: string | null): void =>
         onApplied({ number: null, digest: 0, text, refusal, invariantHolds: () => copy.state.read(invariant) });
       copy.run = (command, context, changes) => {
@@ -428,7 +429,9 @@ class Run {
       }
       // Make every replica execute all commands, so that all replicas are compared.
       for (const node of this.#nodes.values()) if (this.#problem === null) await node.caughtUp();
-    }).catch((error) => this.#problem ??= String(error));
+    }).catch((error) => {
+      this.#problem ??= String(error);
+    });
     if (this.#problem === null) return;
     throw new MachineTestError(
       [

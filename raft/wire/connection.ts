@@ -208,7 +208,10 @@ export class Connection {
   }
 
   #receive(item: Uint8Array, isOwn: boolean): void {
-    if (isPing(item)) return void (this.#receivedBytes -= pingFrame.length);
+    if (isPing(item)) {
+      this.#receivedBytes -= pingFrame.length;
+      return;
+    }
     this.#idleChecks = 0;
     try {
       this.#handler.frame(item, isOwn);

@@ -101,7 +101,8 @@ export async function dial(network: Network, address: string, options: DialOptio
   const onAbort = (): void => attempt.abort(signal?.reason);
   signal?.addEventListener("abort", onAbort, { once: true });
   try {
-    let [ips, problem]: [readonly string[], string] = [[], ""];
+    let ips: readonly string[] = [];
+    let problem: string = "";
     if (network.resolve !== undefined) {
       ({ ips, problem } = await network.resolve(address, { signal: attempt.signal }));
       isResolving = false;
@@ -313,7 +314,8 @@ export class GrowingTimeout {
   #timeoutMs: number;
 
   constructor(minMs: number, maxMs: number) {
-    this.#timeoutMs = this.#minMs = minMs;
+    this.#timeoutMs = minMs;
+    this.#minMs = minMs;
     this.#maxMs = maxMs;
   }
 

@@ -214,7 +214,10 @@ export class RpcClient {
       const startTimer = (): Timer => {
         const { progressBytes, receivedBytes } = this;
         return clock.after(timeoutMs, () => {
-          if (this.progressBytes > progressBytes) return void (timer = startTimer());
+          if (this.progressBytes > progressBytes) {
+            timer = startTimer();
+            return;
+          }
           const reason = `no answer within ${timeoutMs} ms`;
           end({ kind: "lost", reason });
           if (this.receivedBytes === receivedBytes) this.close(reason);

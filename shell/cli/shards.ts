@@ -225,7 +225,8 @@ async function controllerOf(output: Output, flags: Flags): Promise<ControllerTar
 
 /** Runs a controller, groups and a shell until the user exits. Returns the exit code. */
 async function start(output: Output, flags: Flags): Promise<number> {
-  const [dataDir, groups] = [flags.directory("data"), flags.neededInteger("groups", 1, 64)];
+  const dataDir = flags.directory("data");
+  const groups = flags.neededInteger("groups", 1, 64);
   // The empty address list skips the check that forbids sending an access token to other machines without TLS. All
   // servers run on this machine.
   const { token } = readIdentity(flags, []);
@@ -337,7 +338,8 @@ async function narrate(narrator: Narrator, shards: LocalShards, output: Output):
   ];
   for (const [title, step] of steps) {
     narrator.chapter(title);
-    const [startedMs, callsBefore] = [performance.now(), load.calls];
+    const startedMs = performance.now();
+    const callsBefore = load.calls;
     await step();
     const configuration = await controller.settled();
     const took = renderDuration(performance.now() - startedMs);

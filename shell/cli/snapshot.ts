@@ -295,7 +295,8 @@ export async function printKeys(
 }
 
 async function restore(output: Output, flags: Flags, [file = ""]: readonly string[]): Promise<void> {
-  const [id, dataDir] = [flags.needed("id"), flags.directory("data")];
+  const id = flags.needed("id");
+  const dataDir = flags.directory("data");
   const peers = readPeers(flags.needed("peers"));
   const backup = await openClusterBackup(file);
   const options = { id, peers, dataDir, clusterName: flags.needed("cluster") };
@@ -382,7 +383,8 @@ async function restoreShards(output: Output, flags: Flags, [file = ""]: readonly
     return text === null ? undefined : readAddress(`--${name}`, text, true);
   });
   const isLocal = (address: string): boolean => isLoopback(parseAddress(address).hostname);
-  const [offered, remote] = [advertise ?? listen, Object.values(groups).flat().find((server) => !isLocal(server))];
+  const offered = advertise ?? listen;
+  const remote = Object.values(groups).flat().find((server) => !isLocal(server));
   // The groups fetch the shards from `offered`, and other machines cannot reach a loopback address. This is only a
   // warning, because the server at `remote` may run on this machine despite its non-loopback address.
   if (offered !== undefined && isLocal(offered) && remote !== undefined) {

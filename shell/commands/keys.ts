@@ -168,7 +168,8 @@ async function printKey(context: ShellContext, flags: Flags, [key = ""]: readonl
     if (output.isTerminal && !context.stdinIsFree) output.result("");
     return;
   }
-  const [value, version] = [renderValue(found.value), found.version];
+  const value = renderValue(found.value);
+  const version = found.version;
   if (flags.isSet("json")) {
     const bytes = typeof found.value === "string" ? {} : { bytes: found.value.toHex() };
     return output.result(JSON.stringify({ key, value, ...bytes, version }));

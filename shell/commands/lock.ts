@@ -43,7 +43,9 @@ async function run(context: ShellContext, flags: Flags, words: readonly string[]
   // A termination signal cancels the wait for the lock, so that this client leaves the lock's queue and does not delay
   // the clients behind it. Once the program is running, `runGuarded` forwards such signals to the program.
   using termination = new Termination();
-  termination.signal.addEventListener("abort", () => context.isLeaving = true);
+  termination.signal.addEventListener("abort", () => {
+    context.isLeaving = true;
+  });
   const interrupted = (): CommandFailed => termination.failure(`${program} was not started`);
   await using held = await call(context, "lock", name, async ({ signal = context.signal }) => {
     try {

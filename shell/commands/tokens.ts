@@ -49,7 +49,9 @@ const defaultTimeoutMs = 10_000;
 
 /** Creates an access token and prints it. The token cannot be retrieved later. */
 async function addToken(context: ShellContext, flags: Flags, [name = ""]: readonly string[]): Promise<void> {
-  const [read, write, admin] = [flags.isSet("read"), flags.isSet("write"), flags.isSet("admin")];
+  const read = flags.isSet("read");
+  const write = flags.isSet("write");
+  const admin = flags.isSet("admin");
   const token: Token = { name, read, write, admin, prefix: flags.text("prefix") };
   const problem = read || write || admin
     ? tokenProblem(token)

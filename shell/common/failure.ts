@@ -81,17 +81,22 @@ function isOutcomeUnknown(error: unknown): boolean {
  * enough. The maximum edit distance is a third of `length`, rounded down, but at least 1.
  */
 export function didYouMean(name: string, known: Iterable<string>, length: number = name.length): string {
-  let [nearest, fewest] = ["", Math.max(1, Math.floor(length / 3)) + 1];
+  let nearest = "";
+  let fewest = Math.max(1, Math.floor(length / 3)) + 1;
   for (const candidate of known) {
     const changes = editDistance(name, candidate);
-    if (changes < fewest) [nearest, fewest] = [candidate, changes];
+    if (changes < fewest) {
+      nearest = candidate;
+      fewest = changes;
+    }
   }
   return nearest === "" ? "" : ` did you mean "${nearest}"?`;
 }
 
 /** Returns the Damerau-Levenshtein distance: the number of insertions, deletions, substitutions and adjacent swaps. */
 function editDistance(one: string, other: string): number {
-  let [before, last]: [number[], number[]] = [[], Array.from({ length: other.length + 1 }, (_, at) => at)];
+  let before: number[] = [];
+  let last: number[] = Array.from({ length: other.length + 1 }, (_, at) => at);
   for (let i = 1; i <= one.length; i++) {
     const row = [i];
     for (let j = 1; j <= other.length; j++) {
@@ -104,7 +109,8 @@ function editDistance(one: string, other: string): number {
         isSwap ? (before[j - 2] ?? 0) + 1 : Infinity,
       ));
     }
-    [before, last] = [last, row];
+    before = last;
+    last = row;
   }
   return last[other.length] ?? 0;
 }

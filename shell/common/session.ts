@@ -128,7 +128,9 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     onWaiting: (state) => {
       if (isPolling) return;
       isPolling = true;
-      void explainWaiting(context, state).finally(() => isPolling = false);
+      void explainWaiting(context, state).finally(() => {
+        isPolling = false;
+      });
     },
   };
   await using clerk = target.isSharded === true

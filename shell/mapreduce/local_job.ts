@@ -222,9 +222,12 @@ export class LocalJob implements AsyncDisposable {
   async finished(): Promise<JobStatus> {
     const { onStatus, onProblem, signal, leaseMs } = this.#options;
     let fatalError: string | null = null;
-    void this.#workers?.fatalError.then((reason) => fatalError = reason);
+    void this.#workers?.fatalError.then((reason) => {
+      fatalError = reason;
+    });
     const silent = new SilentWorkers(Math.max(leaseMs, defaultLeaseMs), onProblem);
-    let [doneBefore, problemBefore] = [-1, ""];
+    let doneBefore = -1;
+    let problemBefore = "";
     for (;;) {
       signal?.throwIfAborted();
       const answer = await this.#client.status(this.job);

@@ -137,7 +137,7 @@ export class Guard {
   start(program: string, args: readonly string[], { env, stdinIsFree }: StartOptions): Deno.ChildProcess {
     try {
       const { words: [command = "", ...words], env: carried } = this.#invocation(program, args);
-      return this.#child = new Deno.Command(command, {
+      this.#child = new Deno.Command(command, {
         args: words,
         env: { ...carried, ...env },
         stdin: stdinIsFree ? "inherit" : "null",
@@ -145,6 +145,7 @@ export class Guard {
         stderr: "inherit",
         detached: this.#options.hasGroup,
       }).spawn();
+      return this.#child;
     } catch (error) {
       void this.dismiss();
       if (error instanceof Deno.errors.NotFound) throw missingError(program);

@@ -149,7 +149,8 @@ export function fromArguments(args: readonly string[]): NodeSettings {
   if (["id", "listen", "data"].some((name) => flags.text(name) === null)) {
     throw new UsageError("Cannot start a node: --id, --listen and --data are needed, as well as --peers or --join");
   }
-  const [group, controllers] = [flags.text("group"), flags.text("controllers")];
+  const group = flags.text("group");
+  const controllers = flags.text("controllers");
   return {
     ...readNodeSettings(flags),
     ...(group === null || controllers === null

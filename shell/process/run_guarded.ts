@@ -199,7 +199,10 @@ async function untilGroupEnds(group: number, onWaiting: () => void): Promise<voi
     const left = stateOf(group);
     if (left === "gone") return;
     if (left === "ended") endedMs += pollMs;
-    else if ((ranMs += pollMs) === noticeDelayMs) onWaiting();
+    else {
+      ranMs += pollMs;
+      if (ranMs === noticeDelayMs) onWaiting();
+    }
     await new Promise((resolve) => setTimeout(resolve, pollMs));
   }
 }

@@ -97,7 +97,9 @@ async function runOnce(
   // Startup can take a long time, because a node with a damaged data directory first searches for a leader. After a
   // request to stop, wait at most `startTimeoutMs` for the startup to finish.
   let isStarting = true;
-  const started = starting.finally(() => isStarting = false);
+  const started = starting.finally(() => {
+    isStarting = false;
+  });
   await Promise.race([started, ended.promise.then(() => waitMs(startTimeoutMs))]);
   if (isStarting) {
     started.then((late) => late[Symbol.asyncDispose](), () => {});

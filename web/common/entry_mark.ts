@@ -29,7 +29,8 @@ export class EntryMark {
   constructor(tape: Tape) {
     this.#tape = tape;
     this.#parts = new Map(tape.nodes.map((name, position) => {
-      const [middle, half] = [2 * Math.PI * position / tape.nodes.length, Math.PI / tape.nodes.length - gap / 2];
+      const middle = 2 * Math.PI * position / tape.nodes.length;
+      const half = Math.PI / tape.nodes.length - gap / 2;
       const at = (angle: number): string =>
         `${(radius * Math.sin(angle)).toFixed(2)} ${(-radius * Math.cos(angle)).toFixed(2)}`;
       const arc = `A ${radius} ${radius} 0 ${half > Math.PI / 2 ? 1 : 0} 1`;

@@ -95,8 +95,10 @@ export class MessageMarks {
   }
 
   #pointOf({ from, to, sentMs, endMs, isLost }: Flight, ms: number): Point {
-    const [start, end] = [this.#place(from), this.#place(to)];
-    const [dx, dy] = [end.x - start.x, end.y - start.y];
+    const start = this.#place(from);
+    const end = this.#place(to);
+    const dx = end.x - start.x;
+    const dy = end.y - start.y;
     const length = Math.hypot(dx, dy) || 1;
     const progress = Math.min(1, (ms - sentMs) / Math.max(endMs - sentMs, 1e-9));
     // A lost message only gets halfway.
@@ -150,8 +152,10 @@ export class MessageMarks {
    * from the nearest point on the link.
    */
   #drop({ id, from, to, sentMs, endMs }: Flight, at: Point, actions: StageActions): void {
-    const [start, end] = [this.#place(from), this.#place(to)];
-    const [dx, dy] = [end.x - start.x, end.y - start.y];
+    const start = this.#place(from);
+    const end = this.#place(to);
+    const dx = end.x - start.x;
+    const dy = end.y - start.y;
     const length = Math.hypot(dx, dy) || 1;
     const away = Math.abs((at.x - start.x) * dy - (at.y - start.y) * dx) / length;
     if (away > lostBeyond) return actions.lose(id);

@@ -107,7 +107,8 @@ export class Stage {
     const { nodes } = this.#tape;
     const height = this.#svg.clientHeight;
     setAttributes(this.#svg, { viewBox: `0 0 ${width} ${height}` });
-    const [across, down] = [Math.min(width / 2 - 55, 280), (height - 104) / 2];
+    const across = Math.min(width / 2 - 55, 280);
+    const down = (height - 104) / 2;
     // The angle of the lowest node. With an odd number of nodes, no node is at the very bottom of the ring, so the ring
     // is stretched until the lowest nodes use the full height.
     const lowest = 2 * Math.PI * Math.floor(nodes.length / 2) / nodes.length;
@@ -187,7 +188,8 @@ export class Stage {
   }
 
   #vote(candidate: string, voter: string, isGranted: boolean): SVGTextElement {
-    const [from, to] = [this.#place(candidate), this.#place(voter)];
+    const from = this.#place(candidate);
+    const to = this.#place(voter);
     const distance = Math.hypot(to.x - from.x, to.y - from.y) || 1;
     const x = voteRadius * (to.x - from.x) / distance;
     const y = voteRadius * (to.y - from.y) / distance + 5;
@@ -200,7 +202,8 @@ export class Stage {
     const pairs = nodes.flatMap((one, position) => nodes.slice(position + 1).map((other) => [one, other] as const));
     this.#links.replaceChildren(...pairs.map(([one, other]) => {
       const isCut = cut.includes(linkName(one, other));
-      const [from, to] = [this.#place(one), this.#place(other)];
+      const from = this.#place(one);
+      const to = this.#place(other);
       const ends = { x1: from.x, y1: from.y, x2: to.x, y2: to.y };
       const link = svg(
         "g",

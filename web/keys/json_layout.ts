@@ -27,7 +27,8 @@ export function compactJson(text: string): string | null {
 export function formatJson(text: string): string | null {
   const tokens = tokensOf(text);
   if (tokens === null || tokens.length === 1) return null;
-  let [formatted, depth] = ["", 0];
+  let formatted = "";
+  let depth = 0;
   const newLine = (): string => `\n${"  ".repeat(depth)}`;
   for (const token of tokens) {
     const opens = token === "{" || token === "[";

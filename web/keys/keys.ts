@@ -85,7 +85,8 @@ function drawChanges(): void {
  */
 async function follow(): Promise<void> {
   watching.abort();
-  const { signal } = watching = new AbortController();
+  watching = new AbortController();
+  const { signal } = watching;
   // A hidden tab closes its stream. A browser allows only six connections to a host, and all tabs share them.
   while (!signal.aborted && !document.hidden) {
     try {

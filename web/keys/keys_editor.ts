@@ -89,7 +89,8 @@ export class Editor {
     if (!this.#reset(true, key)) return;
     setText(byId("details", HTMLElement), "");
     // Typing or saving must wait for the value.
-    this.#value.readOnly = byId("actions", HTMLElement).hidden = true;
+    this.#value.readOnly = true;
+    byId("actions", HTMLElement).hidden = true;
     this.#form.scrollIntoView({ block: "nearest" });
     await this.#run(false, async (signal) => this.#show(key, await readKey(key, signal)));
   }
@@ -151,7 +152,9 @@ export class Editor {
     byId("key", HTMLElement).replaceChildren(...visibleName(key ?? ""));
     setText(byId("details", HTMLElement), key === null ? "" : detailsOf(this.#base));
     this.#field.show(textOf(this.#base), keepsEdit);
-    this.#value.readOnly = byId("save", HTMLElement).hidden = whyReadOnly(this.#base) !== "";
+    const isReadOnly = whyReadOnly(this.#base) !== "";
+    this.#value.readOnly = isReadOnly;
+    byId("save", HTMLElement).hidden = isReadOnly;
     byId("delete", HTMLElement).hidden = stored === null || stored.version === 0;
     this.#setConflict(null);
     showMessage(this.#result, "");
@@ -171,7 +174,8 @@ export class Editor {
 
   #save(version: number): void {
     const key = this.#key ?? this.#name.value;
-    const [value, typed] = [this.#field.value, this.#value.value];
+    const value = this.#field.value;
+    const typed = this.#value.value;
     if (key === "") return showMessage(this.#result, "Enter a key.", "bad");
     if (value === null) {
       return showMessage(

@@ -45,9 +45,10 @@ export class KeyList {
   browse(prefix: string): void {
     this.#prefix = prefix;
     let path = "";
-    const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) =>
-      html("a", { href: linkTo(path += name) }, ...visibleName(name))
-    );
+    const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) => {
+      path += name;
+      return html("a", { href: linkTo(path) }, ...visibleName(name));
+    });
     byId("path", HTMLElement).replaceChildren(html("a", { href: linkTo("") }, "All keys"), ...folders);
     this.#turnTo([]);
   }
@@ -82,13 +83,15 @@ export class KeyList {
   #turnTo(cursors: string[]): void {
     this.#cursors = cursors;
     this.#rows = new Map();
-    this.#previous.disabled = this.#next.disabled = true;
+    this.#previous.disabled = true;
+    this.#next.disabled = true;
     void this.#load();
   }
 
   async #load(): Promise<void> {
     this.#loading?.abort();
-    const { signal } = this.#loading = new AbortController();
+    this.#loading = new AbortController();
+    const { signal } = this.#loading;
     this.#isStale = false;
     try {
       const page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);

@@ -61,7 +61,9 @@ export class Player {
     this.#source = source;
     this.#viewMs = source.endMs;
     const { actions } = source;
-    const hold = (isHeld: boolean): void => void (this.#isHeld = isHeld);
+    const hold = (isHeld: boolean): void => {
+      this.#isHeld = isHeld;
+    };
     this.#stage = new Stage(byId("stage", SVGSVGElement), source.tape, actions === null ? null : { ...actions, hold });
     this.#logs = new Logs(byId("logs", HTMLTableElement), source.tape, source.marked);
     this.#notes.replaceChildren();
@@ -99,7 +101,9 @@ export class Player {
 
   #listen(): void {
     const { signal } = this.#listening;
-    const toggle = (): void => void (this.isPlaying = !this.#isPlaying);
+    const toggle = (): void => {
+      this.isPlaying = !this.#isPlaying;
+    };
     this.#play.addEventListener("click", toggle, { signal });
     byId("forward", HTMLButtonElement).addEventListener("click", () => void this.#step(1), { signal });
     byId("back", HTMLButtonElement).addEventListener("click", () => void this.#step(-1), { signal });

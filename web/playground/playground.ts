@@ -169,7 +169,9 @@ function command(text: string): void {
 
 byId("scenes", HTMLElement).append(...[live, ...scenes].map(({ id, title }) => {
   const button = html("button", { type: "button", "data-scene": id }, title);
-  button.addEventListener("click", () => location.hash = id);
+  button.addEventListener("click", () => {
+    location.hash = id;
+  });
   return button;
 }));
 byId("client", HTMLFormElement).addEventListener("submit", (event) => {

@@ -197,13 +197,17 @@ function runsOf({ log }: RaftState, former: NodeFrame): NodeFrame["runs"] {
   let term = isContinued ? termAt(former, former.last) : null;
   for (let index = isContinued ? former.last + 1 : log.firstIndex; index <= last.index; index++) {
     const own = log.termAt(index) ?? 0;
-    if (own !== term) runs.push([index, term = own]);
+    if (own !== term) {
+      term = own;
+      runs.push([index, term]);
+    }
   }
   return runs;
 }
 
 function isSame(one: NodeFrame, other: NodeFrame): boolean {
-  const [oneMs = 0, otherMs = 0] = [one.timeout?.[1], other.timeout?.[1]];
+  const oneMs = one.timeout?.[1] ?? 0;
+  const otherMs = other.timeout?.[1] ?? 0;
   return one.power === other.power && one.role === other.role && one.term === other.term && one.runs === other.runs &&
     one.commit === other.commit && one.snapshot === other.snapshot && one.votedFor === other.votedFor &&
     Object.keys(one.votes).length === Object.keys(other.votes).length && Math.abs(oneMs - otherMs) < timeoutSlackMs;

@@ -127,7 +127,8 @@ export function changesBetween(before: ClusterStatus, now: ClusterStatus): strin
   for (const { id } of before.members) {
     if (!now.members.some((member) => member.id === id)) found.push(`${id} is no longer a member`);
   }
-  const [old, leader] = [leaderOf(before), leaderOf(now)];
+  const old = leaderOf(before);
+  const leader = leaderOf(now);
   if (leader === null && old !== null) found.push("No leader");
   if (leader !== null && (leader.id !== old?.id || leader.term !== old.term)) {
     found.push(`${leader.id} leads term ${leader.term}`);
@@ -165,7 +166,8 @@ export function callRateBetween(before: ClusterStatus, now: ClusterStatus): numb
   const earlier = new Map(before.members.map((member) => [member.id, running(member)?.calls]));
   let calls = 0;
   for (const member of now.members) {
-    const [from, to] = [earlier.get(member.id), running(member)?.calls];
+    const from = earlier.get(member.id);
+    const to = running(member)?.calls;
     // A member that has restarted counts from 0 again.
     if (from !== undefined && to !== undefined) calls += to < from ? to : to - from;
   }

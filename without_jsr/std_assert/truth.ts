@@ -12,7 +12,8 @@ export function assertStrictEquals<T>(
   message?: string,
 ): asserts actual is T {
   if (Object.is(actual, expected)) return;
-  const [actualText, expectedText] = [format(actual), format(expected)];
+  const actualText = format(actual);
+  const expectedText = format(expected);
   if (actualText === expectedText) {
     throw new AssertionError(
       `Values have the same structure but are not reference-equal${suffix(message)}\n\n    ${actualText}\n`,

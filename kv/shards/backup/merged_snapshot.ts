@@ -74,7 +74,8 @@ export interface SnapshotIndex {
  */
 export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<SnapshotIndex> {
   let configuration: ShardConfiguration | null = null;
-  let [count, expected] = [0, -1];
+  let count = 0;
+  let expected = -1;
   const offsets = new Map<number, number>();
   const frames = new FrameReader((item) => {
     const items = arrayFrom(item, "a snapshot frame");
@@ -99,7 +100,8 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
 export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
   const hosted = new HostedShard({});
   const restoring = hosted.restoring();
-  let [hasContent, isPastContent] = [false, false];
+  let hasContent = false;
+  let isPastContent = false;
   const frames = new FrameReader((item) => {
     const [kind, bytes] = arrayFrom(item, "a snapshot frame");
     if (kind !== contentFrame) isPastContent = true;

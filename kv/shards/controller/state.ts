@@ -166,7 +166,8 @@ export class ControllerState {
   /** The answers to the current question, by group. */
   #answers(): ReadonlyMap<GroupId, GroupAnswer> {
     const answers = new Map<GroupId, GroupAnswer>();
-    const [{ id }, store] = [this.#options.cluster(), this.latest?.store];
+    const { id } = this.#options.cluster();
+    const store = this.latest?.store;
     for (const [key, { value }] of this.#options.store().entries.range(answerPrefix, endOfPrefix(answerPrefix))) {
       const answer = typeof value === "string" ? null : answerFrom(value);
       if (answer?.clusterId !== id) continue;
@@ -219,7 +220,8 @@ export class ControllerState {
     const gap = this.#gapUnder(latest.number);
     if (gap === null) return [];
     if (gap.below === null) return [putOf(firstConfiguration(latest.shards.length, latest.store, latest.hashTags))];
-    const [below, above] = [this.at(gap.below), this.at(gap.above)];
+    const below = this.at(gap.below);
+    const above = this.at(gap.above);
     if (below === null || above === null) return [];
     // Prefer a configuration that a group has reported: it is the original.
     const [next = above] = reportedConfigurations(answers)

@@ -12,7 +12,8 @@ import type { StateFigures } from "../../../raft/mod.ts";
 export function sumOfStatistics(state: Readonly<GroupState>): ReturnType<KvMachine["figures"]> {
   const { serving, quotaBytes } = state;
   const sum = { keys: 0, storeBytes: 0, openKvKeys: 0, idempotencyKeys: 0, idempotencyBytes: 0 };
-  let [high, low] = [0, 0];
+  let high = 0;
+  let low = 0;
   for (const [shard, hosted] of serving) {
     const { keys, hash, idempotencyKeys = 0, idempotencyBytes = 0 } = hosted.store.figures();
     sum.keys += keys;

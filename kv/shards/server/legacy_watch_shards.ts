@@ -62,7 +62,8 @@ function answerOf(
 ): Extract<KvAnswer, { readonly kind: "shardChanges" }> {
   countWork(query.positions.length);
   const shards: ShardReading[] = [];
-  let [count, bytes] = [0, 0];
+  let count = 0;
+  let bytes = 0;
   for (const position of query.positions) {
     const { shard } = position;
     const unread = { ...position, changes: [] };

@@ -232,7 +232,8 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #mergeOrRebalance(branch: Branch<Item>, position: number): void {
     const { separators, children } = branch;
     const at = Math.max(0, position - 1);
-    const [left, right] = [children[at], children[at + 1]];
+    const left = children[at];
+    const right = children[at + 1];
     const separator = separators[at];
     if (left === undefined || right === undefined || separator === undefined) return;
     const isMerge = widthOf(left) + widthOf(right) <= maxMergedWidth;

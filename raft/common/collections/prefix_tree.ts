@@ -22,7 +22,8 @@ export class PrefixTree<Item> {
   getOrAdd(key: string, create: () => Item): Item {
     let node = this.#root;
     for (let at = 0; at < key.length;) {
-      const children = node.children ??= new Map<number, Node<Item>>();
+      node.children ??= new Map<number, Node<Item>>();
+      const { children } = node;
       const unit = key.charCodeAt(at);
       let child = children.get(unit) ?? { label: key.slice(at), item: undefined, children: null };
       let shared = 1;
@@ -36,19 +37,23 @@ export class PrefixTree<Item> {
           children: new Map([[label.charCodeAt(shared), child]]),
         };
       }
-      children.set(unit, node = child);
+      children.set(unit, child);
+      node = child;
       at += shared;
     }
-    return node.item ??= create();
+    node.item ??= create();
+    return node.item;
   }
 
   /** Removes a key. */
   delete(key: string): void {
-    let [parent, node] = [this.#root, this.#root];
+    let parent = this.#root;
+    let node = this.#root;
     for (let at = 0; at < key.length; at += node.label.length) {
       const child = childOf(node, key, at);
       if (child === undefined) return;
-      [parent, node] = [node, child];
+      parent = node;
+      node = child;
     }
     node.item = undefined;
     if (node.children === null && node !== this.#root) {
@@ -66,7 +71,10 @@ export class PrefixTree<Item> {
     let node: Node<Item> | undefined = this.#root;
     for (let at = 0; node !== undefined; node = childOf(node, text, at)) {
       at += node.label.length;
-      if (node.item !== undefined) (found ??= []).push(node.item);
+      if (node.item !== undefined) {
+        found ??= [];
+        found.push(node.item);
+      }
       if (at === text.length) break;
     }
     return found;

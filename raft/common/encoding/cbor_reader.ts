@@ -325,7 +325,11 @@ export class CborReader {
     if (end - start < codeUnits.length) {
       const units = codeUnits[end - start] ?? [];
       let all = 0;
-      for (let at = start; at < end; at++) all |= units[at - start] = this.#bytes[at] ?? 0;
+      for (let at = start; at < end; at++) {
+        const byte = this.#bytes[at] ?? 0;
+        units[at - start] = byte;
+        all |= byte;
+      }
       if (all < 0x80) return String.fromCharCode(...units);
     } else if (end - start <= maxAsciiBytes && this.#isAscii(start, end)) {
       return latin1Slice.call(this.#bytes, start, end);

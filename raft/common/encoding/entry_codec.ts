@@ -117,7 +117,8 @@ function readRequiredFields(reader: CborReader): Entry {
     }
     case datedRecoveryKind: {
       reader.expectArray(2);
-      const [recoveredAtMs, configuration] = [reader.unsigned(), readConfiguration(reader)];
+      const recoveredAtMs = reader.unsigned();
+      const configuration = readConfiguration(reader);
       return { index, term, kind: "configuration", clusterTimeMs, configuration, isRecovery: true, recoveredAtMs };
     }
     default:
@@ -147,7 +148,9 @@ export function writeConfiguration(writer: CborWriter, configuration: Configurat
   const { voters, outgoing, learners, addresses, formerAddresses, version } = configuration;
   const members = [...new Set([...voters, ...outgoing, ...learners])].sort();
   // Use sets, because a hostile frame can have 65,536 members, and comparing all pairs of them would take seconds.
-  const [now, before, learns] = [new Set(voters), new Set(outgoing), new Set(learners)];
+  const now = new Set(voters);
+  const before = new Set(outgoing);
+  const learns = new Set(learners);
   const nonVoters = new Set(configuration.nonVoters);
   writer.array(version === impliedVersion ? 2 : 3);
   writer.array(members.length);

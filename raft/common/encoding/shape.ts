@@ -198,7 +198,8 @@ export class OneOf<Item extends { readonly kind: string }> implements Shape<Item
     if (tagged === undefined) {
       throw new ShapeError(`its kind is ${formatValue(kind)}; use ${[...this.#byKind.keys()].join(", ")}`);
     }
-    return this.#latest = tagged;
+    this.#latest = tagged;
+    return tagged;
   }
 }
 

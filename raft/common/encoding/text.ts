@@ -66,7 +66,8 @@ export async function* readLines(
     return lines;
   };
   for await (const block of utf8Blocks(blocks, onInvalid)) {
-    const [first, last] = [block.indexOf(lineFeed), block.lastIndexOf(lineFeed)];
+    const first = block.indexOf(lineFeed);
+    const last = block.lastIndexOf(lineFeed);
     checkLength(pending.length + (first === -1 ? block.length : first), count);
     const complete = pending.length + last + 1;
     pending.add(block);

@@ -20,7 +20,9 @@ export function cachedFor<Value>(
     if (latest !== null && clock.monotonicMs() < expiresMs) return latest;
     latest = read();
     expiresMs = Infinity;
-    const settled = (): void => void (expiresMs = clock.monotonicMs() + lifetimeMs);
+    const settled = (): void => {
+      expiresMs = clock.monotonicMs() + lifetimeMs;
+    };
     latest?.then(settled, settled);
     return latest;
   };

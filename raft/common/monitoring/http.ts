@@ -97,7 +97,9 @@ export async function serveHttp(
       if (bound === null || typeof bound === "string") return reject(new Error(`Cannot serve HTTP on ${address}`));
       resolve({
         address: formatAddress({ hostname: bound.address, port: bound.port }),
-        limitConnections: (count) => void (server.maxConnections = count),
+        limitConnections: (count) => {
+          server.maxConnections = count;
+        },
         [Symbol.asyncDispose]: () =>
           new Promise((closed) => {
             server.close(() => closed());

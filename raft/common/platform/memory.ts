@@ -42,7 +42,10 @@ class Content {
   write(offset: number, bytes: Uint8Array): void {
     this.#eachPart(offset, bytes.length, (number, from, to, at) => {
       let block = this.#blocks.get(number);
-      if (block === undefined) this.#blocks.set(number, block = new Uint8Array(blockBytes));
+      if (block === undefined) {
+        block = new Uint8Array(blockBytes);
+        this.#blocks.set(number, block);
+      }
       block.set(bytes.subarray(at, at + to - from), from);
     });
     this.#size = Math.max(this.#size, offset + bytes.length);

@@ -363,7 +363,11 @@ class DenoSocket extends RuntimeSocket {
       while (this.state !== "closed") {
         const count = await this.#connection.read(buffer);
         // A read may have been in progress when the owner paused the socket.
-        while (this.#isPaused && this.state === "open") await new Promise<void>((wake) => this.#resume = wake);
+        while (this.#isPaused && this.state === "open") {
+          await new Promise<void>((wake) => {
+            this.#resume = wake;
+          });
+        }
         if (count === null) {
           this.#isFinished = this.state === "open";
           return this.end("closed by the other side");

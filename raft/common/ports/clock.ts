@@ -70,7 +70,9 @@ export const realClock: Clock = {
   after(delayMs, callback) {
     if (!(delayMs > longestTimerMs)) return startTimer(Math.max(0, delayMs), callback);
     let rest: Timer | undefined;
-    const first = startTimer(longestTimerMs, () => rest = realClock.after(delayMs - longestTimerMs, callback));
+    const first = startTimer(longestTimerMs, () => {
+      rest = realClock.after(delayMs - longestTimerMs, callback);
+    });
     return { cancel: () => (rest ?? first).cancel(), unref: () => (rest ?? first).unref?.() };
   },
 };
@@ -151,7 +153,8 @@ export class Backoff {
 
   /** The first pause is `shortestMs`, and no pause exceeds `longestMs`. */
   constructor(shortestMs: number, longestMs = Infinity, random: Random | null = null) {
-    this.#shortestMs = this.#nextMs = shortestMs;
+    this.#shortestMs = shortestMs;
+    this.#nextMs = shortestMs;
     this.#longestMs = longestMs;
     this.#random = random;
   }

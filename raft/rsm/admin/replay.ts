@@ -61,7 +61,8 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
       const entries = (continuation.kind === "continues" ? continuation.suffix : []).map(({ entry }) => entry);
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
-    const [latest = emptyStart, oldest = emptyStart] = [starts[0], starts.at(-1)];
+    const latest = starts[0] ?? emptyStart;
+    const oldest = starts.at(-1) ?? emptyStart;
     const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
     const machine = create(meta.clusterName);
     const reached = start === undefined ? null : await replay(machine, start, limit, fileSystem.directory);

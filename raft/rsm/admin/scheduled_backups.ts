@@ -43,11 +43,10 @@ export const backupsKind: Kind = new OptionsCheck<BackupSchedule>(invalidNodeOpt
 /** The part of the server that the scheduler uses. */
 type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "ownAddresses" | "status" | "tell" | "metrics">;
 
-/**
- * `joinPollMs` is the polling interval while the server has not joined a cluster. `maxRetryMs` is the maximum delay
- * before a failed backup is retried.
- */
-const [joinPollMs, maxRetryMs] = [1_000, 60_000];
+/** The polling interval while the server has not joined a cluster. */
+const joinPollMs = 1_000;
+/** The maximum delay before a failed backup is retried. */
+const maxRetryMs = 60_000;
 /** The maximum jitter added to a backup's due time, in milliseconds. */
 const maxJitterMs = 600_000;
 /**
@@ -139,7 +138,11 @@ export class BackupScheduler {
       this.#service.tell?.("backupFailed", `${reason}. The next attempt is in ${Math.ceil(pauseMs / 1000)} s`);
     }
     this.#timer?.cancel();
-    if (!this.#closing.signal.aborted) this.#timer = this.#clock.after(pauseMs, () => this.#checking = this.#check());
+    if (!this.#closing.signal.aborted) {
+      this.#timer = this.#clock.after(pauseMs, () => {
+        this.#checking = this.#check();
+      });
+    }
   }
 
   /** Saves a backup if one is due. Returns the time until the next check, in milliseconds. */

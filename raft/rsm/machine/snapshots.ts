@@ -121,7 +121,8 @@ export class Snapshotter {
   /** Allows snapshots again after {@link hold}. Call it once the state has been replaced by a snapshot at `index`. */
   restored(index: LogIndex): void {
     this.#isHeld = false;
-    this.#savedIndex = this.#olderIndex = index;
+    this.#savedIndex = index;
+    this.#olderIndex = index;
   }
 
   /** Cancels the current snapshot and prevents new snapshots. */

@@ -1,5 +1,5 @@
 /**
- * Runs the log entries of release 88bbc65 (early 0.1), which predate cluster version 4. Such an entry contains the name
+ * Runs the log entries of early 0.1, which predate cluster version 4. Such an entry contains the name
  * and argument of a command, and every replica runs the command. It must behave exactly as in that release, because the
  * meaning of a log entry never changes. The state's proxies therefore keep their behaviour of that release in a
  * transaction of the kind "oldCommand".

@@ -1,5 +1,5 @@
 /**
- * Makes the commands of release 88bbc65 (early 0.1) deterministic. Every replica runs them; see `legacy_commands.ts`.
+ * Makes the commands of early 0.1 deterministic. Every replica runs them; see `legacy_commands.ts`.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * Checks that every member has a command before it is called. This serves a cluster that still runs at the cluster
- * version of release 88bbc65 (early 0.1), in which every replica runs each command.
+ * version of early 0.1, in which every replica runs each command.
  *
  * @module
  */
@@ -65,7 +65,9 @@ export class MemberPrograms {
    * must not block calls.
    */
   async check(name: string): Promise<void> {
-    this.#asking ??= this.#ask().finally(() => this.#asking = null);
+    this.#asking ??= this.#ask().finally(() => {
+      this.#asking = null;
+    });
     const lacking = (await this.#asking).filter(({ commands }) => !commands.has(name));
     if (lacking.length === 0) return;
     throw new CallError(

@@ -50,7 +50,8 @@ export class Readiness<State extends object> {
 
   /** Resolves when the state can be read. If the leader is about to migrate the state, the read waits for that. */
   async upToDate(options?: ServiceReadOptions): Promise<void> {
-    const [machine, service] = [this.#machine, this.#service];
+    const machine = this.#machine;
+    const service = this.#service;
     const isStale = options?.consistency === "stale";
     if (!isStale) await this.initialize(options);
     await service.caughtUp({ timeoutMs: this.#timeoutMs, ...options });

@@ -152,7 +152,8 @@ export class Scheduler<State extends object> implements Disposable {
 
   /** Does a bounded amount of work. Returns how long to sleep, in milliseconds. */
   async #step(timers: TimerRunner, signal: AbortSignal): Promise<number> {
-    const [machine, service] = [this.#machine, this.#service];
+    const machine = this.#machine;
+    const service = this.#service;
     const { appliedIndex, readableState: { log, currentTerm } } = service.node;
     if (log.termAt(appliedIndex) !== currentTerm || !service.node.isClockChecked) return catchUpMs;
     if (service.node.clusterVersion < this.#since) return await this.#upgradeCluster(signal);
@@ -217,7 +218,8 @@ export class Scheduler<State extends object> implements Disposable {
    * service raises it after `upgradeAfterMs`.
    */
   async #upgradeCluster(signal: AbortSignal): Promise<number> {
-    const [machine, service] = [this.#machine, this.#service];
+    const machine = this.#machine;
+    const service = this.#service;
     const { program } = machine;
     if (machine.isInitialized) program.presumeDeletions(machine);
     if (!program.needsSystemArea) return maxSleepMs;
@@ -232,7 +234,8 @@ export class Scheduler<State extends object> implements Disposable {
 
   /** A migration cannot be undone. Were a minority to migrate, its loss would leave no node that can run commands. */
   async #prepare(signal: AbortSignal): Promise<number> {
-    const [machine, service] = [this.#machine, this.#service];
+    const machine = this.#machine;
+    const service = this.#service;
     const { program } = machine;
     const hasBegun = requiredVersion(machine.system) >= program.version;
     const needsMajority = !hasBegun || machine.hasTriedMigration;
@@ -256,7 +259,8 @@ export class Scheduler<State extends object> implements Disposable {
 
   /** Transfers leadership to a node that has made no trial (`migration_trial.ts`), and returns whether it does. */
   #handOverMigration(cluster: ClusterStatus): boolean {
-    const [{ program }, { node, clock }] = [this.#machine, this.#service];
+    const { program } = this.#machine;
+    const { node, clock } = this.#service;
     const successor = untriedPeerIn(cluster, program.version);
     this.#handoverEndMs ??= clock.monotonicMs() + handoverMs;
     if (successor !== undefined && clock.monotonicMs() < this.#handoverEndMs) {

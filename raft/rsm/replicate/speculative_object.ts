@@ -153,7 +153,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
     this.#setClusterVersion(clusterVersion);
     this.#refusal = refusal;
     this.#prepared = undefined;
-    const [program, system] = [this.#program, this.system];
+    const program = this.#program;
+    const system = this.system;
     const problem = program.versionProblem(system, clusterVersion);
     if (problem !== null) return problem;
     if (requiredVersion(system) < program.version && program.majority !== "present") return program.lacksMajority;
@@ -203,7 +204,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
    * Adds new top-level fields and runs a batch of the migration, in one transaction. Returns an error message, or null.
    */
   #upgrade(nowMs: number, changes: CborWriter): string | null {
-    const [program, system] = [this.#program, this.system];
+    const program = this.#program;
+    const system = this.system;
     const from = system.number(versionCounter);
     const fields = program.newFields(this, this.#clusterVersion);
     const step = requiredVersion(system) < program.version ? program.stepAfter(from) : null;
@@ -225,12 +227,11 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** Fills in `fields`, runs one batch of `step`, and records whether the step has ended. */
   #migrate(fields: readonly string[], step: Step<State> | null, nowMs: number): ObjectResult {
-    const [program, system] = [this.#program, this.system];
-    const [from, begun, serial] = [
-      system.number(versionCounter),
-      system.number(migratingCounter),
-      system.number(serialCounter),
-    ];
+    const program = this.#program;
+    const system = this.system;
+    const from = system.number(versionCounter);
+    const begun = system.number(migratingCounter);
+    const serial = system.number(serialCounter);
     const continuesBegunStep = step?.version === begun && step.code !== undefined;
     if (step !== null && begun > 0 && !continuesBegunStep) {
       return { kind: "wrong", message: `the step to version ${begun} is unfinished; keep it in \`migrations\`` };
@@ -328,7 +329,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
   #call({ name, argument, key = "" }: ObjectCall, nowMs: number): ObjectResult {
     if (key === "") return this.#execute(name, argument, nowMs, copies.returned);
     if (!this.#hasSystemArea) return needsUpgrade;
-    const [program, fingerprint] = [this.#program, fingerprintOfCall(name, argument)];
+    const program = this.#program;
+    const fingerprint = fingerprintOfCall(name, argument);
     forgetExpired(this.system, nowMs, forgottenPerKey);
     const answer = storedResult(this.system, key, fingerprint) ?? refusalIfFull(this.system, program.maxResultsBytes);
     if (answer !== null) return answer;
@@ -367,7 +369,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** Runs a timer, or the next batch of a migration. The result reports only success or failure. */
   #fire(job: Job, nowMs: number): ObjectResult {
-    const [program, schedule] = [this.#program, this.#schedule];
+    const program = this.#program;
+    const schedule = this.#schedule;
     const isMigration = job.index === migrationIndex;
     // Remove it first, so that it can schedule its successor even if the schedule is full.
     schedule.remove(job);
@@ -395,7 +398,8 @@ export class SpeculativeObject<State extends object> implements Running<ObjectCo
 
   /** Records the outcome of an effect's attempt. A success counts even if a later attempt has begun. */
   #settle(job: Job, error: string | null, nowMs: number): ObjectResult {
-    const [system, schedule] = [this.system, this.#schedule];
+    const system = this.system;
+    const schedule = this.#schedule;
     if (error !== null) {
       return schedule.has(job) ? { kind: "done", value: encodeResult(schedule.fail(job, error, nowMs)) } : done;
     }

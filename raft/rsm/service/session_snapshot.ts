@@ -68,7 +68,8 @@ export async function* withSequenceGap(
   slices: AsyncIterable<Uint8Array>,
   next: (sequence: number) => number,
 ): AsyncGenerator<Uint8Array> {
-  const [begin, writer] = [new CborWriter(), new CborWriter()];
+  const begin = new CborWriter();
+  const writer = new CborWriter();
   let isChanged = false;
   for await (const slice of slices) {
     if (isChanged) {
@@ -96,7 +97,9 @@ export function* sessionFrames<Result>(
   shape: Shape<Result>,
 ): IterableIterator<Uint8Array> {
   const { frameBytes } = thresholds;
-  const [frame, fields, one] = [new CborWriter(2 * frameBytes), new CborWriter(2 * frameBytes), new CborWriter()];
+  const frame = new CborWriter(2 * frameBytes);
+  const fields = new CborWriter(2 * frameBytes);
+  const one = new CborWriter();
   let count = 0;
   const flush = (): Uint8Array => {
     const slice = frameOf(frame, () => {

@@ -205,8 +205,8 @@ export class Session<Result> {
 
   /**
    * Stores the result of `serial`, which must be at least `lowestSerial`. The session stores at most one result per
-   * serial number. A log entry from release 13b5482 may execute the same command twice, which gives two results. The
-   * session then keeps the result that release 13b5482 would return, so that old and new replicas give the same answer.
+   * serial number. A log entry from late 0.1 may execute the same command twice, which gives two results. The
+   * session then keeps the result that late 0.1 would return, so that old and new replicas give the same answer.
    */
   keep(serial: number, result: Result): void {
     if (this.#serial === serial) return;

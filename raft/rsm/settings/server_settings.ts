@@ -80,7 +80,9 @@ export const logFormats = ["text", "json"] as const;
 
 /** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
 export function readNodeSettings(flags: Flags): ServerSettings {
-  const [listen, dataDir, http] = [flags.needed("listen"), flags.directory("data"), flags.text("http")];
+  const listen = flags.needed("listen");
+  const dataDir = flags.directory("data");
+  const http = flags.text("http");
   const advertise = flags.text("advertise");
   if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
   return {
@@ -148,7 +150,9 @@ function readContacts(peers: string | null, join: string | null): Pick<ServerSet
 
 /** Returns the files for TLS, or undefined if none is given. */
 export function readTls(flags: Flags): TlsOptions | undefined {
-  const [cert, key, ca] = [flags.text("tlsCert"), flags.text("tlsKey"), flags.text("tlsCa")];
+  const cert = flags.text("tlsCert");
+  const key = flags.text("tlsKey");
+  const ca = flags.text("tlsCa");
   if (cert !== null && key !== null && ca !== null) return { cert, key, ca };
   const missing = Object.entries({ "--tls-cert": cert, "--tls-key": key, "--tls-ca": ca })
     .filter(([, path]) => path === null).map(([flag]) => flag);

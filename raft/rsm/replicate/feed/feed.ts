@@ -128,7 +128,8 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     const position = this.#positions.get(query.id);
     if (position === undefined) return none;
     const changes: KeptChanges[] = [];
-    let [at, bytes] = [position - this.#dropped, 0];
+    let at = position - this.#dropped;
+    let bytes = 0;
     while (bytes < thresholds.answerBytes && changes.length < thresholds.answerItems) {
       const next = this.#history[at];
       if (next === undefined) break;

@@ -19,7 +19,7 @@
  * state has id 0 if it was last changed by a command from before cluster version 4, which every node ran itself (see
  * `legacy_commands.ts`).
  *
- * Nodes of release 13b5482 differ in two ways. They send no checksum: the last chunk carries the transfer number, which
+ * Nodes of late 0.1 differ in two ways. They send no checksum: the last chunk carries the transfer number, which
  * counts from 1. And they answer a query for an unknown id with the first chunk of a transfer. Clients of that release
  * ignore the third field of the last chunk.
  *
@@ -88,7 +88,8 @@ export const feedQueries: Shape<FeedQuery> = {
     for (const field of fields) to.integer(field);
   },
   read(from) {
-    const [fields, kind] = [from.array(), from.unsigned()];
+    const fields = from.array();
+    const kind = from.unsigned();
     if (kind === 0 && fields === 2) return { kind: "since", id: from.unsigned() };
     if (kind === 1 && fields === 3) return { kind: "chunk", transfer: from.unsigned(), at: from.unsigned() };
     if (kind === 2 && fields === 3) return { kind: "jobs", state: from.text(), cursor: from.text() };
@@ -127,11 +128,15 @@ export const feedAnswers: Shape<FeedAnswer> = {
     if (kind === 2) return { kind: "none" };
     if (kind === 3) return { kind: "jobs", page: from.bytes() };
     if (kind === 0) {
-      const [isLast, items] = [from.boolean(), from.array()];
+      const isLast = from.boolean();
+      const items = from.array();
       const changes = Array.from({ length: items / 2 }, () => ({ id: from.unsigned(), changes: from.bytes() }));
       return { kind: "changes", isLast, changes };
     }
-    const [id, transfer, at, isLast] = [from.unsigned(), from.unsigned(), from.unsigned(), from.boolean()];
+    const id = from.unsigned();
+    const transfer = from.unsigned();
+    const at = from.unsigned();
+    const isLast = from.boolean();
     const checksum = isLast && transfer >= checksumBase ? transfer - checksumBase : null;
     return { kind: "chunk", id, transfer, at, isLast, checksum, bytes: from.bytes() };
   },

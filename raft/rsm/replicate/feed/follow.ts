@@ -81,7 +81,9 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
   }
 
   async #next(): Promise<IteratorResult<Answer, undefined>> {
-    const [viewers, viewer, onStale] = [this.#viewers, this.#viewer, this.#onStale];
+    const viewers = this.#viewers;
+    const viewer = this.#viewer;
+    const onStale = this.#onStale;
     for (let isStale = false;; isStale = true) {
       const outcome = await this.#ready.then(
         () => viewers.next(viewer),

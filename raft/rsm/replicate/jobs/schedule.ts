@@ -363,7 +363,8 @@ export class Schedule {
 
   /** Stores a job, and returns its slot. */
   #put(given: Job, dueMs: number, table = this.#tableOf(given)): string {
-    const [system, { hasHistory }] = [this.#system, this];
+    const system = this.#system;
+    const { hasHistory } = this;
     const serial = system.number(serialCounter) + 1;
     const slot = table + sortable(Math.ceil(dueMs)) + sortable(serial);
     const job: Job = {

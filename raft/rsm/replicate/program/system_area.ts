@@ -150,7 +150,8 @@ function* slicesOf(
     bytes += record[0].length + record[1].length + 8;
     if (bytes < thresholds.frameBytes) continue;
     yield frame();
-    [batch, bytes] = [[], 0];
+    batch = [];
+    bytes = 0;
   }
   if (batch.length > 0) yield frame();
   yield endFrame;
@@ -217,7 +218,8 @@ export class SystemAreaReader {
   #take(item: CborValue): void {
     const fields = Array.isArray(item) ? item : [null];
     for (let at = 0; at < fields.length; at += 2) {
-      const [key, value] = [fields[at], fields[at + 1]];
+      const key = fields[at];
+      const value = fields[at + 1];
       if (typeof key !== "string" || !(value instanceof Uint8Array)) {
         throw new CborError("Cannot decode the state: a record of the system area must have a key and a value");
       }

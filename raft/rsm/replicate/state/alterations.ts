@@ -69,7 +69,8 @@ export class AlterationFinder implements CopyObserver {
     }
     this.#places.set(source, place);
     if (!(source instanceof Uint8Array)) return;
-    const first = (this.#views ??= new Map()).get(source.buffer);
+    this.#views ??= new Map();
+    const first = this.#views.get(source.buffer);
     if (first === undefined) this.#views.set(source.buffer, [source, place]);
     else if (overlap(first[0], source)) this.#report({ kind: "overlap", place, other: first[1] });
   }

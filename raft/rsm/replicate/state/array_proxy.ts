@@ -66,7 +66,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     const old = target[at];
     view.record(target, this.place, "set", at, undefined);
     view.release(old, target);
-    view.onUndo(() => target[at] = old);
+    view.onUndo(() => {
+      target[at] = old;
+    });
     view.allowHoles(target, this.place);
     delete target[at];
     return true;
@@ -93,7 +95,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
       // Other replicas store undefined in place of a hole, until the command fills the hole.
       const fillers = new Array(at - length).fill(undefined);
       view.record(target, this.place, "splice", [length, 0], [...fillers, copy]);
-      view.onUndo(() => target.length = length);
+      view.onUndo(() => {
+        target.length = length;
+      });
       view.grow(target, at + 1 - length);
       view.allowHoles(target, this.place);
     }
@@ -129,7 +133,9 @@ export class ArrayHandler extends StateHandler<unknown[]> implements ProxyHandle
     const old = target[at];
     view.record(target, this.place, "set", at, copy, old);
     view.release(old, target);
-    view.onUndo(() => target[at] = old);
+    view.onUndo(() => {
+      target[at] = old;
+    });
     target[at] = copy;
   }
 

@@ -9,7 +9,7 @@ import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 const thresholds = defineThresholds("bytePatch", {
   /**
    * Minimum length of an array that gets a patch. Shorter arrays are written to the log whole, because `connect()`
-   * clients of release 13b5482 cannot apply a patch and must reload the state when they receive one.
+   * clients of late 0.1 cannot apply a patch and must reload the state when they receive one.
    */
   minBytes: { normal: 256, tiny: 1 },
   /** Number of bytes that are compared natively at a time. */
@@ -55,7 +55,8 @@ export function applyPatch(target: Uint8Array, patch: unknown): (() => void) | n
   if (!Array.isArray(patch)) return null;
   const ranges: (readonly [start: number, bytes: Uint8Array, before: Uint8Array])[] = [];
   for (let at = 0; at < patch.length; at += 2) {
-    const [start, bytes] = [patch[at], patch[at + 1]];
+    const start = patch[at];
+    const bytes = patch[at + 1];
     if (!Number.isInteger(start) || start < 0 || !(bytes instanceof Uint8Array)) return null;
     if (start + bytes.length > target.length) return null;
     ranges.push([start, bytes, target.slice(start, start + bytes.length)]);

@@ -30,7 +30,7 @@
  * Codes 7 and 10 add maps to a queue. In the values of later writes, each ReplicatedMap is encoded as a mere marker.
  * The reader replaces each marker with the next map from the queue.
  *
- * Codes 10 and 11 require cluster version 7. A `connect()` client of release 13b5482 rejects them, and then loads the
+ * Codes 10 and 11 require cluster version 7. A `connect()` client of late 0.1 rejects them, and then loads the
  * state again.
  *
  * @module
@@ -158,7 +158,10 @@ export function writeChanges(
     to.raw(writes);
   }
   const bytes = to.length - begin;
-  if (bytes <= maxBytes) return void (changeWriter.last = last);
+  if (bytes <= maxBytes) {
+    changeWriter.last = last;
+    return;
+  }
   throw new StateError(
     `The command changes ${bytes} bytes at once, and ${maxBytes} is the limit: divide the work between several calls`,
   );
@@ -200,7 +203,8 @@ export function largeCollectionsIn(value: unknown, found: LargeCollection[] = []
  * map with the changes applied.
  */
 function readMoved(reader: CborReader, plain: PlainReader, stored: readonly LargeCollection[]): LargeCollection {
-  const [digest, size] = [reader.unsigned(), reader.unsigned()];
+  const digest = reader.unsigned();
+  const size = reader.unsigned();
   const map = stored.find((one) => one.digest >>> 0 === digest && one.size === size)?.copy();
   if (map === undefined) throw mismatch(movedCode, undefined);
   map.repeat(plain.read(1) as unknown[]);
@@ -244,8 +248,10 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
     while (reader.offset < bytes.length) {
       const code = reader.unsigned();
       if (code !== movedCode && code !== mapsCode) stored = null;
-      if (code === movedCode) maps.push(readMoved(reader, plain, stored ??= largeCollectionsIn(state.root)));
-      else if (code === mapsCode) maps.push(...state.decode(reader.bytes()) as LargeCollection[]);
+      if (code === movedCode) {
+        stored ??= largeCollectionsIn(state.root);
+        maps.push(readMoved(reader, plain, stored));
+      } else if (code === mapsCode) maps.push(...state.decode(reader.bytes()) as LargeCollection[]);
       else if (code === initialCode) state.root = state.decode(reader.bytes());
       else if (code === checkCode) state.check(reader.unsigned());
       else {
@@ -296,7 +302,8 @@ function replay(code: number, target: unknown, first: unknown, second: unknown):
   switch (code) {
     case isSet ? changeCodes.add : changeCodes.set:
     case changeCodes.delete: {
-      const [exists, old] = [hasKey(container, first), readKey(container, first)];
+      const exists = hasKey(container, first);
+      const old = readKey(container, first);
       if (code === changeCodes.delete) removeKey(container, first);
       else putKey(container, first, second);
       return () => exists ? putKey(container, first, old) : removeKey(container, first);
@@ -312,12 +319,16 @@ function replay(code: number, target: unknown, first: unknown, second: unknown):
 
 function replayOnArray(code: number, items: unknown[], first: unknown, second: unknown): () => void {
   if (code === changeCodes.set && (first as number) < items.length) {
-    const [at, old] = [first as number, items[first as number]];
+    const at = first as number;
+    const old = items[first as number];
     items[at] = second;
-    return () => items[at] = old;
+    return () => {
+      items[at] = old;
+    };
   }
   if (code === changeCodes.splice) {
-    const [[at, count], added] = [first as [number, number], second as unknown[]];
+    const [at, count] = first as [number, number];
+    const added = second as unknown[];
     if (at + count <= items.length) {
       const removed = items.splice(at, count, ...added);
       return () => items.splice(at, added.length, ...removed);
@@ -378,7 +389,8 @@ function diffItems(keys: readonly unknown[], old: readonly unknown[], value: rea
     return changes;
   }
   const shared = Math.min(old.length, value.length);
-  let [start, end] = [0, 0];
+  let start = 0;
+  let end = 0;
   while (start < shared && isSame(old[start], value[start])) start++;
   while (end < shared - start && isSame(old.at(-1 - end), value.at(-1 - end))) end++;
   const items = value.slice(start, value.length - end);
@@ -429,7 +441,8 @@ function isSame(left: unknown, right: unknown): boolean {
     const items = right as unknown[];
     return left.length === items.length && left.every((item, at) => isSame(item, items[at]));
   }
-  const [before, after] = [entriesOf(left), entriesOf(right)];
+  const before = entriesOf(left);
+  const after = entriesOf(right);
   return before.length === after.length &&
     before.every(([key, item], at) => Object.is(key, after[at]?.[0]) && isSame(item, after[at]?.[1]));
 }

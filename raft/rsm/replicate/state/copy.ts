@@ -167,7 +167,7 @@ export function isOldRun(): boolean {
 }
 
 /**
- * Returns an error whose wording has changed since release 88bbc65. A command of an old log entry gets the `released`
+ * Returns an error whose wording has changed since early 0.1. A command of an old log entry gets the `released`
  * wording, because it may keep the message (`replicated_messages.ts`).
  */
 export function rewordedError(released: string, message: string): StateError {

@@ -37,7 +37,8 @@ export function moveFinder({ before, originOf }: CommandMaps): (map: LargeCollec
     if (isSmall(map)) return null;
     const move = originOf(map);
     const { from } = move;
-    const candidates = (stored ??= before()).filter(({ digest, size }) => digest === from.digest && size === from.size);
+    stored ??= before();
+    const candidates = stored.filter(({ digest, size }) => digest === from.digest && size === from.size);
     return candidates.length > 0 && candidates.every((one) => hasSameEntries(one, from)) ? move : null;
   };
 }

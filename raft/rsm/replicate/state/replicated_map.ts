@@ -320,7 +320,8 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   repeat(recorded: readonly unknown[]): void {
     if (recorded[0] === true) this.clear();
     for (let at = 1; at < recorded.length; at += 2) {
-      const [text, value] = [recorded[at] as string, recorded[at + 1] as Uint8Array | undefined];
+      const text = recorded[at] as string;
+      const value = recorded[at + 1] as Uint8Array | undefined;
       if (value === undefined) this.#remove(text);
       else this.#put(text, textOfBytes(value));
     }
@@ -372,7 +373,8 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
     const encoded = encodeValue(decodeKey(text), loan.value);
     if (encoded === loan.encoded) return;
     this.#assertOpen();
-    this.#put(text, loan.encoded = encoded);
+    loan.encoded = encoded;
+    this.#put(text, encoded);
   }
 
   #endLoans(): void {
@@ -402,7 +404,9 @@ export class ReplicatedMap<Key extends string | number, Value> extends LargeColl
   static {
     encodedEntries = (map, from) => map.#entries.snapshotView().range(from, undefined);
     putEncoded = (map, text, value) => map.#put(text, value);
-    closeMap = (map, place) => map.#closedAt = place;
+    closeMap = (map, place) => {
+      map.#closedAt = place;
+    };
     Object.defineProperty(this.prototype, Symbol.for("nodejs.util.inspect.custom"), { value: inspectMap });
   }
 }
@@ -422,7 +426,8 @@ function inspectMap(this: AnyMap, depth: number | null, options: object): string
 
 /** Returns the first encoded key of a range, and the encoded key at which it ends. */
 function boundsOf({ from, to, prefix }: ReplicatedRange<string | number>): readonly [string, string | undefined] {
-  const [first, end] = [from === undefined ? "" : encodeKey(from), to === undefined ? undefined : encodeKey(to)];
+  const first = from === undefined ? "" : encodeKey(from);
+  const end = to === undefined ? undefined : encodeKey(to);
   if (prefix === undefined || isOldRun()) return [first, end];
   if (typeof prefix !== "string") throw new StateError(`The prefix of a range is a ${typeof prefix}: give a string`);
   const start = stringMark + prefix;

@@ -1,5 +1,5 @@
 /**
- * The messages of log entries from before cluster version 4, as release 88bbc65 words them. Every replica runs such a
+ * The messages of log entries from before cluster version 4, as early 0.1 words them. Every replica runs such a
  * command, and the command can catch an error and keep its message, so a node with other wording would diverge. From
  * version 4 on only the leader runs commands, and the wording is free: see `rewordedError` in `copy.ts`.
  *

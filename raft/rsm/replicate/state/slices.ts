@@ -151,7 +151,8 @@ export class StateReader {
   #take(item: CborValue): void {
     if (!Array.isArray(item)) throw new CborError("Cannot decode the state: a frame must be an array");
     for (let at = 0; at < item.length; at += 2) {
-      const [key, value] = [item[at], item[at + 1]];
+      const key = item[at];
+      const value = item[at + 1];
       if (typeof key !== "string" || !(value instanceof Uint8Array) || key <= this.#lastKey) {
         throw new CborError("Cannot decode the state: entries must have ascending keys, and values");
       }

@@ -147,7 +147,9 @@ export class Transaction implements View, Run {
   }
 
   get valueObserver(): CopyObserver | undefined {
-    return this.report === null ? undefined : this.#valueObserver ??= new AlterationFinder(this.report, false);
+    if (this.report === null) return undefined;
+    this.#valueObserver ??= new AlterationFinder(this.report, false);
+    return this.#valueObserver;
   }
 
   onEnd(settle: () => void, close: () => void): void {
@@ -238,7 +240,10 @@ export class Transaction implements View, Run {
     old?: unknown,
   ): void {
     if (this.kind !== "command") return;
-    if (this.#detached?.has(container)) return void (this.#hasChangedRemoved = true);
+    if (this.#detached?.has(container)) {
+      this.#hasChangedRemoved = true;
+      return;
+    }
     const keys = container === this.#lastChange?.container ? this.#lastChange.keys : keysTo(place);
     this.#lastChange = { container, code: changeCodes[code], keys, first, second, old };
     this.#changes.push(this.#lastChange);

@@ -63,7 +63,7 @@ export function isUnknownKind(message: string): boolean {
   return /this (operation|query)[ a-z]* is unknown/.test(refusalIn(message));
 }
 
-/** Whether an error message says that a server of release 88bbc65 or 13b5482 could not decode the request. */
+/** Whether an error message says that a server of release 0.1 could not decode the request. */
 export function isUndecodable(message: string): boolean {
   return /^Cannot (decode|read)/.test(refusalIn(message));
 }

@@ -510,7 +510,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const { calls } = batch;
     const rest = items.length < calls.length ? [batch.part(items.length, calls.length)] : [];
     for (let at = 0; at < items.length; at++) {
-      const [call, item] = [calls[at], items[at]];
+      const call = calls[at];
+      const item = items[at];
       if (call === undefined) break;
       call.scope?.enter(this.#route.clusterOf(link));
       if (item === null || item === undefined) {

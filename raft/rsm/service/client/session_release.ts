@@ -101,7 +101,8 @@ export class SessionRelease<Result> {
 
   /** Sends a batch without commands. Returns false if there is no session or no connection. */
   #report(lowestSerial: number, onEnded: () => void): boolean {
-    const [session, connection] = [this.#session(), this.#route.current?.client];
+    const session = this.#session();
+    const connection = this.#route.current?.client;
     if (session === null || !connection?.isOpen) return false;
     const position = { session: session.id, firstSerial: lowestSerial, lowestSerial };
     connection.call(this.#route.wrap(executeRequest(position, 0, new Uint8Array())), () => onEnded(), readReply);

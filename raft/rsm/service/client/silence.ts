@@ -105,7 +105,9 @@ export class SilenceDetector {
     if (silentMs < this.timeout.suspicionMs(nowMs) || link !== this.#channel.current) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
-    this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => this.#asking = null);
+    this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => {
+      this.#asking = null;
+    });
   }
 
   async #askAnother(link: LinkState, silent: string, silentMs: number): Promise<void> {

@@ -24,7 +24,7 @@
  * the leader runs the entry's commands again. So even a leader with an outdated view of the state cannot make a command
  * take effect twice.
  *
- * A leader that ran release 13b5482 could put the same command into one entry of kind 5 twice. Such an entry still
+ * A leader that ran late 0.1 could put the same command into one entry of kind 5 twice. Such an entry still
  * takes effect, because its changes were acknowledged to clients. Replicas only report the duplicate.
  *
  * An entry from before cluster version 4 contains commands that every replica executes. Executing them makes the
@@ -148,7 +148,8 @@ export class LogCodec<Command, Result> implements CommandCodec<LogCommand<Comman
   /** See {@link CommandCodec}. */
   decode(input: Uint8Array): LogCommand<Command, Result> {
     const reader = new CborReader(input);
-    const [fields, code] = [reader.array(), reader.unsigned()];
+    const fields = reader.array();
+    const code = reader.unsigned();
     if (code === beginCode && fields === 2) return { kind: "begin", ...beginFields.read(reader) };
     const rejectsDuplicates = code === deduplicatedCode;
     const isChanges = code === changesCode || rejectsDuplicates;

@@ -1,5 +1,5 @@
 /**
- * Serves a cluster that began on release 88bbc65 (early 0.1), at cluster version 3. That version has no speculative
+ * Serves a cluster that began on early 0.1, at cluster version 3. That version has no speculative
  * entries: the log holds the commands themselves, and every replica executes them.
  *
  * The cluster stays at version 3 for `upgradeAfterMs` after its last member was upgraded, so that members can still be

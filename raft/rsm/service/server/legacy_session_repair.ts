@@ -1,5 +1,5 @@
 /**
- * Repairs the client sessions in a snapshot. A node of release 13b5482 (0.1) could execute a command twice. In the snapshots
+ * Repairs the client sessions in a snapshot. A node of late 0.1 could execute a command twice. In the snapshots
  * that the node wrote afterwards, the sessions are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.

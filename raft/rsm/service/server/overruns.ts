@@ -132,7 +132,8 @@ export class Overruns {
     this.#survey = survey;
     const answers = askVoters(survey.signal);
     const startedMs = clock.monotonicMs();
-    let [pending, longestMs] = [answers.length, 0];
+    let pending = answers.length;
+    let longestMs = 0;
     this.#missingAnswers = Math.ceil(answers.length / 2);
     const giveUp = (): void => {
       this.stop();

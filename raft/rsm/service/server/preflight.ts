@@ -65,7 +65,8 @@ export function withPreflight<Command, Result, Query, Answer>(
         served.read(queries, consistency, (outcome) => {
           if (outcome.kind !== "done") return callback(outcome);
           if (!isStale && queries.some(withholds)) return refuse();
-          const [{ answer }, { preflight }] = [outcome, machine];
+          const { answer } = outcome;
+          const { preflight } = machine;
           // Only now has the node applied the log. What expires after the first attempt may be returned, so the
           // attempts end however many keys keep expiring.
           const atMs = firstAtMs ?? preflight?.overdueAtMs() ?? null;

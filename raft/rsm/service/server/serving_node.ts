@@ -106,7 +106,9 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
     this.replica = replica;
     this.#statistics = figures;
     this.audit = new AuditLog(opened.tell, () => replica.currentIndex);
-    opened.metrics?.onRead(({ calls }) => calls.value = this.#calls);
+    opened.metrics?.onRead(({ calls }) => {
+      calls.value = this.#calls;
+    });
     this.#admission = new Admission(opened.clock, () => opened.metrics?.instruments.shedRequests.add());
   }
 
@@ -133,7 +135,8 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         if (node === null || handler === null) {
           return respond(refusalReply({ kind: "unavailable", message: "this node is starting" }));
         }
-        const [{ handle }, demand] = [handler, demandOf(request)];
+        const { handle } = handler;
+        const demand = demandOf(request);
         if (demand === null) handle(request, respond, client, hold);
         else node.#admission.admit(demand, client, respond, (end) => handle(request, end, client, hold));
       },
