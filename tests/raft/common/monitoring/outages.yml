@@ -1,5 +1,5 @@
 # Scenarios for "promtool test rules". A series that just stops is how a pushing node dies.
-rule_files: [../../../docs/monitoring/alerts.yml]
+rule_files: [../../../../docs/monitoring/alerts.yml]
 tests:
   - name: a pod returns with another address
     interval: 1m
