@@ -96,6 +96,20 @@ export class NonVoterOperator {
     for (const name of this.#host.names()) await this.#settle(name);
   }
 
+  /** Waits until the leader of the group of `name` hears all members. It refuses a change while it hears too few. */
+  async untilAllHeard(name: string): Promise<void> {
+    const deadlineMs = this.#simulation.nowMs + settleMs;
+    for (;;) {
+      const { members } = await this.#host.members(name, settleMs).list();
+      const silent = members.filter((member) => !member.isHeard).map((member) => member.name);
+      if (silent.length === 0) return;
+      if (this.#simulation.nowMs > deadlineMs) {
+        throw new Violation("convergence", `waited ${settleMs} ms for the leader to hear ${silent.join(", ")}`);
+      }
+      await this.#simulation.sleep(100);
+    }
+  }
+
   /** Promotes a node. Rejects with a `MembersError` unless it votes within `timeoutMs`. */
   async promote(name: string, timeoutMs = settleMs): Promise<void> {
     this.#promoted.add(name);
