@@ -141,3 +141,6 @@ export const wireLimits: WireLimits = {
 
 /** Maximum length of a cluster name, in characters (protocol). */
 export const maxClusterNameLength = 128;
+
+/** A cluster may have any number of non-voters, but a client rejects a reply above `maxHelloFrameBytes`. */
+export const maxListedNonVoters = 16;

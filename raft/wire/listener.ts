@@ -23,7 +23,7 @@ import {
 } from "./hello.ts";
 import { httpHintFor, httpRefusal } from "./http_hint.ts";
 import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
-import { type WireLimits, wireLimits } from "./limits.ts";
+import { maxListedNonVoters, type WireLimits, wireLimits } from "./limits.ts";
 
 /** Options of a {@link WireListener}. */
 export interface WireListenerOptions {
@@ -380,6 +380,3 @@ export class AcceptedConnection {
 
 /** The part of a reply that depends on the hello. */
 type Answer = Pick<HelloReply, "errorCode" | "message" | "addresses" | "nonVoterCount">;
-
-/** A cluster may have any number of non-voters, but a client rejects a reply above `maxHelloFrameBytes`. */
-const maxListedNonVoters = 16;

@@ -7,6 +7,7 @@ import { currentVersion, nonVotersSince } from "../../../raft/core/version.ts";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { syncMarkerName } from "../../../raft/storage/sync_marker.ts";
+import { maxListedNonVoters } from "../../../raft/wire/limits.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { entryPlaces } from "./entry_damage.ts";
 import { type NonVoterWorld, testWorld as test } from "./non_voter_world.ts";
@@ -332,6 +333,23 @@ test("clients connect although the addresses of all would not fit a handshake", 
   }
   await world.client().put("k", "v");
   assertEquals(await world.client("reader", {}, [world.address("r45")]).get("k"), "v");
+});
+
+test("a client watches at the one it was given, although no handshake lists it", { size: 1 }, async (world) => {
+  const names = Array.from({ length: maxListedNonVoters + 1 }, (_, at) => `r${10 + at}`);
+  const last = names.at(-1)!;
+  await world.addNonVoters(...names);
+  const clerk = world.client("reader", {}, [world.address(last)]);
+  await clerk.get("k");
+  // The next answer makes the client fetch the complete member list.
+  await world.simulation.sleep(6_000);
+  await clerk.get("k");
+  await clerk.put("k", "v");
+  const connections = (): number => world.server(last).status().connections;
+  await world.until("the client to move to the leader", () => connections() === 0);
+  await using watch = clerk.watch({ key: "k" });
+  await watch.started;
+  assertEquals(connections(), 1);
 });
 
 test("a distant one is added under steady writes", {}, async (world) => {

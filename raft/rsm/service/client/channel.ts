@@ -19,6 +19,7 @@
 import { DeferredSends } from "./deferred_sends.ts";
 import { LinkedList } from "../../../common/collections/linked_list.ts";
 import type { CborValue } from "../../../common/encoding/cbor_value.ts";
+import { maxListedNonVoters } from "../../../wire/limits.ts";
 import type { BodyWriter } from "../../../wire/rpc.ts";
 import type { LinkState } from "./link_state.ts";
 import { Backoff, type Timer } from "../../../common/ports/clock.ts";
@@ -198,7 +199,11 @@ export class Channel {
     // Use the member list from the handshake only if the handshake was recent. Otherwise a periodic refresh may have
     // fetched a newer list.
     const isFresh = !link.isConfirmed && nowMs - link.openedMs < refreshMs;
-    if (isFresh && !this.group.members.isComplete) this.#servers.setMembers(server.clusterId, server.addresses);
+    // A non-voter that the handshake leaves out must not be taken for a former member.
+    const listsAll = (server.nonVoterCount ?? 0) < maxListedNonVoters;
+    if (isFresh && listsAll && !this.group.members.isComplete) {
+      this.#servers.setMembers(server.clusterId, server.addresses);
+    }
     if (!link.isConfirmed) this.#servers.settle(server.clusterId);
     link.isConfirmed = true;
     link.lastProgressMs = nowMs;
