@@ -413,7 +413,7 @@ test("one is added to a full store, serves it, and is promoted", { quotaBytes: 2
   const fill = async (): Promise<void> => {
     for (let count = 0; count < 20; count++) await clerk.put(`k${count}`, value);
   };
-  assertEquals((await assertRejects(fill, ClerkError)).code, "full");
+  assertEquals((await assertRejects(fill, ClerkError)).code, "storeFull");
   await world.addNonVoters("r1");
   await world.untilReady("r1");
   assertEquals(await world.client("reader", {}, [world.address("r1")]).get("k0"), value);
