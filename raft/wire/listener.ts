@@ -177,7 +177,8 @@ export class WireListener {
       closed: (reason, isFinished) => {
         this.#slots.free(slot);
         // A health check closes without a word, and so does a client that has found another node.
-        if ((isFinished && connection.receivedBytes === 0) || this.#routineRefusals.has(connection)) return;
+        const hasLeftSilently = isFinished && connection.receivedBytes === 0;
+        if (hasLeftSilently || this.#routineRefusals.has(connection)) return;
         this.#reportRefusal(connection.remoteAddress, reason);
       },
     });
@@ -244,18 +245,8 @@ export class WireListener {
     if (refusal !== null) return this.#refuse(connection, refusal);
     const { onPeer, onMember, onClient } = this.#options;
     this.#reply(connection, { errorCode: "", message: "", ...this.#membersFor(hello) });
-    const limits = this.#limits;
-    const { keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs, maxClientFrameBytes } = limits;
-    const terms = hello.role === "peer"
-      ? {
-        maxFrameBytes: limits.maxPeerFrameBytes,
-        keepaliveMs: limits.peerKeepaliveMs,
-        idleTimeoutMs: Infinity,
-        frameTimeoutMs: limits.peerFrameTimeoutMs,
-        minBytesPerMs: Infinity,
-      }
-      : { maxFrameBytes: maxClientFrameBytes, keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs };
-    const accepted = new AcceptedConnection(this.#slots, slot, limits, terms, hello);
+    const terms = termsFor(hello, this.#limits);
+    const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello);
     switch (hello.role) {
       case "peer":
         return onPeer(accepted, hello);
@@ -283,7 +274,8 @@ export class WireListener {
       return { errorCode: "wrongCluster", message: `this is cluster "${clusterName}", not "${hello.clusterName}"` };
     }
     const refusal = authorize?.(hello) ?? null;
-    if (refusal !== null || hello.targetNodeId === "" || hello.targetNodeId === nodeId) return refusal;
+    if (refusal !== null) return refusal;
+    if (hello.targetNodeId === "" || hello.targetNodeId === nodeId) return null;
     return { errorCode: "wrongNode", message: `this is node ${nodeId}, not ${hello.targetNodeId}` };
   }
 
@@ -318,6 +310,21 @@ export class WireListener {
     if (!this.#isOpen) return;
     this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
   }
+}
+
+/** Returns the frame size limit and the timeouts that apply to a connection after its handshake. */
+function termsFor({ role }: Hello, limits: WireLimits): ConnectionTerms {
+  if (role === "peer") {
+    return {
+      maxFrameBytes: limits.maxPeerFrameBytes,
+      keepaliveMs: limits.peerKeepaliveMs,
+      idleTimeoutMs: Infinity,
+      frameTimeoutMs: limits.peerFrameTimeoutMs,
+      minBytesPerMs: Infinity,
+    };
+  }
+  const { keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs, maxClientFrameBytes } = limits;
+  return { maxFrameBytes: maxClientFrameBytes, keepaliveMs, idleTimeoutMs, frameTimeoutMs, minBytesPerMs };
 }
 
 function hostOf(remoteAddress: string): string {

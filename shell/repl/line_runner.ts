@@ -5,7 +5,8 @@
  * @module
  */
 import { Command } from "jsr:@cliffy/command@^1.2.0";
-import { promptCommands, usageOf } from "../commands/table.ts";
+import { usageOf } from "../commands/help.ts";
+import { promptCommands } from "../commands/table.ts";
 import { addCommands, asksForHelp, explain, findCommand, hideWord, markValues } from "./parser.ts";
 import { eachLine, missingUnits, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";

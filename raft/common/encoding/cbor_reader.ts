@@ -90,7 +90,7 @@ export class CborReader {
    * remaining bytes.
    */
   array(): number {
-    return this.#countOf(this.#head(arrayType), 1);
+    return this.#checkedCount(this.#head(arrayType), 1);
   }
 
   /** Reads the head of an array that must have exactly `count` items. */
@@ -137,7 +137,9 @@ export class CborReader {
     for (let at = start; isSame && at < end; at++) isSame = recent.charCodeAt(at - start) === this.#bytes[at];
     if (isSame) return recent;
     const text = this.#decodeText(start, end);
-    if (text.length === end - start && text.length <= maxAsciiBytes) recentTexts[slot] = text;
+    // The comparison above takes each byte for a character, which is right only for ASCII.
+    const isAscii = text.length === end - start;
+    if (isAscii && text.length <= maxAsciiBytes) recentTexts[slot] = text;
     return text;
   }
 
@@ -148,11 +150,12 @@ export class CborReader {
    * name, the method is unrelated to CBOR tags.
    */
   tag(): number {
-    const head = this.#bytes[this.#offset] ?? 0;
-    const code = this.#bytes[this.#offset + 1] ?? 0xff;
-    if ((head & 0xe0) !== 0x80 || head >= 0x98 || code >= 24) return -1;
+    // The upper three bits of the first byte are the major type. For any other type, the count is out of range.
+    const itemCount = (this.#bytes[this.#offset] ?? 0) - (arrayType << 5);
+    const firstItem = this.#bytes[this.#offset + 1] ?? 0xff;
+    if (itemCount < 0 || itemCount >= 24 || firstItem >= 24) return -1;
     this.#offset += 2;
-    return (head - 0x80) * 24 + code;
+    return 24 * itemCount + firstItem;
   }
 
   /** Whether the next item is an unsigned integer. */
@@ -239,18 +242,18 @@ export class CborReader {
   }
 
   #elements(depth: number): CborValue[] {
-    this.#enter(depth);
-    const count = this.#countOf(this.#head(arrayType), 1);
-    this.#count(count);
+    this.#checkDepth(depth);
+    const count = this.#checkedCount(this.#head(arrayType), 1);
+    this.#addItems(count);
     const elements: CborValue[] = [];
     for (let at = 0; at < count; at++) elements.push(this.#value(depth + 1));
     return elements;
   }
 
   #members(depth: number): { readonly [key: string]: CborValue } {
-    this.#enter(depth);
-    const count = this.#countOf(this.#head(mapType), 2);
-    this.#count(2 * count);
+    this.#checkDepth(depth);
+    const count = this.#checkedCount(this.#head(mapType), 2);
+    this.#addItems(2 * count);
     const members: { [key: string]: CborValue } = Object.create(null);
     let previousStart = 0;
     let previousEnd = 0;
@@ -324,13 +327,13 @@ export class CborReader {
     // For short ASCII, the common case, this is faster than calling native code.
     if (end - start < codeUnits.length) {
       const units = codeUnits[end - start] ?? [];
-      let all = 0;
+      let allBits = 0;
       for (let at = start; at < end; at++) {
         const byte = this.#bytes[at] ?? 0;
         units[at - start] = byte;
-        all |= byte;
+        allBits |= byte;
       }
-      if (all < 0x80) return String.fromCharCode(...units);
+      if (allBits < 0x80) return String.fromCharCode(...units);
     } else if (end - start <= maxAsciiBytes && this.#isAscii(start, end)) {
       return latin1Slice.call(this.#bytes, start, end);
     }
@@ -342,14 +345,14 @@ export class CborReader {
   }
 
   #isAscii(start: number, end: number): boolean {
-    let all = 0;
+    let allBits = 0;
     const bytes = this.#bytes;
     let at = start;
     for (; at + 4 <= end; at += 4) {
-      all |= (bytes[at] ?? 0) | (bytes[at + 1] ?? 0) | (bytes[at + 2] ?? 0) | (bytes[at + 3] ?? 0);
+      allBits |= (bytes[at] ?? 0) | (bytes[at + 1] ?? 0) | (bytes[at + 2] ?? 0) | (bytes[at + 3] ?? 0);
     }
-    for (; at < end; at++) all |= bytes[at] ?? 0;
-    return all < 0x80;
+    for (; at < end; at++) allBits |= bytes[at] ?? 0;
+    return allBits < 0x80;
   }
 
   /** Returns the major type of the next item, or 7 at the end of the input. */
@@ -408,7 +411,7 @@ export class CborReader {
     return value;
   }
 
-  #countOf(count: number, itemsEach: 1 | 2): number {
+  #checkedCount(count: number, itemsEach: 1 | 2): number {
     const items = count * itemsEach;
     if (items > this.#bytes.length - this.#offset) {
       throw this.#error(`${items} items do not fit into the remaining bytes`);
@@ -417,12 +420,12 @@ export class CborReader {
     return count;
   }
 
-  #count(items: number): void {
+  #addItems(items: number): void {
     this.#items += items;
     if (this.#items > maxItems) throw this.#error(`more than ${maxItems} items in one value`);
   }
 
-  #enter(depth: number): void {
+  #checkDepth(depth: number): void {
     if (depth > maxDepth) throw this.#error(`nested more than ${maxDepth} deep`);
   }
 

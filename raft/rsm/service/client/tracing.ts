@@ -25,7 +25,8 @@ export interface TracingOptions {
 }
 
 /** `SpanKind.CLIENT` and `SpanStatusCode.ERROR` of the OpenTelemetry API. */
-const clientKind = 2, errorStatus = 2;
+const clientKind = 2;
+const errorStatus = 2;
 
 /** Runs `call` in a span. */
 export async function inSpan<Result>(
@@ -42,13 +43,19 @@ export async function inSpan<Result>(
   try {
     return await call();
   } catch (error) {
-    const { code, reason, name } = Object(error);
-    span?.setAttribute("error.type", String(code ?? (name === "CallError" ? reason : name) ?? "_OTHER"));
+    span?.setAttribute("error.type", errorTypeOf(error));
     span?.setStatus({ code: errorStatus });
     throw error;
   } finally {
     span?.end();
   }
+}
+
+/** Classifies a thrown value without using its message. `_OTHER` is the fallback of the semantic conventions. */
+function errorTypeOf(error: unknown): string {
+  const { code, reason, name } = Object(error);
+  const kind = name === "CallError" ? reason : name;
+  return String(code ?? kind ?? "_OTHER");
 }
 
 /** If there is a tracer, gives a span to each call of those methods in `names` that `client` has. Returns `client`. */
@@ -62,16 +69,19 @@ export function traceMethods<Client extends object>(
   for (const name of names) {
     const method = Reflect.get(client, name);
     if (typeof method !== "function") continue;
-    const value = (...values: unknown[]): Promise<unknown> => {
+    const traced = (...values: unknown[]): Promise<unknown> => {
+      // The options come last, and have a default value, so `method.length` does not count them.
+      const optionalValues = values.slice(method.length);
+      const { sinceMs, scope }: ServiceCallOptions = Object(optionalValues.at(-1));
       // The parts of a larger call get no span. They start synchronously, or carry that call's start time or scope.
-      const { sinceMs, scope }: ServiceCallOptions = Object(values.slice(method.length).at(-1));
-      if (isInCall || sinceMs !== undefined || scope !== undefined) return method.apply(client, values);
+      const isPartOfCall = isInCall || sinceMs !== undefined || scope !== undefined;
+      if (isPartOfCall) return method.apply(client, values);
       isInCall = true;
       const result = inSpan(tracing, name, () => method.apply(client, values));
       isInCall = false;
       return result;
     };
-    Object.defineProperty(client, name, { value, configurable: true, writable: true });
+    Object.defineProperty(client, name, { value: traced, configurable: true, writable: true });
   }
   return client;
 }
