@@ -43,6 +43,9 @@ const released = {
   progressNoticesSince: 9,
   recordLimitsSince: 9,
   recoveredMovesSince: 9,
+  leadChecksSince: 10,
+  nonVotersSince: 10,
+  sequenceScalesSince: 10,
 };
 
 Deno.test("released version gates are unchanged, and a new gate has an unreleased cluster version", () => {

@@ -53,6 +53,7 @@ const folders: Readonly<Record<string, string>> = {
   "bc2362f2": "0.2.0",
   "70b3e3f3": "0.3.0",
   "642aa849": "0.4.0",
+  "cb9e0a87": "0.5.0",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -103,6 +104,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 9,
     namesHash: "55d55d52770376877de201bea755f509809803cec466aee0462dfad0159a02c1",
   },
+  {
+    name: "cb9e0a87",
+    clusterVersion: 10,
+    namesHash: "78d7c6894f82b9f42c93661dcd59a841978da4e647a501d92a966318f1c8f18a",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
@@ -117,4 +123,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "bc2362f2", clusterVersion: 7, hasApi: true },
   { name: "70b3e3f3", clusterVersion: 8, hasApi: true },
   { name: "642aa849", clusterVersion: 9, hasApi: true },
+  { name: "cb9e0a87", clusterVersion: 10, hasApi: true },
 ];
