@@ -20,6 +20,18 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 /** The fields of an AppendEntries that is not part of a read confirmation round. */
 const noRound = { readRound: 0, usesLease: false } as const;
 
+/** Makes n1 follow n2 in term 1. */
+const firstHeartbeat = {
+  type: "AppendEntries",
+  from: "n2",
+  to: "n1",
+  term: 1,
+  prevLog: { index: 0, term: 0 },
+  leaderCommit: 0,
+  entries: [],
+  ...noRound,
+} as const;
+
 Deno.test("a vote is sent only after it is durable", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   await using _node = await bench.start();
@@ -240,6 +252,35 @@ Deno.test("the periodic tasks run once per election timeout, not at each tick", 
   assertEquals(ticks, 10);
 });
 
+Deno.test("until its clock is checked, a leader holds commands back, but a follower refuses them at once", async () => {
+  const members = {
+    entered: Promise.resolve(null),
+    waiting: "",
+    isClockChecked: false,
+    attach: () => {},
+    tick: () => {},
+    raiseVersion: () => Promise.resolve(null),
+    changed: () => {},
+  };
+  const outcomes: ProposeOutcome[] = [];
+  const following = new Bench(["n1", "n2", "n3"]);
+  await using follower = await following.start({ members });
+  following.deliver(firstHeartbeat);
+  follower.propose(encode("x"), (outcome) => outcomes.push(outcome));
+  await settle();
+  assertEquals(outcomes.splice(0), [{ kind: "refused", reason: "notLeader", leader: "n2" }]);
+
+  const leading = new Bench(["n1"]);
+  await using leader = await leading.start({ members });
+  await leading.clock.until("it leads", () => leader.appliedIndex === 1);
+  leader.propose(encode("x"), (outcome) => outcomes.push(outcome));
+  await leading.clock.advance(100);
+  assertEquals(outcomes, []);
+  members.isClockChecked = true;
+  await leading.clock.advance(defaultTiming.tickMs);
+  assertEquals(outcomes, [{ kind: "accepted", entry: { index: 2, term: 1 } }]);
+});
+
 Deno.test("a long backlog does not block the event loop", async () => {
   const bench = new Bench(["n1"]);
   const longest = { entries: 0 };
@@ -370,6 +411,29 @@ Deno.test("a read is served once its index is applied, or times out", async () =
   append(2);
   await settle();
   assertEquals(outcomes, [{ kind: "timeout" }, { kind: "ready", index: 2 }]);
+});
+
+Deno.test("on an otherwise idle follower, a read times out at the first tick after its deadline", async () => {
+  const bench = new Bench(["n1", "n2", "n3"]);
+  await using node = await bench.start();
+  bench.deliver(firstHeartbeat);
+  const outcomes: ReadIndexOutcome[] = [];
+  node.readIndex((outcome) => outcomes.push(outcome), 2.5 * defaultTiming.tickMs);
+  await bench.clock.advance(3 * defaultTiming.tickMs);
+  assertEquals(outcomes, [{ kind: "timeout" }]);
+});
+
+Deno.test("a node that stops in the middle of a turn ignores a message that arrives afterwards", async () => {
+  const bench = new Bench(["n1", "n2", "n3"]);
+  await using node = await bench.start();
+  bench.deliver(firstHeartbeat);
+  // A read times out in a tick, which runs before the turn handles its messages.
+  node.readIndex(() => {
+    node.fail(new Error("stopped by a callback"));
+    bench.deliver({ ...firstHeartbeat, from: "n3", term: 2 });
+  }, 1);
+  await bench.clock.advance(defaultTiming.tickMs);
+  assertEquals([node.state, node.status().currentTerm, node.leader], ["failed", 1, "n2"]);
 });
 
 Deno.test("a stopped node has no timer left and completes all calls immediately", async () => {

@@ -54,6 +54,13 @@ Deno.test("a process that was paused for a minute does not replay the missed tic
   assertEquals(ticks(), 6 + 4, "then ticks continue at the usual rate");
 });
 
+Deno.test("a timer that is exactly two ticks late also adds only one tick", async () => {
+  const { clock, ticks } = started();
+  clock.stall(3 * tickMs);
+  await clock.advance(0);
+  assertEquals(ticks(), 2);
+});
+
 Deno.test("any n ticks take at least (n - 3) * tickMs; leases rely on this bound (core/lease.ts)", async () => {
   /** Returns the times of all ticks when the clock stalls for `forMs` at each `atMs`. */
   const ticksWith = async (stalls: readonly (readonly [atMs: number, forMs: number])[]): Promise<number[]> => {

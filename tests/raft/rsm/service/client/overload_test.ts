@@ -77,6 +77,23 @@ Deno.test("overload: excess calls fail early and are never sent", async () => {
   assertEquals(Number(cluster.value("n")), done + unknown);
 });
 
+Deno.test("overload: once a call is shed, the calls behind it need a margin to be sent", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk({ timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  cluster.script = () => ({ kind: "serveAfter", delayMs: 110 });
+  using _narrow = setThresholds({ "client.callsPerBatch": 1, "client.maxInFlightCalls": 1 });
+  const increment = (): Promise<string> => codeOf(clerk.increment("n"));
+  const calls = Array.from({ length: 10 }, increment);
+  await cluster.clock.advance(400);
+  calls.push(increment());
+  await cluster.clock.advance(400);
+  calls.push(increment());
+  // The tenth call is shed at 990 ms. The last two then have 410 ms and 810 ms left.
+  const codes = await cluster.after(1_000, Promise.all(calls));
+  assertEquals(codes.slice(8), ["done", "overloaded", "overloaded", "done"]);
+});
+
 Deno.test("overload: a late refusal of a call that may have run does not end the call", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk({ timeoutMs: 1_000 });
