@@ -140,6 +140,24 @@ Deno.test("TTL: the export of a snapshot counts the time since it was taken", as
   assertEquals((await Array.fromAsync(entries)).map(({ ttlMs }) => ttlMs), [1, 400]);
 });
 
+Deno.test("TTL: the export of a range has the time that a key has left, or the TTL of its lease", async () => {
+  const replica = replicaWith(put("a", 500), { kind: "putWithLease", key: "b", value: "", lease: 1 });
+  replica.nowMs += 100;
+  replica.run({ kind: "put", key: "c", value: "" });
+  const all = {
+    kind: "range",
+    prefix: "",
+    after: null,
+    limit: 1,
+    keysOnly: false,
+    from: "",
+    to: null,
+    reverse: false,
+  } as const;
+  const entries = entriesIn(ReadableStream.from(replica.machine.excerpt(all) ?? []), undefined, true);
+  assertEquals((await Array.fromAsync(entries)).map(({ ttlMs }) => ttlMs), [400, 2_000_000_000, undefined]);
+});
+
 Deno.test("TTL: in a new term, every form of a call that could see an expired key waits for its deletion", () => {
   const replica = replicaWith({ kind: "putWithTtl", key: "codes/1", value: "", ttlMs: 10 });
   replica.nowMs += 10;

@@ -4,6 +4,7 @@ import { type GroupCommand, groupCommandCodec } from "../../../../kv/shards/comm
 import type { ShardConfiguration } from "../../../../kv/shards/config.ts";
 import { configurationToCbor } from "../../../../kv/shards/config_codec.ts";
 import { unfinishedMovesOf } from "../../../../kv/shards/controller/configurations.ts";
+import { recoveredMovesSince } from "../../../../kv/version.ts";
 import { type CborValue, decodeCbor } from "../../../../raft/common/encoding/cbor.ts";
 import { FrameReader } from "../../../../raft/common/encoding/snapshot_frames.ts";
 import { configuration, Group, known, threeGroups, transfer } from "../some_groups.ts";
@@ -83,6 +84,20 @@ Deno.test("a recovered group does not serve an arriving shard that it may have p
   one.run({ kind: "freeze", shard: 1, frozenAt: 2 });
   transfer(one, two, 1, 2);
   assertEquals([two.value(1), two.machine.state.frozen.has("1/3")], [null, true]);
+});
+
+Deno.test("a group that registers a new cluster keeps its deferred moves, and awaits their copies as replacements", () => {
+  const { two } = threeGroups();
+  two.machine.usesVersion(recoveredMovesSince);
+  reassign([two], configuration(2, 1, 2), configuration(3, 1, 3), configuration(4, 1, 2));
+  const registered = { ...known, 2: { clusterId: "recovered", servers: ["b:1"], givenUpAt: 0 } };
+  reassign([two], { ...configuration(5, 1, 2), known: registered });
+  const incoming = two.machine.state.gaining.get(1);
+  assertEquals(incoming?.source, { group: 1, frozenAt: 2, since: 5 });
+  assertEquals(incoming?.later, [
+    { kind: "reassigned", frozenAt: 3, to: 3 },
+    { kind: "gained", source: { group: 3, frozenAt: 4, since: 5 } },
+  ]);
 });
 
 Deno.test("a shard that starts empty after a loss is not frozen in place of the leaving one that it supersedes", () => {

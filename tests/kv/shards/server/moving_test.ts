@@ -1,6 +1,7 @@
 /** Moves of shards to and from groups that leave or are partly unreachable. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
+import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
@@ -52,5 +53,21 @@ Deno.test("shards: an unreachable server does not cost a timeout for each chunk 
     await controller.move(0, 2);
     await controller.settled(0, { timeoutMs: 10_000 });
     assertEquals(await clerk.get("key 3"), "x".repeat(200));
+  });
+});
+
+Deno.test("shards: a shard moves although its new owner reaches only followers of the former owner", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    const clerk = world.clerk();
+    await clerk.put("color", "blue");
+    const leader = world.leaderOf(1) ?? "";
+    simulation.network.partition([[leader], world.namesOf(2)]);
+    await controller.join(world.groups(2));
+    await controller.move(0, 2);
+    const isServed = () => world.server(world.leaderOf(2) ?? "")?.groupStatus().shards[0]?.state === "serving";
+    await until("the new owner to serve the shard", isServed, { clock: simulation.clock });
+    assertEquals([world.leaderOf(1), await clerk.get("color")], [leader, "blue"]);
   });
 });

@@ -1,4 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
+import { snapshotThresholds } from "../../../../kv/limits.ts";
 import { TableReader, tableSlices } from "../../../../kv/state/open_kv/snapshot.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { bytesOf, LocalTable, mutation, u64, v8 } from "../../connect/store.ts";
@@ -98,4 +99,13 @@ Deno.test("Deno KV's table: a snapshot is consistent and can be read in chunks o
   };
   assertThrows(() => read(bytes.subarray(0, -1)), ShapeError, "cut short");
   assertThrows(() => read(bytes.with(5000, bytes[5000]! ^ 1)), ShapeError, "does not hold what was written");
+});
+
+Deno.test("Deno KV's table: each frame of a snapshot is filled to the target size", () => {
+  const table = new LocalTable();
+  const value = bytesOf("x".repeat(snapshotThresholds.frameBytes / 4));
+  for (let at = 0; at < 10; at++) table.do([mutation("set", `${at}`, value)]);
+  const valuesPerFrame = [...tableSlices(table.table)].map(({ length }) => Math.floor(length / value.data.length));
+  // The last two frames hold the totals and the end mark.
+  assertEquals(valuesPerFrame, [4, 4, 2, 0, 0]);
 });

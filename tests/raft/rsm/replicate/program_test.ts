@@ -170,6 +170,14 @@ test("a migration takes effect once, before the first read, and not in a new clu
   assertEquals([programVersion, stateVersion], [2, 2]);
 });
 
+test("the event of a migration without new fields names only the migration", async (shops) => {
+  await shops.deploy(first);
+  await shops.server("n1").call.sell();
+  await shops.deploy({ ...first, version: 1, migrate() {} });
+  await shops.server("n1").call.sell();
+  assert(shops.hasEvent("stateUpgrading: The leader changes the stored state to migrate from version 0 to 1"));
+}, 1);
+
 // A leader is outdated if its program is older than the stored state. It transfers leadership once another node runs
 // the newer program.
 test("an outdated leader runs nothing, and yields when it can", async (shops) => {

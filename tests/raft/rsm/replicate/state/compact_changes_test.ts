@@ -5,6 +5,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { compactChangesSince } from "../../../../../raft/core/version.ts";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
+import { applyPatch } from "../../../../../raft/rsm/replicate/state/byte_patch.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 
@@ -81,5 +82,25 @@ Deno.test("changes: a patch or a move that does not match the state changes noth
     const other = new PlainState({ shop: { title: "a", orders: ordersOf("y") }, canvas: new Uint8Array(9000) });
     const before = other.encode();
     assertEquals([other.repeat(changesOf(command, compactChangesSince)), other.encode()], [false, before]);
+  }
+});
+
+Deno.test("changes: a patch with a negative or fractional offset changes nothing", () => {
+  for (const offset of [-1, 1.5]) {
+    const target = new Uint8Array(4);
+    assertEquals([applyPatch(target, [0, Uint8Array.of(7), offset, Uint8Array.of(7)]), target], [
+      null,
+      new Uint8Array(4),
+    ]);
+  }
+});
+
+Deno.test("changes: a follower repeats the reordering of an array, and distinguishes 0 from -0", () => {
+  for (const list of [[1, 2, 3], [0, -0]]) {
+    const [leader, follower, to] = [new PlainState(list), new PlainState(list), new CborWriter()];
+    const recorder = { to, last: null, maxBytes: () => Infinity, clusterVersion: compactChangesSince };
+    leader.run((state) => void state.reverse(), recorder);
+    assert(follower.repeat(to.view()));
+    assertEquals(follower.encode(), new PlainState(list.toReversed()).encode());
   }
 });

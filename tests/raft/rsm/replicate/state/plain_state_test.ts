@@ -139,6 +139,12 @@ Deno.test("plain state: objects keep their identity during a command", () => {
   });
 });
 
+Deno.test("plain state: the prototype of a Map or a Set has the built-in members, which libraries inspect", () => {
+  newBank().read(({ open, tags }) => {
+    assertEquals([open, tags].map((view) => Object.getPrototypeOf(view).constructor), [Map, Set]);
+  });
+});
+
 Deno.test("plain state: an invalid value is rejected with an error that gives its path, and the command is undone", () => {
   class Money {}
   const cycle: unknown[] = [];

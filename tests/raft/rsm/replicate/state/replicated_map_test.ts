@@ -1,6 +1,8 @@
 /** A ReplicatedMap in a state behaves like a Map with sorted keys. Commands that throw do not change it. */
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
+import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
+import { currentVersion } from "../../../../../raft/core/version.ts";
 import {
   decodeKey,
   encodeKey,
@@ -149,6 +151,15 @@ Deno.test("replicated map: values are copied, and mutating a returned value thro
     next.items.push("lost");
   });
   assertEquals(state.read(({ orders }) => orders.get(1)?.items), ["salt"]);
+});
+
+Deno.test("replicated map: bytes that are changed after their command has ended do not change the map", () => {
+  const state = new PlainState({ files: new ReplicatedMap<string, Uint8Array>([["a", Uint8Array.of(1)]]) });
+  const recorder = { to: new CborWriter(), last: null, maxBytes: () => Infinity, clusterVersion: currentVersion };
+  let kept!: { files: ReplicatedMap<string, Uint8Array>; bytes: Uint8Array };
+  state.run(({ files }) => void (kept = { files, bytes: files.get("a")!.fill(2) }), recorder);
+  kept.bytes.fill(3);
+  assertEquals([kept.files.get("a"), state.read(({ files }) => files.get("a"))], [Uint8Array.of(2), Uint8Array.of(2)]);
 });
 
 Deno.test("replicated map: the callback of update() may mutate the value or return a new value, but not both", () => {
