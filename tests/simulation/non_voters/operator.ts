@@ -7,6 +7,7 @@
  */
 import { type Member, type MembersClient, MembersError } from "../../../raft/members/client.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
+import { until } from "../../support/until.ts";
 import { Violation } from "../violation.ts";
 
 /** What the operator counts. */
@@ -98,16 +99,12 @@ export class NonVoterOperator {
 
   /** Waits until the leader of the group of `name` hears all members. It refuses a change while it hears too few. */
   async untilAllHeard(name: string): Promise<void> {
-    const deadlineMs = this.#simulation.nowMs + settleMs;
-    for (;;) {
+    const hearsAll = async (): Promise<boolean> => {
       const { members } = await this.#host.members(name, settleMs).list();
-      const silent = members.filter((member) => !member.isHeard).map((member) => member.name);
-      if (silent.length === 0) return;
-      if (this.#simulation.nowMs > deadlineMs) {
-        throw new Violation("convergence", `waited ${settleMs} ms for the leader to hear ${silent.join(", ")}`);
-      }
-      await this.#simulation.sleep(100);
-    }
+      return members.every((member) => member.isHeard);
+    };
+    const options = { clock: this.#simulation.clock, timeoutMs: settleMs, intervalMs: 100 };
+    await until("the leader to hear all members", hearsAll, options);
   }
 
   /** Promotes a node. Rejects with a `MembersError` unless it votes within `timeoutMs`. */

@@ -66,11 +66,13 @@ export async function checkNonVoters(context: HealingContext, operator: NonVoter
   for (const name of cluster.joiners) await checkServes(context, name);
   await checkBareMajority(context);
   for (const name of cluster.joiners) {
-    // The heal has just reset all connections.
-    await operator.untilAllHeard(name);
-    await operator.promote(name).catch((error) => {
+    try {
+      // The heal has just reset all connections.
+      await operator.untilAllHeard(name);
+      await operator.promote(name);
+    } catch (error) {
       throw new Violation("convergence", `${error}; ${describe(context)}`, { cause: error });
-    });
+    }
   }
 }
 
