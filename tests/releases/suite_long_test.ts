@@ -12,16 +12,14 @@ const exceptions: Record<string, string> = {
     "It checks the test's own tables against the repository's lists of names, and runs no product code.",
   "instanceof accepts the errors of a second copy, but not those of a parent class":
     "It loads its second copy from an internal path, and that path leads to the first copy here.",
-  "the guide lists exactly the methods of Clerk that ShardClerk lacks":
-    "It reads a table that is now in docs/reference/shards.md. Today's copy checks the same list there.",
   "versions: a new command is rejected until all members support it, while other commands succeed":
     "Its harness throws the internal ShapeError, and this code does not recognize the release's copy of that class.",
 };
 
-Deno.test("releases: the tests of 0.4.0 pass unedited", async () => {
+Deno.test("releases: the tests of 0.5.0 pass unedited", async () => {
   const filter = Deno.env.get("RELEASED_TESTS") ?? "";
   const { count, failed, output } = await runSuite(
-    "642aa849",
+    "cb9e0a87",
     fileURLToPath(new URL("../..", import.meta.url)),
     filter,
   );
