@@ -237,6 +237,11 @@ export type RaftEvent =
   /** The state machine has applied all entries up to `index`. */
   | { readonly type: "applied"; readonly index: LogIndex }
   /**
+   * The state machine applied the entries up to `index` before the restart, so they are committed. The driver must have
+   * compared the entry's term with the log's. If it sends this event, it must do so first.
+   */
+  | { readonly type: "resumed"; readonly index: LogIndex }
+  /**
    * A snapshot of this node's state machine is on stable storage: the log may drop the entries that it covers.
    * Followers may pin up to `maxPinnedBytes` of their commands on disk; by default, none.
    */
@@ -268,7 +273,7 @@ export type RaftEvent =
   | { readonly type: "transferLeader"; readonly to: NodeId }
   /**
    * Bootstraps the log with the cluster's first entry, unless the log already has that entry. If the driver sends this
-   * event, it must do so before any other event.
+   * event, it must do so before any other event but `resumed`.
    */
   | { readonly type: "begin"; readonly entry: ConfigurationEntry };
 

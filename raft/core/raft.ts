@@ -66,6 +66,8 @@ export class Raft {
         return state.role === "leader" ? leader.advanceCommitIndex(state) : undefined;
       case "applied":
         return state.log.applied(event.index);
+      case "resumed":
+        return state.log.resumed(event.index);
       case "snapshotSaved":
         compact(state, event.snapshot, event.maxPinnedBytes ?? 0);
         return leader.restartUselessTransfers(state);
