@@ -52,6 +52,8 @@ Deno.test("shard status: a dead group loses a shard unless another group has its
   }
   transfer(one, two, 1, 2);
   assertEquals(await lossWithout(1), null);
+  assertEquals(one.run({ kind: "drop", shard: 1, frozenAt: 2, since: 2 }).kind, "accepted");
+  assertEquals(await lossWithout(2), { shard: 1, from: null, isUncertain: false });
 });
 
 Deno.test("shard status: keys and sessions count at the group that serves them", () => {
@@ -64,4 +66,10 @@ Deno.test("shard status: keys and sessions count at the group that serves them",
   transfer(one, two, 1, 2);
   assertEquals(summaryOf(one), [0, 0, { serving: 0, arriving: 0, leaving: 2 }]);
   assertEquals(summaryOf(two), [1, 1, { serving: 1, arriving: 1, leaving: 0 }]);
+});
+
+Deno.test("shard status: a group reports what fits into its server's memory, if that is known", () => {
+  const { state } = threeGroups().one.machine;
+  assertEquals(figuresOf(state, 0, 5_000).fitBytes, 5_000);
+  assertEquals("fitBytes" in figuresOf(state, 0, undefined), false);
 });
