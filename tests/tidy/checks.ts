@@ -1,5 +1,5 @@
 /** The checks that `tidy_test.ts` runs. Each takes source files and returns one message per violation. */
-import { codeOf, commentsOf, eagerImportsOf, functionsOf, importsOf, resolveImport, type Source } from "./source.ts";
+import { codeOf, commentsOf, eagerImportsOf, importsOf, resolveImport, type Source } from "./source.ts";
 
 /** Maps a file or folder to the files and folders that it may import. A leading `!` excludes an entry. */
 export type ImportRules = Record<string, string[]>;
@@ -176,13 +176,6 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
   );
 }
 
-/** Reports uses of the type `any`. */
-export function anyTypes(sources: Source[]): string[] {
-  return sources.flatMap((source) =>
-    occurrences(source, codeOf(source.text), /(?<![.\w$])any\b(?!\s*[(:?])/, "Cannot use the type any")
-  );
-}
-
 /** Reports tests that are skipped or marked `only`. */
 export function skippedTests(sources: Source[]): string[] {
   const pattern = /\b(?:Deno\.test|describe|it|test)\s*\.\s*(?:only|skip|ignore)\b|\b(?:ignore|only)\s*:\s*true\b/;
@@ -218,13 +211,4 @@ export function missingFiles(texts: Source[], externalFiles: string[]): string[]
       .filter((name) => (isCode || name.includes("/")) && !exists(name, source.path))
       .map((name) => `${source.path}: Cannot find the referenced file ${name}: give its path.`);
   });
-}
-
-/** Reports functions with more lines than allowed. */
-export function longFunctions(sources: Source[], maxLines: number): string[] {
-  return sources.flatMap(({ path, text }) =>
-    functionsOf(text).filter(({ lines }) => lines > maxLines).map(({ name, line, lines }) =>
-      `${path}:${line}: Cannot have a function of ${lines} lines: the maximum is ${maxLines}. Split ${name}.`
-    )
-  );
 }

@@ -1,7 +1,6 @@
 /** Tests that each check in `checks.ts` reports the violations in its fixtures, and nothing else. */
 import { assertEquals } from "@std/assert";
 import {
-  anyTypes,
   bannedNames,
   brokenImports,
   computedImports,
@@ -10,13 +9,12 @@ import {
   forbiddenLoads,
   forbiddenPackages,
   importCycles,
-  longFunctions,
   machinePaths,
   missingFiles,
   skippedTests,
   unreachable,
 } from "./checks.ts";
-import { codeOf, functionsOf, importsOf, type Source } from "./source.ts";
+import { codeOf, importsOf, type Source } from "./source.ts";
 
 /** Returns an in-memory source file. */
 function fixture(path: string, ...lines: string[]): Source {
@@ -121,21 +119,6 @@ Deno.test("tidy: unused modules are found", () => {
   assertEquals(found.map((line) => line.split(":")[0]), ["kv/alone.ts"]);
 });
 
-Deno.test("tidy: the type any is found", () => {
-  for (const line of ["let a: any;", "b as any;", "let c: any[];", "let d: Map<string, any>;", "type E = any;"]) {
-    assertEquals(anyTypes([fixture("a.ts", line)]).length, 1, line);
-  }
-  const fine = [
-    "// any",
-    'const a = "any";',
-    "Promise.any([]);",
-    "const b = { any: 1 };",
-    "const many = 1;",
-    "any(1);",
-  ];
-  assertEquals(anyTypes([fixture("a.ts", ...fine)]), []);
-});
-
 Deno.test("tidy: skipped tests are found", () => {
   const dot = "."; // Keeps the check from flagging this file.
   for (const line of [`Deno.test${dot}only("a", f);`, `it${dot}skip("a", f);`, `describe${dot}ignore("a", f);`]) {
@@ -172,42 +155,6 @@ Deno.test("tidy: references to missing files are found, in comments and in docs"
     const found = missing === null ? [] : [`${path}: Cannot find the referenced file ${missing}: give its path.`];
     assertEquals(missingFiles([...existing, fixture(path, text)], ["theirs.ts"]), found, text);
   }
-});
-
-Deno.test("tidy: long functions are found, however they are written", () => {
-  const heads = [
-    "export async function one(a: string, b = { c: 1 }): Promise<{ d: number }> {",
-    "function* two<T extends { a: number }>(a: T): Generator<T> {",
-    "const three = (a: number): number => {",
-    "const four = async a => {",
-    "  async five(a: { b: string } = {}, ...c: number[]): Promise<void> {",
-    "  get six(): { a: number } {",
-    "  static #seven() {",
-    "  constructor(readonly a: number) {",
-    '  Deno.test("eight", async () => {',
-    "  [Symbol.asyncDispose](): Promise<void> {",
-    "  generic<T extends (a: number) => Set<T>>(a: T): void {",
-    "  nine(a: (b: number) => { c: number }): a is string {",
-  ];
-  for (const head of heads) {
-    const text = `${head}\n  if (a) {\n  }\n  const t = \`}\${"}"}\`; // }\n  const r = /[}/]}/;\n}\nafter();\n`;
-    assertEquals(Math.max(...functionsOf(text).map(({ lines }) => lines)), 6, head);
-    assertEquals([
-      longFunctions([fixture("a.ts", text)], 6).length > 0,
-      longFunctions([fixture("a.ts", text)], 5).length > 0,
-    ], [
-      false,
-      true,
-    ], head);
-  }
-  const notFunctionsAtAll = [
-    "  if (a) {\n\n\n  }\n  while (b(c)) {\n\n\n  }",
-    "if (a) {\n\n\n}",
-    "type A = Pick<\n  B<C>,\n  D\n>;\n\n\nfunction e(): void {}",
-    "declare function a(): void;\nclass B {\n\n\n\n}",
-    'describe("a", () => {\n\n\n\n});',
-  ];
-  for (const text of notFunctionsAtAll) assertEquals(longFunctions([fixture("a.ts", text)], 3), [], text);
 });
 
 Deno.test("tidy: code is distinguished from comments, strings, templates and regular expressions", () => {

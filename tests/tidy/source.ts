@@ -1,4 +1,4 @@
-/** Scans TypeScript source without a parser, to find its code, its imports and the extent of its functions. */
+/** Scans TypeScript source without a parser, to find its code, its comments and its imports. */
 
 /** A file in the repository. Its path is relative to the repository root. */
 export interface Source {
@@ -121,87 +121,4 @@ export function eagerImportsOf(text: string): string[] {
 export function resolveImport(from: string, specifier: string): string | undefined {
   if (!specifier.startsWith(".")) return undefined;
   return new URL(specifier, `file:///${from}`).pathname.slice(1);
-}
-
-/** Returns the index just after the bracket that closes the opening bracket at `start`. */
-function closing(code: string, start: number): number {
-  let depth = 0;
-  for (let index = start; index < code.length; index++) {
-    const character = code.charAt(index);
-    if ("([{".includes(character)) depth++;
-    else if (")]}".includes(character) && --depth === 0) return index + 1;
-  }
-  return code.length;
-}
-
-/** Returns the index just after the `<…>` at `start`, or `start` if there is none. */
-function afterTypeParameters(code: string, start: number): number {
-  if (code.charAt(start) !== "<") return start;
-  let depth = 0;
-  for (let index = start; index < code.length; index++) {
-    if (code.startsWith("=>", index)) index++;
-    else if (code.charAt(index) === "<") depth++;
-    else if (code.charAt(index) === ">") depth--;
-    if (depth === 0) return index + 1;
-  }
-  return code.length;
-}
-
-/**
- * Returns the index at which a function's body starts, given that its parameters end at `end`. Skips the return type.
- * Returns -1 if the function has no body.
- */
-function bodyStart(code: string, end: number): number {
-  for (let index = end; index < code.length; index++) {
-    const character = code.charAt(index);
-    if (character === ";" || character === "}" || character === ")") return -1;
-    if (character === "(" || character === "[") index = closing(code, index) - 1;
-    if (character !== "{") continue;
-    const before = code.slice(end, index).trimEnd();
-    // After one of these tokens, a brace opens an object type, as in `: Promise<{ a: number }>`. Any other brace opens
-    // the body.
-    if (!/[:|&<,(]$|=>$/.test(before)) return index;
-    index = closing(code, index) - 1;
-  }
-  return -1;
-}
-
-const functionHeads = [
-  /\bfunction\b\s*\*?\s*([\w$]*)\s*(?=[(<])/g,
-  /^[ \t]+(?:(?:public|private|protected|static|override|async|get|set)\s+)*\*?\s*([\w$#]+|\[[\w.]+\])\s*(?=[(<])/gm,
-  /(?:(?:const|let)\s+([\w$]+)[^=\n]*=\s*)?(?:\([^()]*\)|[\w$]+)(?:\s*:\s*[^=;{}()]+)?\s*=>\s*(?=\{)/g,
-];
-
-const notFunctions = new Set(["if", "for", "while", "switch", "catch", "return", "function", "with", "await", "super"]);
-
-/** A function and its length in lines, including its first and last line. */
-export interface FunctionLength {
-  name: string;
-  line: number;
-  lines: number;
-}
-
-/** Returns all functions in a file, except those without a body. */
-export function functionsOf(text: string): FunctionLength[] {
-  const code = codeOf(text);
-  const lineAt = (index: number) => code.slice(0, index).split("\n").length;
-  const found: FunctionLength[] = [];
-  for (const [kind, pattern] of functionHeads.entries()) {
-    for (const match of code.matchAll(pattern)) {
-      const name = match[1] || "(arrow function)";
-      if (notFunctions.has(name)) continue;
-      const head = match.index + match[0].length;
-      const isArrow = kind === 2;
-      // The callback of `describe` is only a list of tests, which are measured individually.
-      if (isArrow && /\bdescribe\(\s*["'`][^"'`]*["'`],\s*$/.test(code.slice(0, match.index))) continue;
-      const parameters = afterTypeParameters(code, head);
-      // Without parameters, it is a generic type at the start of a line.
-      if (!isArrow && code.charAt(parameters) !== "(") continue;
-      const start = isArrow ? head : bodyStart(code, closing(code, parameters));
-      if (start < 0) continue;
-      const line = lineAt(match.index + match[0].search(/\S/));
-      found.push({ name, line, lines: lineAt(closing(code, start) - 1) - line + 1 });
-    }
-  }
-  return found;
 }
