@@ -4,8 +4,11 @@
  *
  * @module
  */
+import type { ReadOutcome } from "../../../node/errors.ts";
 import type { RaftNode } from "../../../node/node.ts";
 import type { Refusal } from "../../../wire/reply.ts";
+import type { Consistency } from "../../machine/replicated_state_machine.ts";
+import type { Preflight } from "../served_machine.ts";
 import { submitInParts } from "./batch_entries.ts";
 import type { Served } from "./requests.ts";
 
@@ -23,72 +26,117 @@ const withheld: Refusal = { kind: "unavailable", message: "this node is still de
  */
 const stalledMs = { fullDisk: 1_000, other: 10_000 } as const;
 
+type NodeState = Pick<RaftNode, "readableState" | "isClockChecked" | "isDiskFull">;
+
+type ReadCallback<Answer> = (outcome: ReadOutcome<readonly Answer[] | Refusal>) => void;
+
 /** Returns a backend that consults the machine's preflight, if it has one, about each call to `served`. */
 export function withPreflight<Command, Result, Query, Answer>(
   served: Served<Command, Result, Query, Answer>,
-  node: Pick<RaftNode, "readableState" | "isClockChecked" | "isDiskFull">,
+  node: NodeState,
 ): Backend<Command, Result, Query, Answer> {
   const { machine, views } = served;
   const withholds = (item: Command | Query | null): boolean =>
     item !== null && machine.preflight?.withholds(item, node.readableState.currentTerm) === true;
   const isTooCostly = (item: Command | Query | null): boolean =>
     item !== null && machine.preflight?.isTooCostly(item) === true;
-  /** Replaces the answers that show what had expired by `atMs`. */
-  const byClock = (queries: readonly Query[], answers: readonly Answer[], atMs: number): Answer[] => {
-    const { preflight, protocol: { answer: shape } } = machine;
-    const results: Answer[] = [];
-    for (const [at, old] of answers.entries()) {
-      const query = queries[at] as Query;
-      const answer = preflight?.isOutdated(query, old, atMs) ? preflight.answerAt(query, atMs) ?? old : old;
-      results.push(answer);
-      // The reply may be full now. The client sends the other queries again.
-      if ((shape.bytesOf?.(answer) ?? 0) > (shape.bytesOf?.(old) ?? 0)) break;
-    }
-    return results;
-  };
+
+  /** A stale read neither waits nor is refused. It goes by this node's clock. */
+  function readStale(queries: readonly Query[], callback: ReadCallback<Answer>): void {
+    served.read(queries, "stale", (outcome) => {
+      if (outcome.kind !== "done" || "kind" in outcome.answer) return callback(outcome);
+      const expiry = expiryIn(machine.preflight, queries, outcome.answer, null);
+      if (expiry === null) return callback(outcome);
+      callback({ kind: "done", answer: byClock(machine, queries, outcome.answer, expiry.atMs) });
+    });
+  }
+
+  /**
+   * Any other read waits until the log has deleted what has expired, and then starts again with `firstAtMs`. What
+   * expires after that time may be returned, so the attempts end however many keys keep expiring.
+   */
+  function readCurrent(
+    queries: readonly Query[],
+    consistency: Consistency,
+    callback: ReadCallback<Answer>,
+    firstAtMs: number | null,
+  ): void {
+    const refuse = (): void => callback({ kind: "done", answer: withheld });
+    if (queries.some(isTooCostly)) return refuse();
+    served.read(queries, consistency, (outcome) => {
+      if (outcome.kind !== "done") return callback(outcome);
+      // Only now has the node applied the log.
+      if (queries.some(withholds)) return refuse();
+      if ("kind" in outcome.answer) return callback(outcome);
+      const expiry = expiryIn(machine.preflight, queries, outcome.answer, firstAtMs);
+      if (expiry === null) return callback(outcome);
+      const { preflight, atMs } = expiry;
+      if (!isLogStalled(preflight, node, firstAtMs !== null)) {
+        return preflight.awaitLog(atMs, () => readCurrent(queries, consistency, callback, atMs));
+      }
+      if (!node.isClockChecked) return refuse();
+      if (queries.some((query) => preflight.isTooCostly(query, atMs))) return refuse();
+      callback({ kind: "done", answer: byClock(machine, queries, outcome.answer, atMs) });
+    });
+  }
+
   return {
     submit(command, entry, callback, timeoutMs) {
       const commands = command.kind === "batch" || command.kind === "plain" ? command.commands : [];
-      const { preflight } = machine;
-      const { currentTerm } = node.readableState;
       for (const one of commands) {
-        const isWithheld = one !== null && (preflight?.withholds(one, currentTerm) || preflight?.isTooCostly(one));
-        if (isWithheld) return callback({ kind: "done", result: withheld });
+        if (withholds(one) || isTooCostly(one)) return callback({ kind: "done", result: withheld });
       }
       submitInParts(served, command, entry, callback, timeoutMs);
     },
     read(queries, consistency, callback) {
-      const isStale = consistency === "stale";
-      const refuse = (): void => callback({ kind: "done", answer: withheld });
-      const attempt = (firstAtMs: number | null): void => {
-        if (!isStale && queries.some(isTooCostly)) return refuse();
-        served.read(queries, consistency, (outcome) => {
-          if (outcome.kind !== "done") return callback(outcome);
-          if (!isStale && queries.some(withholds)) return refuse();
-          const { answer } = outcome;
-          const { preflight } = machine;
-          // Only now has the node applied the log. What expires after the first attempt may be returned, so the
-          // attempts end however many keys keep expiring.
-          const atMs = firstAtMs ?? preflight?.overdueAtMs() ?? null;
-          const isOutdated = atMs !== null && Array.isArray(answer) &&
-            queries.some((query, at) => at < answer.length && preflight?.isOutdated(query, answer[at], atMs));
-          if (!isOutdated || preflight === undefined) return callback(outcome);
-          if (!isStale) {
-            // After an outage the log is far behind, but about to advance. So only a full disk saves the first wait.
-            const isStalled = node.isDiskFull
-              ? preflight.isStalledFor(stalledMs.fullDisk)
-              : firstAtMs !== null && preflight.isStalledFor(stalledMs.other);
-            if (!isStalled) return preflight.awaitLog(atMs, () => attempt(atMs));
-            if (!node.isClockChecked || queries.some((query) => preflight.isTooCostly(query, atMs))) return refuse();
-          }
-          callback({ kind: "done", answer: byClock(queries, answer, atMs) });
-        });
-      };
-      attempt(null);
+      if (consistency === "stale") readStale(queries, callback);
+      else readCurrent(queries, consistency, callback, null);
     },
     views: views && {
       first: async (query) => withholds(query ?? null) ? withheld : await views.first(query),
       next: (view, query) => views.next(view, query),
     },
   };
+}
+
+/** Returns a time by which something in the answers had expired, or null. That time is `firstAtMs`, if it is given. */
+function expiryIn<Command, Query, Answer>(
+  preflight: Preflight<Command, Query, Answer> | undefined,
+  queries: readonly Query[],
+  answers: readonly Answer[],
+  firstAtMs: number | null,
+): { readonly preflight: Preflight<Command, Query, Answer>; readonly atMs: number } | null {
+  if (preflight === undefined) return null;
+  const atMs = firstAtMs ?? preflight.overdueAtMs();
+  if (atMs === null) return null;
+  const isOutdated = answers.some((answer, at) => preflight.isOutdated(queries[at] as Query, answer, atMs));
+  return isOutdated ? { preflight, atMs } : null;
+}
+
+/** After an outage the log is far behind, but about to advance. So only a full disk saves the first wait. */
+function isLogStalled(
+  preflight: Pick<Preflight<never, never, never>, "isStalledFor">,
+  node: NodeState,
+  hasWaited: boolean,
+): boolean {
+  if (node.isDiskFull) return preflight.isStalledFor(stalledMs.fullDisk);
+  return hasWaited && preflight.isStalledFor(stalledMs.other);
+}
+
+/** Replaces the answers that show what had expired by `atMs`. */
+function byClock<Command, Result, Query, Answer>(
+  { preflight, protocol: { answer: shape } }: Served<Command, Result, Query, Answer>["machine"],
+  queries: readonly Query[],
+  answers: readonly Answer[],
+  atMs: number,
+): Answer[] {
+  const results: Answer[] = [];
+  for (const [at, old] of answers.entries()) {
+    const query = queries[at] as Query;
+    const answer = preflight?.isOutdated(query, old, atMs) ? preflight.answerAt(query, atMs) ?? old : old;
+    results.push(answer);
+    // The reply may be full now. The client sends the other queries again.
+    if ((shape.bytesOf?.(answer) ?? 0) > (shape.bytesOf?.(old) ?? 0)) break;
+  }
+  return results;
 }
