@@ -1,4 +1,5 @@
 /** The checks that `tidy_test.ts` runs. Each takes source files and returns one message per violation. */
+import { basename } from "node:path";
 import { codeOf, commentsOf, eagerImportsOf, importsOf, resolveImport, type Source } from "./source.ts";
 
 /** Maps a file or folder to the files and folders that it may import. A leading `!` excludes an entry. */
@@ -194,10 +195,10 @@ export function machinePaths(sources: Source[]): string[] {
  * check skips code blocks and any names without a folder.
  */
 export function missingFiles(texts: Source[], externalFiles: string[]): string[] {
-  const paths = texts.map(({ path }) => path);
+  const paths = Map.groupBy(texts.map(({ path }) => path), (path) => basename(path));
   const exists = (name: string, from: string): boolean => {
     const folder = from.slice(0, from.lastIndexOf("/") + 1);
-    const found = paths.filter((path) => path === name || path.endsWith(`/${name}`));
+    const found = (paths.get(basename(name)) ?? []).filter((path) => path === name || path.endsWith(`/${name}`));
     if (externalFiles.some((other) => name === other || name.endsWith(`/${other}`))) return true;
     if (found.includes(folder + name) || found.includes(name)) return true;
     return name.includes("/") ? found.length > 0 : found.length === 1;

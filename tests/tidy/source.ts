@@ -11,6 +11,7 @@ const beforeRegExp =
   /(?:^|[([{}=,;:!&|?+\-*%~^<>]|=>|\b(?:return|typeof|case|in|of|do|else|void|throw|await|yield))\s*$/;
 
 const tokens = {
+  plainCode: /[^/"'`{}]+/y,
   lineComment: /\/\/[^\n]*/y,
   blockComment: /\/\*[^]*?\*\//y,
   string: /"(?:[^"\\\n]|\\[^])*"|'(?:[^'\\\n]|\\[^])*'/y,
@@ -41,7 +42,7 @@ function scan(text: string, keepStrings: boolean): string {
   let code = "";
   /** For each enclosing template literal, the number of open braces in its current `${…}`. */
   const templates: number[] = [];
-  const blank = (part: string) => part.replace(/[^\n]/g, " ");
+  const blank = (part: string) => part.replace(/[^\n]+/g, (line) => " ".repeat(line.length));
   const inside = (part: string) => keepStrings ? part : part.slice(0, 1) + blank(part.slice(1, -1)) + part.slice(-1);
   const template = () => {
     const part = matchAt(tokens.templatePart, text, code.length) ?? "";
@@ -55,11 +56,17 @@ function scan(text: string, keepStrings: boolean): string {
   };
   while (code.length < text.length) {
     const index = code.length;
+    const plainCode = matchAt(tokens.plainCode, text, index);
+    if (plainCode !== undefined) {
+      code += plainCode;
+      continue;
+    }
     const character = text.charAt(index);
     const open = templates.at(-1);
     const comment = matchAt(tokens.lineComment, text, index) ?? matchAt(tokens.blockComment, text, index);
     const string = matchAt(tokens.string, text, index);
-    const regExp = character === "/" && beforeRegExp.test(code.slice(-40)) && matchAt(tokens.regExp, text, index);
+    const isSlash = character === "/" && comment === undefined;
+    const regExp = isSlash && beforeRegExp.test(code.slice(-40)) && matchAt(tokens.regExp, text, index);
     if (comment !== undefined) code += blank(comment);
     else if (string !== undefined) code += inside(string);
     else if (regExp) code += inside(regExp);
@@ -80,12 +87,11 @@ function scan(text: string, keepStrings: boolean): string {
 /** Replaces everything but comments with spaces. */
 export function commentsOf(text: string): string {
   const code = codeOf(text, { keepStrings: true });
-  let comments = "";
-  for (let at = 0; at < text.length; at++) {
-    const character = text.charAt(at);
-    comments += character === "\n" || code.charAt(at) !== character ? character : " ";
-  }
-  return comments;
+  // Where the code has spaces, the text has a comment or spaces.
+  return code.replace(
+    /( {2,})|\S+(?: \S+)*/g,
+    (part, spaces, at) => spaces ? text.slice(at, at + part.length) : " ".repeat(part.length),
+  );
 }
 
 /**
@@ -100,8 +106,8 @@ export function importsOf(text: string): { imported: string[]; named: string[] }
   const find = (pattern: RegExp) => [...code.matchAll(pattern)].filter(isCode).map((match) => match[1] ?? "");
   return {
     imported: [
-      ...find(/(?:^|[;}\n])\s*(?:import|export)\b[^"'`;=(]*?\bfrom\s*["']([^"']+)["']/g),
-      ...find(/(?:^|[;}\n])\s*import\s*["']([^"']+)["']/g),
+      ...find(/\b(?:import|export)\b(?<=(?:^|[;}\n])\s*\w+)[^"'`;=(]*?\bfrom\s*["']([^"']+)["']/g),
+      ...find(/\bimport(?<=(?:^|[;}\n])\s*\w+)\s*["']([^"']+)["']/g),
       ...find(/\bimport\s*\(\s*["']([^"']+)["']/g),
     ],
     named: [
