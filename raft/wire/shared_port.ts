@@ -10,6 +10,7 @@
  */
 import type { Clock } from "../common/ports/clock.ts";
 import type { Listener, Network, Socket, SocketHandler } from "../common/ports/network.ts";
+import { releasePort } from "../common/platform/real_network.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import { decodeHello } from "./hello.ts";
 import { wireLimits } from "./limits.ts";
@@ -52,7 +53,7 @@ export interface SharedPortOptions {
  *   await red.put("color", "red");
  *   console.log(JSON.stringify(await blue.get("color"))); // ""
  * }
- * port.close();
+ * await port.close();
  * ```
  */
 export class SharedPort {
@@ -105,10 +106,10 @@ export class SharedPort {
     };
   }
 
-  /** Stops listening. Connections that already belong to a node stay open. */
-  close(): void {
-    this.#listener?.close();
+  /** Stops listening, and resolves when the port is free. Connections that already belong to a node stay open. */
+  async close(): Promise<void> {
     for (const waiting of [...this.#waiting]) waiting.close("the port is closed");
+    if (this.#listener !== null) await releasePort(this.#listener);
   }
 
   #accept(socket: Socket): void {

@@ -33,7 +33,7 @@ Deno.test("HTTP sent to a shared port is answered with a hint", async () => {
   try {
     await assertHints(port.networkOf("c"), port.address);
   } finally {
-    port.close();
+    await port.close();
   }
 });
 

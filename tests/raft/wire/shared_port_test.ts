@@ -6,6 +6,8 @@ import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { clusterNameOf, controllerClusterName } from "../../../kv/shards/config.ts";
 import { ShardServer } from "../../../kv/shards/server/server.ts";
+import { parseAddress } from "../../../raft/common/ports/network.ts";
+import { realPlatform } from "../../../raft/server/open.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
@@ -95,4 +97,10 @@ Deno.test("shared port: a shard controller and two groups can run on three machi
     await controller.settled();
     for (const key of keys) assertEquals(await clerk.get(key), key);
   });
+});
+
+Deno.test("shared port: the port is free once close() has resolved", async () => {
+  const port = await SharedPort.open("127.0.0.1:0", realPlatform);
+  await port.close();
+  Deno.listen(parseAddress(port.address)).close();
 });
