@@ -5,7 +5,7 @@
  */
 import { isNonVoter, markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
-import { nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
+import { leadChecksSince, nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
 import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../common/ports/clock.ts";
 import { realNetwork } from "../common/platform/real_network.ts";
@@ -143,6 +143,8 @@ const steps = { none: 0, started: 1, learner: 2, caughtUp: 3, done: 4 } as const
 interface Progress {
   readonly step: typeof steps[keyof typeof steps];
   readonly text: string;
+  /** The new member, if it has the log but no vote. Only the member itself knows whether it can serve. */
+  readonly learner?: Member;
 }
 
 /**
@@ -182,8 +184,9 @@ export class MembersClient {
   }
 
   /**
-   * Adds the new node that runs at `address`. Resolves when it is a voter in a committed configuration. With
-   * `voter: false`, resolves when it is a non-voter and has stored everything that was committed before it was added.
+   * Adds the new node that runs at `address`. Resolves when it has applied everything that was committed before it was
+   * added, and is a voter in a committed configuration, or with `voter: false` a non-voter. A non-voter that this client
+   * cannot reach need only have stored those entries.
    */
   async add(name: string, address: string, options: AddMemberOptions = {}): Promise<void> {
     addCheck.assert("add()", options, { name: [name, "string"], address: [address, "string"] });
@@ -278,6 +281,29 @@ export class MembersClient {
     return node.hello.version;
   }
 
+  /** Returns why a learner cannot serve yet, null if it can, and undefined if it cannot be asked. */
+  async #whyUnable({ id, address }: Member): Promise<string | null | undefined> {
+    const node = await this.#dial(address);
+    if (!(node instanceof NodeClient)) return undefined;
+    using _node = node;
+    if (node.hello.nodeId !== id || node.hello.version < leadChecksSince) return undefined;
+    const answer = await node.request({ kind: "canLead" });
+    return answer.kind === "busy" ? answer.reason : null;
+  }
+
+  /** Returns a function that holds a change's progress back while its learner cannot serve. */
+  #learnerCheck(): (progress: Progress) => Promise<Progress> {
+    let reason: string | null = null;
+    return async (progress) => {
+      const { learner } = progress;
+      if (learner === undefined) return progress;
+      const answer = await this.#whyUnable(learner);
+      // A learner that falls silent may have failed in its restore, so its last answer stands.
+      if (answer !== undefined) reason = answer;
+      return reason === null ? progress : { step: steps.started, text: `${learner.name} has the log, but ${reason}` };
+    };
+  }
+
   #dial(address: string): ReturnType<typeof NodeClient.dial> {
     const { network, clock, clusterName = "", token } = this.#options;
     const hello = { ...anonymousHello, role: "member", clusterName, token } as const;
@@ -294,12 +320,14 @@ export class MembersClient {
     const attempt = `${change.action === "addNonVoter" ? "add the non-voter" : change.action} ${change.name}`;
     const report = this.#progressReporter();
     const progressAt = progressTracker(change);
+    const checkLearner = this.#learnerCheck();
     let mayHaveStarted = false;
     await this.#retryAtLeader(attempt, async (node) => {
       const progress = await progressAt(node);
       if (mayHaveStarted && progress.step !== steps.none) {
-        report(progress);
-        return progress.step === steps.done ? true : null;
+        const checked = await checkLearner(progress);
+        report(checked);
+        return checked.step === steps.done ? true : null;
       }
       const { nodeId, version } = node.hello;
       if (version < nonVotersSince && (change.action === "addNonVoter" || change.action === "promote")) {
@@ -486,9 +514,9 @@ function progressOf(change: MemberChange, { members, commitIndex }: MemberList, 
   if (target.role === "voter" && own.length === 1) return { step: steps.done, text: `${name} votes: ${quorum}` };
   if (!target.isHeard) return { step: steps.started, text: `${name} does not answer at ${target.address}` };
   if (target.isNonVoter && target.matchIndex >= goalIndex) {
-    return { step: steps.done, text: `${name} is a non-voter: ${quorum}` };
+    return { step: steps.done, text: `${name} is a non-voter: ${quorum}`, learner: target };
   }
-  if (target.matchIndex >= commitIndex) return { step: steps.caughtUp, text: `${name} has caught up` };
+  if (target.matchIndex >= commitIndex) return { step: steps.caughtUp, text: `${name} has caught up`, learner: target };
   return { step: steps.learner, text: `${name} is a learner: it has ${target.matchIndex} of ${commitIndex} entries` };
 }
 

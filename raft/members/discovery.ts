@@ -62,6 +62,7 @@ export class Discovery {
   /** Aborted to cut short the pause before the next round. */
   #wakeUp = new AbortController();
   #waiting = "";
+  #isRemoved = false;
   /** Number of calls to {@link found}. Lets {@link check} discard its result if a leader was found meanwhile. */
   #leadersFound = 0;
   /** The last logged reason. */
@@ -101,6 +102,11 @@ export class Discovery {
   /** Why the node waits; empty if it does not. */
   get waiting(): string {
     return this.#successorMessage === "" ? this.#waiting : this.#successorMessage;
+  }
+
+  /** Whether a leader has confirmed that this node is no longer a member. */
+  get isRemoved(): boolean {
+    return this.#isRemoved;
   }
 
   /** Polls the contacts until the node is in a cluster. */
@@ -150,6 +156,7 @@ export class Discovery {
   /** Records that this node follows a leader. */
   found(): void {
     this.#leadersFound++;
+    this.#isRemoved = false;
     this.#setWaiting("");
   }
 
@@ -224,7 +231,9 @@ export class Discovery {
     const others = found.filter(({ node }) => node.hello.clusterId !== "");
     const waiting = await this.#compareClusters(others);
     if (waiting !== "") return waiting;
-    if (clusterId !== "") return this.#describeRemoved(others.filter(({ node }) => node.hello.clusterId === clusterId));
+    if (clusterId !== "") {
+      return await this.#describeRemoved(others.filter(({ node }) => node.hello.clusterId === clusterId));
+    }
     if (others.length > 0) {
       await this.#announceToLeader(others);
       return this.#describeJoining(others);
@@ -422,12 +431,29 @@ export class Discovery {
   /**
    * If the cluster has removed this node, returns a message for the operator. Returns "" if the node is still a member.
    */
-  #describeRemoved(contacts: readonly Contact[]): string {
+  async #describeRemoved(contacts: readonly Contact[]): Promise<string> {
     const { id } = this.#cluster;
     const contact = contacts.find(({ about }) => about.leader !== "");
     const configuration = contact?.about.configuration ?? null;
     // No contact has reported both a leader and a configuration, so keep the previous message.
-    if (configuration === null) return this.#waiting;
-    return membersOf(configuration).includes(id) ? "" : this.#describeJoining(contacts);
+    if (contact === undefined || configuration === null) return this.#waiting;
+    if (membersOf(configuration).includes(id)) return "";
+    const { leader } = contact.about;
+    if (!this.#isRemoved) {
+      await this.#confirmRemoval(leader, this.#cluster.addressOf(leader) ?? configuration.addresses.get(leader));
+    }
+    return this.#describeJoining(contacts);
+  }
+
+  /** A program may exit when its node is removed. So a follower's word is not enough, nor is an uncommitted change. */
+  async #confirmRemoval(leader: NodeId, address: string | undefined): Promise<void> {
+    const before = this.#leadersFound;
+    const node = address ? await this.#cluster.dial(address, 2 ** this.#doublings) : null;
+    if (!(node instanceof NodeClient)) return;
+    using _node = node;
+    const about = await node.about().catch(() => null);
+    const isSettledLeader = node.hello.nodeId === leader && about?.leader === leader && about.waiting === "";
+    if (!isSettledLeader || about.configuration === null || this.#leadersFound !== before) return;
+    this.#isRemoved = !membersOf(about.configuration).includes(this.#cluster.id);
   }
 }

@@ -51,6 +51,7 @@ export class MembershipManager {
   #formerLastIndex: LogIndex = Infinity;
   /** The current round of each learner. Empty unless this node leads. */
   #rounds = new Map<NodeId, CatchUpRound>();
+  #isAskingLearners = false;
   /** The current term, and when it was first seen, in monotonic milliseconds. */
   #latestTerm = { term: -1, sinceMs: 0 };
 
@@ -80,25 +81,49 @@ export class MembershipManager {
 
   /** Starts the next automatic change if this node is the leader. Called once per election timeout. */
   tick(): void {
-    const { version, tell } = this.#cluster.options;
-    const node = this.#node;
-    const status = node.status();
+    const { version } = this.#cluster.options;
+    const status = this.#node.status();
     this.#isNewTerm(status);
     if (status.role !== "leader") this.#supportedSinceMs.clear();
     if (status.role === "leader" && status.configuration.version > version) this.#transferToNewer(status);
     void this.#transferToPreferred(status);
     void this.#stalledLeader.tick();
     this.#advanceRounds(status);
-    const next = isSettled(status) ? nextMembership(this.#view(status)) : null;
+    if (isSettled(status)) {
+      this.#startNextChange(this.#view(status));
+      void this.#promoteLearner(status);
+    }
     this.#formerLastIndex = status.role === "leader" ? status.last.index : Infinity;
+  }
+
+  /** Asks the learners that have the log whether they can serve, and promotes one that can. */
+  async #promoteLearner(asked: NodeStatus): Promise<void> {
+    const candidates = this.#learnersWithLog(asked);
+    if (candidates.length === 0 || this.#isAskingLearners) return;
+    this.#isAskingLearners = true;
+    const able = await this.#successors.find(candidates, ["older"]);
+    this.#isAskingLearners = false;
+    const status = this.#node.status();
+    if (able !== null && isSettled(status)) this.#startNextChange(this.#view(status, able));
+  }
+
+  /** Returns the learners that await a vote, and whose log is at most one election timeout behind or keeps up. */
+  #learnersWithLog({ configuration, progress }: NodeStatus): NodeId[] {
+    return progress
+      .filter(({ id }) => configuration.learners.includes(id) && !isNonVoter(configuration, id) && this.#isHeard(id))
+      .filter(({ id, matchIndex }) => matchIndex >= this.#formerLastIndex || this.#rounds.get(id)?.keepsUp === true)
+      .map(({ id }) => id);
+  }
+
+  #startNextChange(view: LeaderView): void {
+    const { tell } = this.#cluster.options;
+    const node = this.#node;
+    const next = nextMembership(view);
     if (next === null) return;
     // If the change removes this leader, transfer leadership first, so that clients need not wait for an election.
     const isRemoved = !next.membership.voters.includes(node.id);
-    if (
-      isRemoved && next.membership.voters.some((id) => status.configuration.voters.includes(id) && this.#isHeard(id))
-    ) {
-      return void node.handOver();
-    }
+    const remaining = next.membership.voters.filter((id) => view.configuration.voters.includes(id));
+    if (isRemoved && remaining.some(view.isHeard)) return void node.handOver();
     node.changeConfiguration(next.membership, ({ kind }) => {
       if (kind === "accepted") tell?.("membersChanged", next.reason);
     });
@@ -410,7 +435,7 @@ export class MembershipManager {
     return this.#cluster.versionOf(id) ?? 0;
   }
 
-  #view({ configuration, progress }: NodeStatus): LeaderView {
+  #view({ configuration }: NodeStatus, ableLearner: NodeId | null = null): LeaderView {
     const cluster = this.#cluster;
     const transport = this.#transport;
     const members = membersOf(configuration);
@@ -419,9 +444,7 @@ export class MembershipManager {
       configuration,
       isHeard: (id) => this.#isHeard(id),
       versionOf: (id) => id === cluster.id ? cluster.options.version : this.#versionOf(id),
-      hasCaughtUp: (id) =>
-        (progress.find((one) => one.id === id)?.matchIndex ?? 0) >= this.#formerLastIndex ||
-        this.#rounds.get(id)?.keepsUp === true,
+      hasCaughtUp: (id) => id === ableLearner,
       configuredAddress: (name) => cluster.options.peers?.[name] ?? "",
       // Use the address at which this node dials the member. It may differ from the address in the configuration.
       newcomerInPlaceOf: (id) => this.#newcomerAt(cluster.addressOf(id) ?? "", members, configuration.version),

@@ -3,7 +3,8 @@
  * members' state. Each change uses joint consensus (thesis section 4.3).
  *
  * Automatic changes:
- * - A learner that has caught up becomes a voter, unless it is a non-voter. It replaces any voter with the same name.
+ * - A learner that has caught up and can serve becomes a voter, unless it is a non-voter. It replaces any voter with
+ *   the same name.
  * - A node with an empty data directory may answer at a member's address. Once the member has been silent for an
  *   election timeout, the new node is added as a learner to replace the member. If the member returns before the
  *   learner becomes a voter, the learner is removed.
@@ -50,7 +51,7 @@ export interface LeaderView {
    * not connected.
    */
   readonly versionOf: (id: NodeId) => number;
-  /** Returns whether a learner is at most one election timeout behind, or keeps up; see {@link nextRound}. */
+  /** Returns whether a learner keeps up with the log ({@link nextRound}), and has just confirmed that it can serve. */
   readonly hasCaughtUp: (id: NodeId) => boolean;
   /** Returns the id of a new node that answers at a member's address and could replace the member, or null. */
   readonly newcomerInPlaceOf: (id: NodeId) => NodeId | null;

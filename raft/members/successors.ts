@@ -12,6 +12,9 @@
  * 5. Elections, and an operator's transfer to a named node, are not restricted. Rule 3 corrects their outcome.
  * 6. A voter of an older release cannot be asked. It is presumed able, except under rule 3.
  *
+ * A learner is asked the same question before it is promoted (`membership_manager.ts`). It acknowledges a snapshot
+ * before it restores it, and if the restore then failed on a voter, the cluster could lose its majority.
+ *
  * @module
  */
 import type { NodeId } from "../core/types.ts";
@@ -45,7 +48,18 @@ export function whyUnable(node: ManagedNode): string | null {
   return inFlightMs >= maxLagMs ? "its disk hangs" : null;
 }
 
-/** Asks voters whether they could serve as the leader. */
+/**
+ * Returns why a learner cannot serve yet; null if it can. It must have applied the change that made it a learner. That
+ * goal is fixed, because under overload every member lags, and a lost voter must still be replaced.
+ */
+export function whyLearnerUnable(node: ManagedNode): string | null {
+  const { state, isRestoring, lastApplied, configurationIndex } = node.status();
+  if (state !== "running") return `it has ${state}`;
+  if (isRestoring) return "it is restoring a snapshot";
+  return lastApplied < configurationIndex ? "it is catching up" : null;
+}
+
+/** Asks members whether they could serve. */
 export class Successors {
   readonly #cluster: KnownCluster;
   /** The functions that end the running searches. */

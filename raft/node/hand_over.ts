@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { NodeId } from "../core/types.ts";
+import { nameOf, type NodeId } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 import type { MembersPort } from "./members_port.ts";
 import { electionTimeoutMs } from "./timing.ts";
@@ -38,6 +38,16 @@ export class HandOver {
       .filter(({ matchIndex, silentTicks }) => matchIndex > 0 && silentTicks < timing.electionTimeoutTicks)
       .sort((left, right) => right.matchIndex - left.matchIndex)
       .map(({ id }) => id);
+  }
+
+  /** See `RaftNode.transferLeadership`. */
+  transferTo(nameOrId: string): void {
+    const { raft, enqueue, tell } = this.#node;
+    const { voters } = raft.log.configuration;
+    const to = voters.find((id) => id === nameOrId || nameOf(id) === nameOrId);
+    if (to !== undefined) return enqueue({ type: "transferLeader", to });
+    const names = voters.map(nameOf).join(", ");
+    tell?.("transferRefused", `Cannot transfer leadership to ${nameOrId}: it is not a voter; name one of ${names}`);
   }
 
   /** See `RaftNode.handOver`. */

@@ -75,6 +75,8 @@ export interface MembersPort {
    * If so, the node serves no requests.
    */
   readonly isContinued?: boolean;
+  /** Whether a leader has confirmed that this node is no longer a member. The node's own log may never say so. */
+  readonly isRemoved?: boolean;
   /** False until this node has compared its wall clock with those of the other members; see `members/clocks.ts`. */
   readonly isClockChecked?: boolean;
   /** Called once with the node, before it runs. */

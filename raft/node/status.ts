@@ -33,6 +33,11 @@ export interface NodeStatus extends RaftStatus {
   /** A message for operators: what the node is waiting for and what to do next. Empty for an active member. */
   readonly waiting: string;
   /**
+   * Whether the cluster has removed this node. The node finds out within a few seconds if it reaches the leader, and
+   * calls `onStatus`. It then waits until it is closed or added again.
+   */
+  readonly isRemoved?: boolean;
+  /**
    * The last index at which a majority of the replicas, including this one, had the same state; 0 if there is none yet.
    */
   readonly agreedIndex: LogIndex;

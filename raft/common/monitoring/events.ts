@@ -35,6 +35,7 @@ export const nodeEvents = {
   peersNotMembers: ["warn", "The node's `peers` list nodes that are not members."],
   leaderStalled: ["warn", "The leader cannot begin to serve, and is transferring leadership."],
   preferredNotMember: ["warn", "A preferred leader is not a member."],
+  transferRefused: ["warn", "The program tried to transfer leadership to a node that is not a voter."],
   addressUnusable: ["warn", "The cluster has no address for the node, or cannot reach it at the one in `advertise`."],
   peerLost: ["warn", "A connection to or from another member was closed, or cannot be established."],
   connectionRefused: ["warn", "A connection was refused: wrong cluster, wrong protocol, or too many connections."],

@@ -6,6 +6,7 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { NotDoneError } from "../../../raft/mod.ts";
+import { testLayer } from "../../support/layers.ts";
 import { MembersWorld } from "./world.ts";
 
 /** Checks that a node answers no stale read. */
@@ -119,4 +120,17 @@ Deno.test("a removed node that restarts with an empty directory waits until an o
     assertEquals((await world.change(world.leader() ?? "", "add", victim, world.peers[victim])).kind, "done");
     await world.untilMember(victim);
   });
+});
+
+testLayer("RaftServer", "a node is removed only once its leader confirms it", { onEvent() {} }, async (context) => {
+  const { cluster, simulation, leader } = context;
+  const victim = context.followers[0]!;
+  simulation.network.block(victim.options.id, leader.options.id, "reset");
+  await cluster.client().remove(victim.options.id);
+  await cluster.until("a follower's report", () => victim.status().waiting !== "");
+  assertEquals(victim.status().isRemoved, false);
+  simulation.network.heal();
+  await cluster.until("the leader's report", () => victim.status().isRemoved === true);
+  await cluster.client().add(victim.options.id, victim.options.listen);
+  assertEquals(victim.status().isRemoved, false);
 });
