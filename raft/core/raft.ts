@@ -337,7 +337,7 @@ export interface RaftStatus {
   readonly last: EntryId;
   /** The newest snapshot. */
   readonly snapshot: SnapshotMeta;
-  /** The active configuration. */
+  /** The active configuration. `configuration.addresses.get(leader)` is the leader's address. */
   readonly configuration: Configuration;
   /** Index of the active configuration's entry. */
   readonly configurationIndex: LogIndex;

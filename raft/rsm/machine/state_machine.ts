@@ -24,6 +24,7 @@ export interface ApplyContext {
 export interface SnapshotSource {
   /**
    * Returns the view's bytes. Chunks should be about 64 KiB, so that producing a chunk does not block the event loop.
+   * An error stops the node. All nodes take their snapshots at about the same index, so it may stop them all.
    */
   chunks(): AsyncIterable<Uint8Array>;
   /** Releases the view. Called once, even if the view was never read. */
@@ -62,9 +63,17 @@ export interface CommandCodec<Command> {
 /**
  * A deterministic state machine: the same commands in the same order give the same state and results. So it must not
  * use clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
+ *
+ * A call that blocks the event loop also blocks heartbeats. One that exceeds the election timeout (0.3 s by default)
+ * can cause an election: split such work into several commands, or raise `timing.electionTimeoutTicks`.
  */
 export interface StateMachine<Command, Result, Query = never, Answer = never> {
-  /** Encodes and decodes commands. Without a codec, commands must be CBOR values (see `encoding/cbor.ts`). */
+  /**
+   * Encodes and decodes commands. Without a codec, a command consists of null, booleans, finite numbers, strings,
+   * `Uint8Array`s, arrays and plain objects, with at most 65,536 items in all. `submit` rejects anything else, such as
+   * `undefined`, a `Date`, a `Map` or a `bigint`. `apply` then receives objects with sorted keys (shorter ones first) and
+   * without a prototype: write `Object.hasOwn(user, key)`, because `user.hasOwnProperty` is undefined.
+   */
   readonly commandCodec?: CommandCodec<Command>;
   /**
    * Executes a command synchronously. If this method throws, the node stops. The same command then fails on every node.
