@@ -6,9 +6,11 @@
  */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { KvServer } from "../../mod.ts";
-import { buildPackage } from "../../tools/npm.ts";
+import manifest from "../../package.json" with { type: "json" };
 import { buildRelease } from "../../tools/release.ts";
+import { oldest } from "../../tools/targets.ts";
 import { freePorts } from "../support/free_ports.ts";
+import { recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
 
 const root = new URL("../../", import.meta.url);
@@ -28,7 +30,7 @@ class Folder implements AsyncDisposable {
   private constructor(path: string, env: Record<string, string>) {
     this.path = path;
     // The npm cache is large, so the machine's cache is reused.
-    this.#env = { NO_COLOR: "1", ...env };
+    this.#env = { NO_COLOR: "1", npm_config_audit: "false", DENO_INSTALL_ROOT: path, ...env };
   }
 
   static async create(env: Record<string, string> = {}): Promise<Folder> {
@@ -39,6 +41,11 @@ class Folder implements AsyncDisposable {
     const file = `${this.path}/${name}`;
     await Deno.mkdir(file.slice(0, file.lastIndexOf("/")), { recursive: true });
     await Deno.writeTextFile(file, text);
+  }
+
+  /** Clones the repository into the subfolder `balsa`. */
+  async clone(): Promise<void> {
+    await this.do(`git clone --quiet --depth 1 '${root.href}' balsa`);
   }
 
   /** Runs a shell command, and returns its exit code and its combined output. */
@@ -176,15 +183,28 @@ Deno.test("installation: deno add and deno install --global work with the JSR pa
   }
 });
 
-Deno.test("installation: Balsa works through an import map that points to a checkout", async () => {
+for (const name of ["importMap", "links"] as const) {
+  Deno.test(`installation: a project imports a clone without warnings: ${name}`, async () => {
+    await using folder = await Folder.create();
+    await folder.clone();
+    await folder.write("app/deno.json", recipes[name]);
+    await folder.write("app/adapters.ts", 'import "@balsa/balsa/adapters";');
+    assertEquals(await folder.do("cd app && deno run adapters.ts"), "");
+    await assertWorks(folder);
+  });
+}
+
+Deno.test("installation: the command installs from a clone, with tab completion", async () => {
   await using folder = await Folder.create();
-  await folder.write("app/deno.json", JSON.stringify({ imports: { "@balsa/balsa": new URL("mod.ts", root).href } }));
-  await assertWorks(folder);
+  await folder.clone();
+  await folder.do(`cd balsa && ${recipes.commandFromClone}`);
+  await assertCommandWorks(folder, "bin/balsa");
+  await folder.do(`PATH="$PWD/bin:$PATH" bash -ec '${recipes.completions}; complete -p balsa'`);
 });
 
 Deno.test("installation: a checkout works as a member of a workspace", async () => {
   await using folder = await Folder.create();
-  await folder.do(`git clone --quiet '${root.href}' balsa`);
+  await folder.clone();
   await folder.write("deno.json", JSON.stringify({ workspace: ["./balsa", "./app"] }));
   await folder.write("app/deno.json", "{}");
   await assertWorks(folder);
@@ -193,7 +213,8 @@ Deno.test("installation: a checkout works as a member of a workspace", async () 
 Deno.test("installation: npm install works with the git repository", async () => {
   await using folder = await Folder.create();
   await folder.write("app/package.json", "{}");
-  await folder.do(`cd app && npm install --no-audit --no-fund 'git+${root.href.replace(/\/$/, "")}'`);
+  const repository = `'${root.href.replace(/\/$/, "")}'`;
+  await folder.do(`cd app && ${recipes.npmGit.replace("https://example.com/balsa.git", repository)}`);
   await assertWorks(folder);
   await assertCommandWorks(folder, `cd app && ${ownCache} npx --no balsa`);
 });
@@ -228,6 +249,15 @@ Deno.test("installation: each artifact of a release can be installed and used", 
     assert(requests.length <= 5, requests.join(" "));
   });
 
+  await test.step("the documented imports work with the documented permissions", async () => {
+    const inReadme = /^import .*example\.com.*/m.exec(readme)?.[0] ?? "";
+    for (const line of [recipes.importFromUrl, inReadme]) {
+      await folder.write("limited/main.ts", example.replace(/^import .*/, servedFrom(host, line)));
+      const text = await folder.do(`cd limited && ${servedFrom(host, recipes.runWithPermissions)} && rm -r data`);
+      assertMatch(text, /^\{ name: "Ada" \}$/m);
+    }
+  });
+
   await test.step("testing.js and mod.js share the same classes", async () => {
     await folder.write(
       "url/map.ts",
@@ -249,7 +279,7 @@ Deno.test("installation: each artifact of a release can be installed and used", 
 
   await test.step("balsa.js from a URL installs as a command", async () => {
     requests = [];
-    await folder.do(`deno install --global --root . -A --name balsa ${host}/balsa.js`);
+    await folder.do(servedFrom(host, recipes.commandFromUrl));
     await assertCommandWorks(folder, "bin/balsa");
     assertEquals(new Set(requests), new Set(["/balsa.js"]));
   });
@@ -267,23 +297,51 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   });
 });
 
-// These versions of Node replace the launcher's process with Deno, which inherits the state of its pipes.
-Deno.test("installation: the npm command loses nothing in full or empty pipes", async (test) => {
+Deno.test("installation: the package that a clone builds works on Node and Bun", async (test) => {
+  await using folder = await Folder.create();
+  await folder.clone();
+  await folder.do(`cd balsa && ${recipes.buildPackage}`);
+
+  for (const [runtime, recipe] of [["node", recipes.npmTarball], ["bun", recipes.bunTarball]] as const) {
+    await test.step(recipe, async () => {
+      const ports = freePorts(3);
+      const imports = Object.keys(manifest.exports).map((path) => `import "@balsa/balsa${path.slice(1)}";\n`).join("");
+      await folder.write(`${runtime}/package.json`, "{}");
+      await folder.write(
+        `${runtime}/store.mjs`,
+        imports + recipes.program.replace(/:1700\d/g, () => `:${ports.pop()}`),
+      );
+      const withRuntime = `npx --yes --prefer-offline --package=${runtime}@${oldest[runtime]} --call`;
+      assertMatch(
+        await folder.do(`cd ${runtime} && ${withRuntime} '${recipe} && ${runtime} store.mjs'`),
+        /^blue-green$/m,
+      );
+    });
+  }
+
+  await test.step("the global command starts without Deno on the PATH", async () => {
+    await folder.do('mkdir bin && for one in node npm npx sh; do ln -s "$(command -v $one)" bin; done');
+    const withoutDeno = `export PATH="$PWD/bin" ${ownCache}`;
+    await folder.do(`${withoutDeno} npm_config_prefix="$PWD" && cd node && ${recipes.commandFromNpm}`);
+    await assertCommandWorks(folder, `${withoutDeno} && balsa`);
+  });
+
+  await checkPipes(test, folder);
+});
+
+/** Node 22 and 24 replace the launcher's process with Deno, which inherits the state of its pipes. */
+async function checkPipes(test: Deno.TestContext, folder: Folder): Promise<void> {
   const listen = `127.0.0.1:${freePorts(1)[0]}`;
-  await using folder = await Folder.create({ BALSA_SERVERS: listen });
-  await buildPackage(`${folder.path}/balsa.tgz`);
-  await folder.write("package.json", "{}");
-  await folder.do("npm install --no-audit --no-fund ./balsa.tgz");
   const dataDir = `${folder.path}/data`;
   await using _server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, onEvent() {} });
 
   for (const version of ["22", "24"]) {
-    await test.step(`Node ${version}`, async () => {
+    await test.step(`on Node ${version}, the command loses nothing in full or empty pipes`, async () => {
       const entries = Array.from({ length: 500 }, (_, at) => ({ key: `k${100 + at}`, value: version.repeat(1000) }));
-      await folder.write("keys", entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
+      await folder.write("node/keys", entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
       // Tiny blocks keep the pipe before `slowly` full, and the one after it empty.
       await folder.write(
-        "pipes.sh",
+        "node/pipes.sh",
         `node=$(npx --yes --package=node@${version} -- node -p process.execPath)
         export PATH="$(dirname "$node"):$PATH" ${ownCache}
         [[ $(node -p 'process.version + " " + typeof process.execve') == v${version}.*function ]]
@@ -294,7 +352,7 @@ Deno.test("installation: the npm command loses nothing in full or empty pipes", 
         npx --no balsa snapshot save - | slowly | $balsa snapshot export - | slowly | cmp - keys
         slowly < keys | $balsa lock pipes -- cat | cmp - keys`,
       );
-      await folder.do("bash -ex -o pipefail pipes.sh");
+      await folder.do(`cd node && BALSA_SERVERS=${listen} bash -ex -o pipefail pipes.sh`);
     });
   }
-});
+}
