@@ -3,6 +3,7 @@
  * without importing a low-level entry point.
  */
 import { assert, assertEquals } from "@std/assert";
+import { slow } from "./support/slow.ts";
 
 const root = new URL("../", import.meta.url);
 
@@ -56,7 +57,7 @@ function* mentioned(node: unknown): Generator<string> {
   for (const child of Object.values(node)) yield* mentioned(child);
 }
 
-Deno.test("mod.ts exports the types that its signatures use", async () => {
+slow.test("mod.ts exports the types that its signatures use", async () => {
   const args = ["doc", "--json", "mod.ts", "raft/mod.ts", "kv/mod.ts"];
   const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: root, stderr: "inherit" }).output();
   const nodes: Record<string, { symbols: { name: string }[] }> = JSON.parse(new TextDecoder().decode(stdout)).nodes;

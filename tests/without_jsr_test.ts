@@ -10,6 +10,7 @@ import { assertArrayIncludes, assertEquals, assertMatch, assertRejects, assertSt
 import { beforeEach, describe, it } from "@std/testing/bdd";
 import { stub } from "@std/testing/mock";
 import { stripVTControlCharacters } from "node:util";
+import { slow } from "./support/slow.ts";
 
 /**
  * The recorded calls of {@link program}'s actions, in order. Each call has the command's name, options and arguments.
@@ -246,7 +247,7 @@ const situations: [name: string, answer: (request: Request) => Response | Promis
 ];
 
 for (const [name, answer, printed] of situations) {
-  Deno.test(`config.ts: prints ${printed || "nothing"} if JSR ${name}`, async () => {
+  slow.test(`config.ts: prints ${printed || "nothing"} if JSR ${name}`, async () => {
     const cacheDir = await Deno.makeTempDir();
     const stop = new AbortController();
     const server = Deno.serve({ hostname: "127.0.0.1", port: 0, signal: stop.signal, onListen() {} }, answer);

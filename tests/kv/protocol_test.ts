@@ -13,6 +13,7 @@ import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "../raft/common/enc
 import { mutate } from "../raft/common/encoding/random_values.ts";
 import { invalidAnswers, invalidOperations, invalidOutcomes, invalidQueries } from "./invalid_items.ts";
 import { scaled } from "../support/scaled.ts";
+import { slow } from "../support/slow.ts";
 
 type Table<Item> = readonly (readonly [Item, CborValue])[];
 
@@ -283,7 +284,7 @@ Deno.test("protocol: kv/protocol.ts documents every operation and query with its
   }
 });
 
-Deno.test("protocol: an item with an invalid or missing field is rejected", () => {
+slow.test("protocol: an item with an invalid or missing field is rejected", () => {
   const assertRefused = <Item>(shape: Shape<Item>, invalidItems: readonly CborValue[]): void => {
     for (const wrong of invalidItems) {
       const text = JSON.stringify(wrong).slice(0, 80);
@@ -297,7 +298,7 @@ Deno.test("protocol: an item with an invalid or missing field is rejected", () =
   assertRefused(kvProtocol.answer, invalidAnswers);
 });
 
-Deno.test("protocol: random operations and queries of every kind survive encoding and decoding; damaged bytes are rejected or decode to a valid item", () => {
+slow.test("protocol: random operations and queries of every kind survive encoding and decoding; damaged bytes are rejected or decode to a valid item", () => {
   const random = new SeededRandom("protocol");
   const check = <Item extends { readonly kind: string }>(shape: OneOf<Item>): void => {
     for (const definition of shape.definitions) {

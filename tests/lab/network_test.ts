@@ -15,6 +15,7 @@ import { WireListener } from "../../raft/wire/listener.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../raft/wire/rpc_client.ts";
 import { RpcServer } from "../../raft/wire/rpc_server.ts";
+import { slow } from "../support/slow.ts";
 
 /** Handles a request, and may respond later. */
 type Handler = (request: CborValue, respond: (reply: CborValue) => void) => void;
@@ -217,7 +218,7 @@ labTest("TestLongDelayRace", async (lab) => {
   assert(successes > 20 && successes < 180, `${successes} of 200 calls succeeded`);
 });
 
-Deno.test("TestBenchmark", async () => {
+slow.test("TestBenchmark", async () => {
   const lab = new Lab("TestBenchmark");
   using simulation = lab.simulation;
   const count = 100_000;

@@ -8,11 +8,15 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer, replicate, ReplicatedMap, ShardClerk, ShardServer } from "../../mod.ts";
 import { ConnectDoor, entriesOfShards, openShardsBackup } from "../../kv/mod.ts";
+import { slow } from "../support/slow.ts";
 import { until } from "../support/until.ts";
 import { program } from "./data/program.ts";
 import { releases } from "./releases.ts";
 import { address } from "./data/stages.ts";
 import { StoredData } from "./data/stored_data.ts";
+
+/** The quick run opens only the data of the last release. */
+const testFor = (release: string) => release === releases.at(-1)?.name ? Deno.test : slow.test;
 
 /** Verifies the entire contents of the key/value store. */
 async function checkStore(clerk: Clerk, data: StoredData): Promise<void> {
@@ -40,7 +44,9 @@ async function recreated(clerk: Clerk, key: string): Promise<number> {
 }
 
 for (const { name: release } of releases) {
-  Deno.test(`data of ${release}: a three-node store opens with all its data and accepts writes`, async () => {
+  const test = testFor(release);
+
+  test(`data of ${release}: a three-node store opens with all its data and accepts writes`, async () => {
     await using data = await StoredData.of(release);
     const peers = { n1: address(1), n2: address(2), n3: address(3) };
     const start = async (id: keyof typeof peers): Promise<KvServer> =>
@@ -67,7 +73,7 @@ for (const { name: release } of releases) {
     });
   });
 
-  Deno.test(`data of ${release}: access tokens still work, and Deno.openKv entries are still readable`, async () => {
+  test(`data of ${release}: access tokens still work, and Deno.openKv entries are still readable`, async () => {
     await using data = await StoredData.of(release);
     const tokens = await data.facts<{ reader: string; web: string }>("tokens/facts.json");
     const peers = { t1: address(4) };
@@ -96,7 +102,7 @@ for (const { name: release } of releases) {
     ]);
   });
 
-  Deno.test(`data of ${release}: a replicate() application opens with its state intact`, async () => {
+  test(`data of ${release}: a replicate() application opens with its state intact`, async () => {
     await using data = await StoredData.of(release);
     const peers = { r1: address(5) };
     await using app = await replicate({
@@ -121,7 +127,7 @@ for (const { name: release } of releases) {
     assertEquals(await app.call.visit("cyd"), 3);
   });
 
-  Deno.test(`data of ${release}: a sharded store opens with all its keys and accepts writes`, async () => {
+  slow.test(`data of ${release}: a sharded store opens with all its keys and accepts writes`, async () => {
     await using data = await StoredData.of(release);
     const controllers = { c1: address(6) };
     await using _controller = await KvServer.start({
@@ -155,7 +161,7 @@ for (const { name: release } of releases) {
     assertEquals(await clerk.get("k5"), "works");
   });
 
-  Deno.test(`data of ${release}: a backup can be restored`, async () => {
+  test(`data of ${release}: a backup can be restored`, async () => {
     await using data = await StoredData.of(release);
     const node = await data.restored("store.backup");
     await using _node = await KvServer.start(node);
@@ -167,7 +173,9 @@ for (const { name: release } of releases) {
 
 // These tests cover features that the first release (88bbc65) did not have.
 for (const { name: release } of releases.slice(1)) {
-  Deno.test(`data of ${release}: a deleted key continues from its old version when it is recreated`, async () => {
+  const test = testFor(release);
+
+  test(`data of ${release}: a deleted key continues from its old version when it is recreated`, async () => {
     await using data = await StoredData.of(release);
     const node = await data.restored("store.backup");
     await using _node = await KvServer.start(node);
@@ -176,7 +184,7 @@ for (const { name: release } of releases.slice(1)) {
     assertEquals(await clerk.getWithVersion("key/00007"), { value: "recreated", version: 2 });
   });
 
-  Deno.test(`data of ${release}: a backup of a sharded store can be read`, async () => {
+  test(`data of ${release}: a backup of a sharded store can be read`, async () => {
     await using data = await StoredData.of(release);
     const entries = await Array.fromAsync(entriesOfShards(await openShardsBackup(`${data.directory}/shards.backup`)));
     assertEquals(

@@ -8,6 +8,7 @@ import { assertEquals } from "@std/assert";
 import { comparedReleases } from "./releases.ts";
 import { logsUpTo, type Recording, recordingOf, recordingsFile, replay } from "./replay/logs.ts";
 import { currentMachines } from "./replay/machines.ts";
+import { slow } from "../support/slow.ts";
 
 /** Several releases share a log, which needs to run only once. */
 const computed = new Map<string, Recording>();
@@ -15,7 +16,7 @@ const computed = new Map<string, Recording>();
 for (const { name: release, clusterVersion } of comparedReleases) {
   const recorded: Record<string, Recording> = JSON.parse(await Deno.readTextFile(recordingsFile(release)));
   for (const log of logsUpTo(clusterVersion)) {
-    Deno.test(`replay: results, digests and snapshots equal those of ${release}: ${log.name}`, async () => {
+    slow.test(`replay: results, digests and snapshots equal those of ${release}: ${log.name}`, async () => {
       const recording = computed.get(log.name) ?? recordingOf(await replay(log, currentMachines));
       computed.set(log.name, recording);
       assertEquals(

@@ -11,5 +11,5 @@ export function slow<Register>(register: Register): Register {
   return process.env.SKIP_SLOW_TESTS === "1" ? (() => {}) as Register : register;
 }
 
-/** `Deno.test` for a slow test. */
-export const slowTest = slow(Deno.test);
+/** `Deno.test` for a slow test. `deno fmt` lays out a call as a test only under the name `test`. */
+slow.test = slow(Deno.test);

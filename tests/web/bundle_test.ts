@@ -5,7 +5,8 @@
  */
 import { assertStringIncludes } from "@std/assert";
 import { scriptFor } from "../../tools/targets.ts";
+import { slow } from "../support/slow.ts";
 
-Deno.test("the playground bundles for a browser; if not, add the missing import to tools/browser.ts", async () => {
+slow.test("the playground bundles for a browser; if not, add the missing import to tools/browser.ts", async () => {
   assertStringIncludes(await scriptFor("web/playground/playground.ts"), "Figure 8 of the paper");
 });

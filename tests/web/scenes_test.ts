@@ -8,6 +8,7 @@ import { assert, assertEquals } from "@std/assert";
 import { scenes } from "../../web/playground/scenes.ts";
 import { latest, newestEntry, type NodeFrame, termAt } from "../../web/common/tape.ts";
 import { World } from "../../web/playground/world.ts";
+import { slow } from "../support/slow.ts";
 
 /** Plays a scene to its end. */
 async function play(id: string): Promise<World> {
@@ -59,7 +60,7 @@ Deno.test("scene: after a partition the old leader discards its uncommitted entr
   assertEquals(countNotes(world, /^get color: "green"/), 1);
 });
 
-Deno.test("scene: in Figure 8, an uncommitted entry on a majority is overwritten", async () => {
+slow.test("scene: in Figure 8, an uncommitted entry on a majority is overwritten", async () => {
   using world = await play("figure-8");
   const before = framesAt(world, "is on a majority");
   const index = Number(

@@ -5,8 +5,9 @@ import { keyvStore, oncePerTick, rateLimitStore, sessionStore, unstorageDriver }
 import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { inWorld } from "../shards/in_world.ts";
+import { slow } from "../../support/slow.ts";
 
-Deno.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {
+slow.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {
   let nowMs = 59_700;
   await using server = await KvServer.inMemory({ clock: { ...realClock, wallMs: () => nowMs } });
   await using clerk = server.clerk();
@@ -25,7 +26,7 @@ Deno.test("oncePerTick: early and late instances run a tick once, and a failed c
   assertEquals(runs, ["a", "b", "a"]);
 });
 
-Deno.test("adapters list and clear their own keys in all shards", () =>
+slow.test("adapters list and clear their own keys in all shards", () =>
   inWorld({ groups: [1], servers: 1 }, async (world) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { parseTransaction, transactionResultToJson } from "../../../kv/client/transaction_json.ts";
 import { type Clerk, ClerkError, KvServer, maxValueBytes } from "../../../kv/mod.ts";
+import { slow } from "../../support/slow.ts";
 
 async function withClerk(test: (clerk: Clerk, server: KvServer) => Promise<void>): Promise<void> {
   const server = await KvServer.inMemory();
@@ -70,7 +71,7 @@ Deno.test("txn: a malformed step is refused in both forms", () =>
     await assertCode(() => clerk.transaction({ then: [{ kind: "get", key: "k" } as never] }), "invalid", "use txn()");
   }));
 
-Deno.test("txn and getMany: results are bounded, and a transaction whose reads do not fit writes nothing", () =>
+slow.test("txn and getMany: results are bounded, and a transaction whose reads do not fit writes nothing", () =>
   withClerk(async (clerk) => {
     const large = ["large/1", "large/2", "large/3", "large/4", "large/5"];
     for (const key of large) await clerk.put(key, "x".repeat(maxValueBytes));

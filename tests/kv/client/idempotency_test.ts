@@ -7,6 +7,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { captureWarnings } from "../../support/warnings.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inCluster(
   test: (cluster: KvCluster, simulation: Simulation) => Promise<void>,
@@ -22,7 +23,7 @@ async function inCluster(
 
 const codeOf = (error: unknown): string => error instanceof ClerkError ? error.code : String(error);
 
-Deno.test("idempotency keys: every write gets its first result after a failover and a restart, and runs once", () =>
+slow.test("idempotency keys: every write gets its first result after a failover and a restart, and runs once", () =>
   inCluster(async (cluster) => {
     await using first = cluster.client();
     const lease = await first.grantLease(200_000);
@@ -133,7 +134,7 @@ Deno.test("idempotency keys: each access token has its own, and reading in a tra
     assert((await two.txn({ then: [{ kind: "delete", key: "n" }] })).succeeded);
   }));
 
-Deno.test("idempotency keys: they use the quota for their retention time, and vanish without further writes", () =>
+slow.test("idempotency keys: they use the quota for their retention time, and vanish without further writes", () =>
   inCluster(async (cluster, simulation) => {
     await using clerk = cluster.client("client", { idempotency: { retentionMs: 20_000 } });
     await Promise.all(Array.from({ length: 700 }, (_, at) => clerk.delete("k", { idempotencyKey: String(at) })));
@@ -174,7 +175,7 @@ Deno.test("idempotency keys: below cluster version 8 they are refused, and txn c
     assertEquals((await clerk.txn({ then })).results, [{ kind: "increment", value: 2, version: 2 }]);
   }, { version: 7 }));
 
-Deno.test("idempotency keys: without space for them, renewals and releases work, and a delete says what to do", () =>
+slow.test("idempotency keys: without space for them, renewals and releases work, and a delete says what to do", () =>
   inCluster(async (cluster) => {
     await using clerk = cluster.client();
     const lease = await clerk.grantLease(60_000);

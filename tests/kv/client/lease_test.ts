@@ -8,6 +8,7 @@ import { FakeCluster } from "../fake_cluster.ts";
 import { crash } from "../../raft/testing/cluster_scenario.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 async function codeOf(promise: Promise<unknown>): Promise<string> {
   return (await assertRejects(() => promise, ClerkError)).code;
@@ -126,7 +127,7 @@ Deno.test("LeaseExpirer: the leader proposes expireLeases when a lease expires, 
   assertEquals([clock.pendingTimers, machine.onLeases], [0, null]);
 });
 
-Deno.test("leases: the keys of a dead holder are deleted on time, despite leader changes, restarts and snapshots", async () => {
+slow.test("leases: the keys of a dead holder are deleted on time, despite leader changes, restarts and snapshots", async () => {
   for (let seed = 1; seed <= scaled(4); seed++) {
     const simulation = new Simulation({ seed });
     const cluster = new KvCluster(simulation, { maxRaftState: 2_000 });

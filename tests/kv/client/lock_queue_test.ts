@@ -7,6 +7,7 @@ import { addToken } from "../../simulation/operations/administration.ts";
 import { type ClusterOptions, KvCluster } from "../../support/simulated_cluster.ts";
 import { assertCode } from "../assert_code.ts";
 import { FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inCluster(
   options: ClusterOptions<{ upgradeAfterMs: number }>,
@@ -20,7 +21,7 @@ async function inCluster(
   }, { timeoutMs: 300_000 });
 }
 
-Deno.test("lock queue: eight contenders take turns in a fixed order, across a failover", () =>
+slow.test("lock queue: eight contenders take turns in a fixed order, across a failover", () =>
   inCluster({}, async (cluster, simulation) => {
     const first = await new Lock(cluster.client(), "l").acquire();
     const turns: number[] = [];

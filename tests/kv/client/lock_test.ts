@@ -8,6 +8,7 @@ import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster, operationsIn, type Seen, withClerks } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("Lock: there is one holder at a time, `await using` releases the lock, and fencing tokens increase", async () => {
   await withClerks(async (cluster, first, second) => {
@@ -219,7 +220,7 @@ async function contend(seed: number): Promise<{ verdict: string; acquired: numbe
   return { verdict: checkLinearizability(recorder.history(), { specification }).kind, acquired, lost };
 }
 
-Deno.test("Lock: under random faults, fencing tokens only increase, and histories are linearizable", async () => {
+slow.test("Lock: under random faults, fencing tokens only increase, and histories are linearizable", async () => {
   let lost = 0;
   for (let seed = 1; seed <= scaled(12); seed++) {
     const outcome = await contend(seed);

@@ -4,6 +4,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { inWorld, numberOf } from "../shards/in_world.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
@@ -56,7 +57,7 @@ Deno.test("mirror: fails without a cluster or a prefix, and ends with its Clerk"
     assert(mirror.isStale);
   }));
 
-Deno.test("mirror: follows a sharded store through a move, and is stale while one group is down", () =>
+slow.test("mirror: follows a sharded store through a move, and is stale while one group is down", () =>
   inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
     const [controller, clerk] = [world.controller(), world.clerk()];
     await controller.join(world.groups(1));

@@ -8,6 +8,7 @@ import { settle } from "../../support/manual_clock.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 async function withClerk(
   options: ClerkOptions,
@@ -184,7 +185,7 @@ async function race(seed: number, sessions: boolean): Promise<{ verdict: string;
   return { verdict: verdict.kind, maybes, oks };
 }
 
-Deno.test('putIfVersion: histories under faults are linearizable; only Clerks without sessions return "maybe"', async () => {
+slow.test('putIfVersion: histories under faults are linearizable; only Clerks without sessions return "maybe"', async () => {
   let maybes = 0;
   for (let seed = 1; seed <= scaled(10); seed++) {
     const withSessions = await race(seed, true);

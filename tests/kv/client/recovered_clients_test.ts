@@ -6,8 +6,9 @@ import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../../kv/mod.ts";
 import { recoverDataDirectory } from "../../../raft/mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
+import { slow } from "../../support/slow.ts";
 
-Deno.test("recovery: session and lease ids that were issued by lost log entries are not issued again", async () => {
+slow.test("recovery: session and lease ids that were issued by lost log entries are not issued again", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recovered-" });
   const [port] = freePorts(1);
   const listen = `127.0.0.1:${port}`;

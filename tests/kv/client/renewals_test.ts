@@ -7,6 +7,7 @@ import type { Network } from "../../../raft/common/ports/network.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { inWorld } from "../shards/in_world.ts";
+import { slow } from "../../support/slow.ts";
 
 const bytesPerSecond = 500_000;
 const leaseMs = 3_000;
@@ -42,7 +43,7 @@ async function writeUnderLock(clerk: Clerk | ShardClerk, simulation: Simulation)
   assertEquals([(await clerk.lockState("import")).token, await clerk.get("importer")], [held.token, "here"]);
 }
 
-Deno.test("renewals: overtake the bulk writes of a Clerk", async () => {
+slow.test("renewals: overtake the bulk writes of a Clerk", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { size: 1 });
@@ -52,7 +53,7 @@ Deno.test("renewals: overtake the bulk writes of a Clerk", async () => {
   });
 });
 
-Deno.test("renewals: overtake the bulk writes of a ShardClerk, whose shards share their connections", async () => {
+slow.test("renewals: overtake the bulk writes of a ShardClerk, whose shards share their connections", async () => {
   await inWorld({ groups: [1], servers: 1 }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     const { clock, random } = simulation.process("importer").start();

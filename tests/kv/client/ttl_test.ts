@@ -5,6 +5,7 @@ import { maxKeyTtlMs } from "../../../kv/limits.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { captureWarnings } from "../../support/warnings.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
@@ -51,7 +52,7 @@ Deno.test("Clerk: a TTL that is invalid, or that would be ignored, is refused", 
     assertEquals(await clerk.count(), 0);
   }));
 
-Deno.test("Clerk: a backlog of expired keys is deleted in consecutive batches", () =>
+slow.test("Clerk: a backlog of expired keys is deleted in consecutive batches", () =>
   inCluster(async (cluster, simulation) => {
     await cluster.startAll();
     await using clerk = cluster.client();

@@ -4,6 +4,7 @@ import type { Watch, WatchEvent } from "../../../kv/client/watch.ts";
 import { maxPageBytes } from "../../../kv/limits.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns the next events as short strings. */
 async function take(watch: Watch, count: number): Promise<string[]> {
@@ -155,7 +156,7 @@ Deno.test('Clerk: a watch fails with "compacted" or "tooManyWatches" only after 
   assertEquals(await codeOf(withServerDown), "compacted", "the watch fails although one server cannot be reached");
 });
 
-Deno.test("Clerk: a snapshot of many pages is consistent despite concurrent writes", async () => {
+slow.test("Clerk: a snapshot of many pages is consistent despite concurrent writes", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const large = "x".repeat(maxPageBytes / 5);
@@ -208,7 +209,7 @@ Deno.test("Clerk: if a log entry's changes span several answers, a watch yields 
   assertEquals(rest, [["b", false], ["c", true]]);
 });
 
-Deno.test("Clerk: a watch yields every change exactly once while servers fail", async () => {
+slow.test("Clerk: a watch yields every change exactly once while servers fail", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const random = seededRandom(seed);
     await using cluster = await FakeCluster.start(3);

@@ -14,6 +14,7 @@ import {
 } from "../../../kv/state/open_kv/messages.ts";
 import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
 import { bytesOf, LocalTable, mutation, u64, v8, write } from "./store.ts";
+import { slow } from "../../support/slow.ts";
 
 const utf8 = new TextDecoder();
 const all: ReadRange = { start: "", end: "\xff", limit: 1000, reverse: false };
@@ -107,7 +108,7 @@ Deno.test("KV Connect: a request at each limit is accepted, and one just above i
   assert("status" in readWatch(Uint8Array.of(1)));
 });
 
-Deno.test("KV Connect: a read of many long values is complete and consistent, even during writes", async () => {
+slow.test("KV Connect: a read of many long values is complete and consistent, even during writes", async () => {
   const table = new LocalTable();
   const set = (at: number, letter: string) =>
     table.do([mutation("set", String(at).padStart(3, "0"), bytesOf(`${at} ${letter.repeat(60_000)}`))]);

@@ -7,6 +7,7 @@ import type { Token, TokenRights } from "../../../raft/rsm/service/tokens.ts";
 import { addToken } from "../../simulation/operations/administration.ts";
 import type { KvCluster } from "../../support/simulated_cluster.ts";
 import { clientOf, withApi } from "./client.ts";
+import { slow } from "../../support/slow.ts";
 
 const none: TokenRights = { read: false, write: false, admin: false, prefix: null };
 const bearer = (token: string): Record<string, string> => ({ authorization: `Bearer ${token}` });
@@ -59,7 +60,7 @@ function withAndWithoutKey([right, line, body]: typeof needs[string]) {
   return (right === "write" ? [false, true] : [false]).map((isKeyed) => [right, line, body, isKeyed] as const);
 }
 
-Deno.test("http: each route needs exactly the right of its call", () =>
+slow.test("http: each route needs exactly the right of its call", () =>
   // The API keeps one Clerk for each access token in use. Allow fewer Clerks than there are tokens, so that the test
   // fails if the API reuses one token's Clerk for another token.
   withApi({ maxClerks: 3 }, async (client, cluster) => {

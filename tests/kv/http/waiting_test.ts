@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { httpLimits } from "../../../kv/http/callers.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ApiClient, assertSteps, withApi, withShardedApi } from "./client.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("http: a lock lasts for its ttl, also after a wait, and the handler does not renew it", () =>
   withApi({}, async (client, _, simulation) => {
@@ -77,12 +78,12 @@ async function assertBlockingGet(client: ApiClient, simulation: Simulation): Pro
   }
 }
 
-Deno.test("http: a blocking GET returns when the key is created, written or deleted", async () => {
+slow.test("http: a blocking GET returns when the key is created, written or deleted", async () => {
   await withApi({}, (client, _, simulation) => assertBlockingGet(client, simulation));
   await withShardedApi((client, _, simulation) => assertBlockingGet(client, simulation));
 });
 
-Deno.test("http: blocking GETs count as streams, and do not claim that a key is unchanged during an outage", () =>
+slow.test("http: blocking GETs count as streams, and do not claim that a key is unchanged during an outage", () =>
   withApi({}, async (client, cluster, simulation) => {
     const waiting = Array.from({ length: httpLimits.streams.each }, () => client.brief("GET /v1/kv/a?wait=10s"));
     await simulation.sleep(3_000);

@@ -3,6 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { stalledMs } from "../../../kv/http/watch.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ApiClient, eventsOf, type ServerEvent, withApi, withShardedApi } from "./client.ts";
+import { slow } from "../../support/slow.ts";
 
 async function take(response: Response, count: number): Promise<ServerEvent[]> {
   const events: ServerEvent[] = [];
@@ -103,7 +104,7 @@ async function assertKeepaliveAdvances(client: ApiClient, simulation: Simulation
 Deno.test("http: the keepalive of a quiet watch has the current position", () =>
   withApi({}, (client, _, simulation) => assertKeepaliveAdvances(client, simulation)));
 
-Deno.test("http: in a sharded store, a quiet watch advances too, and a watch ends when any of its groups is down", () =>
+slow.test("http: in a sharded store, a quiet watch advances too, and a watch ends when any of its groups is down", () =>
   withShardedApi(async (client, world, simulation) => {
     await assertKeepaliveAdvances(client, simulation);
     const stream = collect(await client.open("GET /v1/watch"));

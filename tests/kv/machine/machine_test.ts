@@ -16,6 +16,7 @@ import { endFrame, frameOf } from "../../../raft/common/encoding/snapshot_frames
 import { seededRandom } from "../../support/seeded_random.ts";
 import { joined, restore, restored, snapshotOf } from "../snapshots.ts";
 import { bytesOf, itemFrom } from "../../raft/common/encoding/random_items.ts";
+import { slow } from "../../support/slow.ts";
 
 function randomOperation(random: () => number, sequence: number): Operation {
   const pick = (count: number): number => Math.floor(random() * count);
@@ -78,7 +79,7 @@ const sampleQueries: readonly KvQuery[] = [
   { kind: "watch", isPrefix: true, key: "", index: 1, offset: 0, maxBytes: 10_000 },
 ];
 
-Deno.test("KvMachine: all its outcomes and answers can be encoded", () => {
+slow.test("KvMachine: all its outcomes and answers can be encoded", () => {
   const random = seededRandom(6);
   const machine = new KvMachine({ maxEvents: 512 });
   const kinds = new Set<string>();
@@ -213,7 +214,7 @@ Deno.test("KvMachine: a snapshot preserves the highest version of any deleted ke
   assertEquals(apply(copy, 5, { kind: "put", key: "a", value: "3" }), 3);
 });
 
-Deno.test("KvMachine: a restored machine produces the same snapshot and the same outcomes, for chunks of any size", () => {
+slow.test("KvMachine: a restored machine produces the same snapshot and the same outcomes, for chunks of any size", () => {
   for (let seed = 1; seed <= 12; seed++) {
     const original = machineAfter(2000, seed);
     const snapshot = snapshotOf(original);

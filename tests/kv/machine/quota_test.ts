@@ -7,6 +7,7 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { dataKinds } from "../../support/data_kinds.ts";
 import { Replica, restoredFrom } from "../replica.ts";
+import { slow } from "../../support/slow.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
 
@@ -66,7 +67,7 @@ Deno.test("quota: a store that countMemory puts above its quota can be restored,
   assertEquals(replica.run(put("d", "")), 1);
 });
 
-Deno.test("quota: after any writes, the size is within the quota, and equals that of a restored replica", () => {
+slow.test("quota: after any writes, the size is within the quota, and equals that of a restored replica", () => {
   const random = seededRandom(1);
   const pick = <Item>(...items: Item[]): Item => items[Math.floor(random() * items.length)] as Item;
   const key = (): string => pick("a", "b", "é", "key €", "😀".repeat(40));

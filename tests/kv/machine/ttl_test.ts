@@ -10,6 +10,7 @@ import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { Replica } from "../replica.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns a replica whose quota counts memory use, not encoded sizes. */
 const replicaWith = (...operations: Operation[]): Replica => new Replica({ kind: "countMemory" }, ...operations);
@@ -225,7 +226,7 @@ Deno.test("TTL: a count omits expired keys, whether its range has few or most of
   assertEquals([entries.count("a", "d"), entries.count("a", "f"), entries.count("b"), entries.count("")], [1, 1, 3, 3]);
 });
 
-Deno.test("TTL: an export skips a mass of expired keys, and a range over them waits for their cleanup", async () => {
+slow.test("TTL: an export skips a mass of expired keys, and a range over them waits for their cleanup", async () => {
   const replica = replicaWith();
   const { machine } = replica;
   for (let n = 0; n <= 50_000; n++) replica.run(put(`a${n}`, 10));

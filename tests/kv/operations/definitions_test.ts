@@ -19,6 +19,7 @@ import { FieldInspector, type Fields } from "../../../raft/common/encoding/shape
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { bytesOf, itemFrom, randomBytesOf } from "../../raft/common/encoding/random_items.ts";
 import { releases } from "../../releases/releases.ts";
+import { slow } from "../../support/slow.ts";
 
 type Definition = typeof operationDefinitions[number];
 
@@ -141,7 +142,7 @@ function executeRandom(
   return { machine, outcome, isChanged: machine.state.store.hash() !== hash };
 }
 
-Deno.test("operations: outcomes can be encoded, failures change nothing, and the state stays restorable", () => {
+slow.test("operations: outcomes can be encoded, failures change nothing, and the state stays restorable", () => {
   const random = new SeededRandom("definitions");
   const largest = "x".repeat(maxValueBytes);
   for (const definition of operationDefinitions) {

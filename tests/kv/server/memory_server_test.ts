@@ -2,6 +2,7 @@
 import { assertEquals, assertLess, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../../kv/mod.ts";
 import { MemoryPlatform } from "../../../raft/mod.ts";
+import { slow } from "../../support/slow.ts";
 
 const noPermissions = { permissions: "none" } as const;
 
@@ -34,7 +35,7 @@ Deno.test("an in-memory server loses its data when it is disposed", async () => 
   assertEquals(error.code, "timeout");
 });
 
-Deno.test("snapshots compact an in-memory log, and a server restarted on the same platform recovers its data", async () => {
+slow.test("snapshots compact an in-memory log, and a server restarted on the same platform recovers its data", async () => {
   const platform = new MemoryPlatform();
   const options = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:1" }, dataDir: "n1", platform };
   const start = (): Promise<KvServer> => KvServer.start({ ...options, maxRaftState: 2_000 });

@@ -12,6 +12,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { testNeeding } from "../../support/requirements.ts";
+import { slow } from "../../support/slow.ts";
 
 const mebibyte = 2 ** 20;
 const wide = { value: `€${"x".repeat(999)}`, encodedBytes: 1_147, memoryBytes: 2_145 };
@@ -73,7 +74,7 @@ Deno.test("quota: a new cluster counts memory from its first write", async () =>
   });
 });
 
-Deno.test("quota: an upgraded cluster counts memory after upgradeAfterMs, on all replicas, for good", async () => {
+slow.test("quota: an upgraded cluster counts memory after upgradeAfterMs, on all replicas, for good", async () => {
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { upgradeAfterMs: 20_000 });
   const allHave = (bytes: number) => () => cluster.ids.every((id) => cluster.server(id).status().storeBytes === bytes);
@@ -113,7 +114,7 @@ async function withOldStore(
   }, { timeoutMs: 300_000 });
 }
 
-Deno.test("quota: it drops only after the switch, never below what is stored, and each step is logged", () =>
+slow.test("quota: it drops only after the switch, never below what is stored, and each step is logged", () =>
   withOldStore(async (cluster, quotas, logged) => {
     const clerk = cluster.client();
     await cluster.startAll({ quotaBytes: 2 * mebibyte });
@@ -133,7 +134,7 @@ Deno.test("quota: it drops only after the switch, never below what is stored, an
     assertStringIncludes(logged.at(-1) ?? "", "now 2 MiB instead of 3.1 MiB");
   }));
 
-Deno.test("quota: it rises without waiting for the switch", () =>
+slow.test("quota: it rises without waiting for the switch", () =>
   withOldStore(async (cluster, quotas) => {
     await cluster.startAll({ quotaBytes: 16 * mebibyte });
     await cluster.until("a higher quota", () => quotas().every((bytes) => bytes === 16 * mebibyte));

@@ -8,6 +8,7 @@ import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { InProcessCluster } from "../../support/in_process_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Waits until all servers have applied the same entries, and checks that their states are equal. */
 async function assertReplicasEqual({ servers }: InProcessCluster): Promise<void> {
@@ -55,7 +56,7 @@ Deno.test("KvServer: three servers survive the loss of their leader under load, 
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: a server catches up even if the writes that it missed have been compacted into a snapshot", async () => {
+slow.test("KvServer: a server catches up even if the writes that it missed have been compacted into a snapshot", async () => {
   const options = { maxRaftState: 20_000 };
   await using cluster = await InProcessCluster.start(3, options);
   await using clerk = cluster.client();
@@ -73,7 +74,7 @@ Deno.test("KvServer: a server catches up even if the writes that it missed have 
   assertEquals(cluster.servers.get(behind)?.status().keys, 251);
 });
 
-Deno.test("KvServer: after concurrent putIfVersion calls, with and without sessions, the key's version equals the number of writes that took effect", async () => {
+slow.test("KvServer: after concurrent putIfVersion calls, with and without sessions, the key's version equals the number of writes that took effect", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using withSession = cluster.client();
   await using without = cluster.client({ sessions: false });
@@ -97,7 +98,7 @@ Deno.test("KvServer: after concurrent putIfVersion calls, with and without sessi
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: ranges, deletes and transactions work on three servers, and the data survives a snapshot and a restart", async () => {
+slow.test("KvServer: ranges, deletes and transactions work on three servers, and the data survives a snapshot and a restart", async () => {
   const options = { maxRaftState: 20_000 };
   await using cluster = await InProcessCluster.start(3, options);
   await using clerk = cluster.client();
@@ -126,7 +127,7 @@ Deno.test("KvServer: ranges, deletes and transactions work on three servers, and
   await assertReplicasEqual(cluster);
 });
 
-Deno.test("KvServer: a lock survives the loss of the leader, and expires when its holder stops renewing it", async () => {
+slow.test("KvServer: a lock survives the loss of the leader, and expires when its holder stops renewing it", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   const silent = cluster.client();
@@ -141,7 +142,7 @@ Deno.test("KvServer: a lock survives the loss of the leader, and expires when it
   await until("the former holder to notice that the lock is lost", () => lost.signal.aborted, { timeoutMs: 20_000 });
 });
 
-Deno.test("KvServer: without a majority, linearizable calls wait, and stale reads are answered", async () => {
+slow.test("KvServer: without a majority, linearizable calls wait, and stale reads are answered", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "v");
@@ -158,7 +159,7 @@ Deno.test("KvServer: without a majority, linearizable calls wait, and stale read
   assertEquals(await read, "v");
 });
 
-Deno.test('KvServer: reads with consistency "lease" see all earlier writes, on any server, even after the leader has died', async () => {
+slow.test('KvServer: reads with consistency "lease" see all earlier writes, on any server, even after the leader has died', async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   for (let count = 1; count <= 20; count++) {

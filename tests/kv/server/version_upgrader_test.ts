@@ -6,6 +6,7 @@ import { ClerkError, MembersClient, MembersError } from "../../../mod.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 interface Upgraded {
   readonly cluster: KvCluster;
@@ -33,7 +34,7 @@ async function afterUpgrade(
   }, { timeoutMs: 300_000 });
 }
 
-Deno.test("upgrade: a cluster of the previous version switches by itself after the delay, and not before", () =>
+slow.test("upgrade: a cluster of the previous version switches by itself after the delay, and not before", () =>
   afterUpgrade(currentVersion - 1, 30_000, async ({ cluster, members, inUse }) => {
     await cluster.simulation.sleep(25_000);
     const { remainingMs, isManual, clusterVersion } = await members.upgradeStatus();
@@ -45,7 +46,7 @@ Deno.test("upgrade: a cluster of the previous version switches by itself after t
     assertEquals((await members.upgradeStatus()).remainingMs, null);
   }));
 
-Deno.test("upgrade: if a delay is set, a call that would end it is refused with the reason, and fails alone", () =>
+slow.test("upgrade: if a delay is set, a call that would end it is refused with the reason, and fails alone", () =>
   afterUpgrade(keyTtlsSince - 1, 20_000, async ({ cluster, inUse }) => {
     const clerk = cluster.client();
     const [refused, plain] = [clerk.put("t", "", { ttlMs: 1_000 }), clerk.put("p", "")];

@@ -7,8 +7,9 @@ import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
 import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
 import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import { heldAt, keysOf, nextValue, started, test, watcherOf } from "../client/watch_set_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
-test(
+slow(test)(
   "a node frees closed watches at once, and those of a lost client after two periods",
   async (cluster, simulation) => {
     const watcher = watcherOf(cluster);
@@ -80,7 +81,7 @@ test(
   { "kvWatches.historyChanges": 32, "kvWatches.archiveBytes": 0 },
 );
 
-test("changes that exceed one answer arrive once and in order, also across a restart", async (cluster) => {
+slow(test)("changes that exceed one answer arrive once and in order, also across a restart", async (cluster) => {
   const [writer, watcher] = [cluster.client(), watcherOf(cluster)];
   for (const [count, bytes] of [[1_100, 1], [12, 800_000]] as const) {
     const watches = await started(watcher, Array(count).fill(`k${count}`));
@@ -96,7 +97,7 @@ test("changes that exceed one answer arrive once and in order, also across a res
   }
 });
 
-test("a full node refuses a set instead of handing back the watches that do not fit", async (cluster) => {
+slow(test)("a full node refuses a set instead of handing back the watches that do not fit", async (cluster) => {
   const client = new ServiceClient([cluster.address("n1")], kvProtocol, cluster.platform());
   const fitting = Math.floor(maxWaitingWatches / maxWatchSetEdits);
   const poll = (sequence: number): Promise<unknown> => {

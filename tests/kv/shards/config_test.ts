@@ -18,6 +18,7 @@ import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/c
 import { changeTokens, giveUp, join, leave, move, rebalance } from "../../../kv/shards/config_changes.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
+import { slow } from "../../support/slow.ts";
 
 function changed(change: ShardChange): ShardConfiguration {
   if (change.kind !== "changed") throw new Error(`not changed: ${JSON.stringify(change)}`);
@@ -42,7 +43,7 @@ function minMoves(before: ShardConfiguration, after: ShardConfiguration): number
   return after.shards.length - staying;
 }
 
-Deno.test("configurations: random changes keep the shards evenly distributed, and move as few shards as possible", () => {
+slow.test("configurations: random changes keep the shards evenly distributed, and move as few shards as possible", () => {
   const random = new SeededRandom(1);
   for (const shardCount of [1, 10, 12, 256]) {
     let configuration = firstConfiguration(shardCount);

@@ -11,6 +11,7 @@ import { configurationFromCbor, configurationToCbor } from "../../../kv/shards/c
 import { successorProblem } from "../../../kv/shards/config_changes.ts";
 import { inWorld, numberOf } from "./in_world.ts";
 import { configuration, Group } from "./some_groups.ts";
+import { slow } from "../../support/slow.ts";
 
 const [plain, tagged] = [firstConfiguration(4096), firstConfiguration(4096, "", true)];
 const keys = ["users/{ada}/mail", "users/{ada}/name", "{ada}"];
@@ -46,7 +47,7 @@ Deno.test("hash tags: they add an item to the encoding, and no later configurati
   assertEquals(group.configure(next), { kind: "refused", reason: "otherStore" });
 });
 
-Deno.test("hash tags: keys with one tag stay together through moves, a recovery and a restore", () =>
+slow.test("hash tags: keys with one tag stay together through moves, a recovery and a restore", () =>
   inWorld({ groups: [1, 2], servers: 1, hashTags: true }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();

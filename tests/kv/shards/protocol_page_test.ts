@@ -5,8 +5,9 @@
 import { assertEquals } from "@std/assert";
 import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
 import { TinyClient } from "./tiny_client.ts";
+import { slow } from "../../support/slow.ts";
 
-Deno.test("shards: a client written from the protocol description writes and reads, even while shards move", async () => {
+slow.test("shards: a client written from the protocol description writes and reads, even while shards move", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-shards-page-" });
   try {
     const start = { listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, id: "n1" };

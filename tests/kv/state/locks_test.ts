@@ -6,6 +6,7 @@ import { LockTable } from "../../../kv/state/locks.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { restore, restored, snapshotOf } from "../snapshots.ts";
+import { slow } from "../../support/slow.ts";
 
 const full = { kind: "failed", reason: "storeFull" } as const;
 const notHeld = { kind: "lockNotHeld" } as const;
@@ -114,7 +115,7 @@ Deno.test("LockTable: a snapshot after a jump in cluster time has the postponed 
   assertEquals([copy.held("a", 60_499)?.ticket, copy.held("a", 60_500)], [2, null]);
 });
 
-Deno.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
+slow.test("LockTable: a replica that is restored before each random command behaves like one that never is", () => {
   const options = { maxLocks: 3, maxLockWaiters: 5, cluster };
   const random = seededRandom(1);
   const pick = (count: number): number => Math.floor(random() * count);

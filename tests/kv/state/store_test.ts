@@ -4,6 +4,7 @@ import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.
 import { continueHash, emptyHash } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { cpuMsOf } from "../../support/cpu_time.ts";
+import { slow } from "../../support/slow.ts";
 
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
@@ -273,7 +274,7 @@ Deno.test("Store: scrub checks a value that is larger than the budget of one cal
   );
 });
 
-Deno.test("Store: 100,000 appends to one key take linear time, for strings and for bytes", () => {
+slow.test("Store: 100,000 appends to one key take linear time, for strings and for bytes", () => {
   for (const suffix of ["0123456789", new Uint8Array(10).fill(7)]) {
     const store = new Store();
     const append = (count: number): number =>

@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { generationMs } from "../../../kv/state/watch_archive.ts";
 import { WatchHistory, type WatchHistoryOptions, type WatchSelection } from "../../../kv/state/watches.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { slow } from "../../support/slow.ts";
 
 function historyWith(options: WatchHistoryOptions) {
   const history = new WatchHistory(options);
@@ -35,7 +36,7 @@ function historyWith(options: WatchHistoryOptions) {
 const key = (name: string): WatchSelection => ({ isPrefix: false, key: name });
 const prefix = (name: string): WatchSelection => ({ isPrefix: true, key: name });
 
-Deno.test("watch archive: busy prefixes do not displace the changes of quiet keys between them", () => {
+slow.test("watch archive: busy prefixes do not displace the changes of quiet keys between them", () => {
   const random = seededRandom(1);
   const floods: Record<string, (at: number) => readonly [key: string, bytes: number]> = {
     "two keys": (at) => [at % 2 === 0 ? "a" : "z", 1],
@@ -69,7 +70,7 @@ Deno.test("watch archive: a change is kept for at least one generation, and a ga
   assertEquals([read(key("quiet"), 1), read(key("busy"), history.index - 2)], ["compacted", ["busy@105"]]);
 });
 
-Deno.test("watch archive: a read returns exactly the changes that were made, or says that it cannot", () => {
+slow.test("watch archive: a read returns exactly the changes that were made, or says that it cannot", () => {
   const counts = { archived: 0, compacted: 0 };
   for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);

@@ -10,6 +10,7 @@ import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import type { Entry, NodeId } from "../../../raft/core/types.ts";
 import { TestCluster } from "./cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Checks election safety and state machine safety over the whole life of a cluster. */
 class History {
@@ -74,7 +75,7 @@ function act(cluster: TestCluster, random: () => number, ids: readonly NodeId[],
   cluster.drain(id, random() < 0.5);
 }
 
-Deno.test("random schedules preserve every safety property, and the cluster recovers afterwards", () => {
+slow.test("random schedules preserve every safety property, and the cluster recovers afterwards", () => {
   const counts: Record<string, number> = {};
   let committed = 0;
   for (let seed = 1; seed <= 150; seed++) {

@@ -10,6 +10,7 @@ import { TestCertificates } from "../../support/certificates.ts";
 import { onHost } from "../../support/host_network.ts";
 import { InProcessCluster } from "../../support/in_process_cluster.ts";
 import { testNeeding } from "../../support/requirements.ts";
+import { slow } from "../../support/slow.ts";
 
 const test = testNeeding("openssl");
 const platform = new MemoryPlatform();
@@ -23,7 +24,7 @@ function startCluster(
   return InProcessCluster.start(3, { peers, platform, onEvent, tls: certificates.of("node") });
 }
 
-test("certificates: nodes, Clerks, operators and replicated objects accept the same TLS options", async () => {
+slow(test)("certificates: nodes, Clerks, operators and replicated objects accept the same TLS options", async () => {
   const certificates = await TestCertificates.make();
   await using _cluster = await startCluster(certificates);
   const { network } = platform;
@@ -45,18 +46,21 @@ test("certificates: nodes, Clerks, operators and replicated objects accept the s
   assertEquals(await counter.call.visit(5), 5);
 });
 
-test("certificates: a Clerk without a certificate gets an explanation, and the node logs the refusal", async () => {
-  const certificates = await TestCertificates.make();
-  const problems: string[] = [];
-  await using _cluster = await startCluster(certificates, ({ message }) => problems.push(message));
-  await using clerk = new Clerk([peers.n1], { network: platform.network, timeoutMs: 500 });
-  const error = await assertRejects(() => clerk.put("color", "blue"), Error);
-  const reason = "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca";
-  assertStringIncludes(error.message, `127.0.0.1:1 refused: ${reason}`);
-  assertEquals(problems.filter((problem) => problem.endsWith(reason)).length, 1);
-});
+slow(test)(
+  "certificates: a Clerk without a certificate gets an explanation, and the node logs the refusal",
+  async () => {
+    const certificates = await TestCertificates.make();
+    const problems: string[] = [];
+    await using _cluster = await startCluster(certificates, ({ message }) => problems.push(message));
+    await using clerk = new Clerk([peers.n1], { network: platform.network, timeoutMs: 500 });
+    const error = await assertRejects(() => clerk.put("color", "blue"), Error);
+    const reason = "the client does not use TLS; it needs --tls-cert, --tls-key and --tls-ca";
+    assertStringIncludes(error.message, `127.0.0.1:1 refused: ${reason}`);
+    assertEquals(problems.filter((problem) => problem.endsWith(reason)).length, 1);
+  },
+);
 
-test("certificates: a client certificate can neither act as a node nor read the log", async () => {
+slow(test)("certificates: a client certificate can neither act as a node nor read the log", async () => {
   const certificates = await TestCertificates.make();
   await using _cluster = await startCluster(certificates);
   const { network: below } = platform;

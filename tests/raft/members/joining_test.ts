@@ -7,6 +7,7 @@
 import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import type { MemberReply } from "../../../raft/members/protocol.ts";
 import { at, type Flags, MembersWorld } from "./world.ts";
+import { slow } from "../../support/slow.ts";
 
 const n4 = at(7004);
 
@@ -23,7 +24,7 @@ function reasonOf(answer: MemberReply): string {
   return answer.kind === "refused" ? answer.reason : `it answered ${answer.kind}`;
 }
 
-Deno.test("a node started with --join waits and names the command to run; once added, it becomes a learner, then a voter", async () => {
+slow.test("a node started with --join waits and names the command to run; once added, it becomes a learner, then a voter", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {
@@ -176,7 +177,7 @@ Deno.test("nodes whose --peers lead to a node of another cluster wait, and do no
   });
 });
 
-Deno.test("if the entry that added a node is truncated, the node can be added again", async () => {
+slow.test("if the entry that added a node is truncated, the node can be added again", async () => {
   for (let seed = 1; seed <= 5; seed++) {
     const world = new MembersWorld(seed);
     await world.simulation.run(async () => {

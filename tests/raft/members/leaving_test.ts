@@ -8,6 +8,7 @@ import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes 
 import { NotDoneError } from "../../../raft/mod.ts";
 import { testLayer } from "../../support/layers.ts";
 import { MembersWorld } from "./world.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Checks that a node answers no stale read. */
 async function refusesStaleReads(world: MembersWorld, id: string): Promise<void> {
@@ -26,7 +27,7 @@ async function remove(world: MembersWorld, name: string): Promise<void> {
 }
 
 for (const victimLeads of [false, true]) {
-  Deno.test(`a removed ${victimLeads ? "leader" : "follower"} waits, reports why and refuses stale reads, even after a restart`, async () => {
+  slow.test(`a removed ${victimLeads ? "leader" : "follower"} waits, reports why and refuses stale reads, even after a restart`, async () => {
     for (let seed = 1; seed <= 5; seed++) {
       const world = new MembersWorld(seed);
       await world.simulation.run(async () => {

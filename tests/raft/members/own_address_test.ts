@@ -7,6 +7,7 @@ import { MembersClient, type NodeEvent, type Platform } from "../../../raft/mod.
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { onHost } from "../../support/host_network.ts";
 import { dataDir, SimulatedCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 const ips = { n1: "10.0.0.1", n2: "10.0.0.2", n3: "10.0.0.3" };
 const ids = ["n1", "n2", "n3"] as const;
@@ -107,7 +108,7 @@ Deno.test("--advertise gives a recovered node a new address, which appears in th
     assertEquals(await hosts.logged(), { n1: "n1.new:7001", n2: "n2.new:7001" });
   }));
 
-Deno.test("a new advertised address is recorded although the former address still works", () =>
+slow.test("a new advertised address is recorded although the former address still works", () =>
   onHosts(async (hosts) => {
     await hosts.bootstrap();
     await hosts.stopAll();

@@ -18,6 +18,7 @@ import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
 import { mutate, randomBytes } from "../common/encoding/random_values.ts";
 import { itemOf, uncheckedItemOf, withChecksum } from "../wire/checked_item.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 const configuration = simpleConfiguration(["n1#a", "n2#b"], ["n3#c"], {
   addresses: new Map([["n1#a", "a:1"], ["n2#b", "b:2"], ["n3#c", "c:3"]]),
@@ -171,7 +172,7 @@ function testHalf<Message>({ name, samples, encode, decode }: Half<Message>): vo
     for (const code of [0, 99, 127, "about"]) assertThrows(() => decode(itemOf([code])), CborError);
   });
 
-  Deno.test(`member protocol fuzz: corrupted or random ${name} are either refused or re-encode to the same bytes`, () => {
+  slow.test(`member protocol fuzz: corrupted or random ${name} are either refused or re-encode to the same bytes`, () => {
     const random = new SeededRandom(name);
     let accepted = 0;
     for (let round = 0; round < scaled(30_000); round++) {

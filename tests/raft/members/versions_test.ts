@@ -1,6 +1,7 @@
 /** A cluster does not admit a node whose release is too old to support the cluster version. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { at, MembersWorld } from "./world.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inWorld(seed: number, run: (world: MembersWorld) => Promise<void>): Promise<void> {
   const world = new MembersWorld(seed);
@@ -18,7 +19,7 @@ Deno.test("versions: a new cluster uses the highest version that all its initial
   }
 });
 
-Deno.test("versions: an older node cannot join a cluster with a newer version, whether it is added by an operator or replaces a member", async () => {
+slow.test("versions: an older node cannot join a cluster with a newer version, whether it is added by an operator or replaces a member", async () => {
   await inWorld(3, async (world) => {
     for (const name of world.names) world.versions.set(name, 4);
     await world.bootstrap();

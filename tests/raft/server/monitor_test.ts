@@ -4,6 +4,7 @@ import { KvServer, MemoryPlatform, type NodeEvent, RaftServer, replicate, ShardS
 import type { ClusterStatus } from "../../../raft/server/status.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns the options of a single-node cluster in memory. Only its HTTP port is real. */
 function options() {
@@ -52,7 +53,7 @@ Deno.test("monitor: a key/value server reports the size of the store and the dur
   ]);
 });
 
-Deno.test("monitor: replicate() and shard servers serve readiness and metrics too", async () => {
+slow.test("monitor: replicate() and shard servers serve readiness and metrics too", async () => {
   const own = options();
   await using count = await replicate({
     ...own,
@@ -68,7 +69,7 @@ Deno.test("monitor: replicate() and shard servers serve readiness and metrics to
   }
 });
 
-Deno.test("monitor: /status.json reports all members, for a log, a store and a shard group", async () => {
+slow.test("monitor: /status.json reports all members, for a log, a store and a shard group", async () => {
   const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
   for (const kind of ["log", "store", "group"]) {
     const { platform, http } = options();

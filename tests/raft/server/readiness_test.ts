@@ -7,6 +7,7 @@ import { LeaderContact } from "../../../raft/node/leader_contact.ts";
 import { defaultTiming } from "../../../raft/node/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 async function inCluster(
   options: ConstructorParameters<typeof KvCluster>[1],
@@ -40,7 +41,7 @@ function syncIn(cluster: KvCluster, id: string, durationMs: number): void {
   disk.profile = { ...disk.profile, sync: { minMs: durationMs, maxMs: durationMs } };
 }
 
-Deno.test("readiness: a node is not ready while its disk hangs, and the others are", () =>
+slow.test("readiness: a node is not ready while its disk hangs, and the others are", () =>
   inCluster({}, async (cluster) => {
     const hung = cluster.leader() ?? "";
     syncIn(cluster, hung, 8_000);
@@ -51,7 +52,7 @@ Deno.test("readiness: a node is not ready while its disk hangs, and the others a
     await untilReady(cluster);
   }));
 
-Deno.test("readiness: a follower that falls behind is not ready, although each of its writes finishes", () =>
+slow.test("readiness: a follower that falls behind is not ready, although each of its writes finishes", () =>
   inCluster({}, async (cluster) => {
     const [slow = ""] = followersOf(cluster);
     const clerk = cluster.client();
@@ -103,7 +104,7 @@ Deno.test("readiness: a constant lag is reported all the time, and ends when the
   assertEquals(contact.lagMs, 0);
 });
 
-Deno.test("readiness: a leader that cannot commit is not ready", () =>
+slow.test("readiness: a leader that cannot commit is not ready", () =>
   inCluster({}, async (cluster) => {
     const [leader, followers] = [cluster.leader() ?? "", followersOf(cluster)];
     for (const id of followers) syncIn(cluster, id, 8_000);
@@ -114,7 +115,7 @@ Deno.test("readiness: a leader that cannot commit is not ready", () =>
     await untilReady(cluster);
   }));
 
-Deno.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", () =>
+slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", () =>
   inCluster({ size: 1, version: countMemorySince - 1, quotaBytes: 2 ** 20, upgradeAfterMs: 0 }, async (cluster) => {
     const clerk = cluster.client();
     // The size of this value doubles when the quota begins to count memory.
@@ -140,7 +141,7 @@ Deno.test("readiness: a full store is ready, also with the idempotency keys of d
     assertEquals(cluster.server("n1").status().degraded, undefined);
   }));
 
-Deno.test("readiness: a distant new member is ready once it votes, and the voters stay ready meanwhile", () =>
+slow.test("readiness: a distant new member is ready once it votes, and the voters stay ready meanwhile", () =>
   inCluster({}, async (cluster) => {
     const { simulation } = cluster;
     const [replaced = ""] = followersOf(cluster);
@@ -167,7 +168,7 @@ Deno.test("readiness: a distant new member is ready once it votes, and the voter
     await cluster.client().put("k", "w", { timeoutMs: 30_000 });
   }));
 
-Deno.test("log: a node with a replaced disk does not advise adding the members that exist", () =>
+slow.test("log: a node with a replaced disk does not advise adding the members that exist", () =>
   inCluster({ maxRaftState: 1_000 }, async (cluster) => {
     const [replaced = ""] = followersOf(cluster);
     const clerk = cluster.client();
@@ -183,7 +184,7 @@ Deno.test("log: a node with a replaced disk does not advise adding the members t
     assertEquals([events.includes("leaderChanged"), events.includes("peersNotMembers")], [true, false]);
   }));
 
-Deno.test("readiness: a new member that answers gets no vote until its disk keeps up", () =>
+slow.test("readiness: a new member that answers gets no vote until its disk keeps up", () =>
   inCluster({}, async (cluster) => {
     const [[replaced = ""], leader] = [followersOf(cluster), cluster.leader() ?? ""];
     const members = new MembersClient([cluster.address(leader)], cluster.platform());

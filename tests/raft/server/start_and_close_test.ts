@@ -4,9 +4,10 @@ import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../mod
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { until } from "../../support/until.ts";
+import { slow } from "../../support/slow.ts";
 
 function test(name, options, body) {
-  Deno.test(`start and close: ${name}`, async () => {
+  slow.test(`start and close: ${name}`, async () => {
     for (const seed of [1, 2, 3, 4]) {
       using simulation = new Simulation({ seed, ...options });
       await simulation.run(() => body(simulation));

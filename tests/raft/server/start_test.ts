@@ -11,6 +11,7 @@ import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/serv
 import { statusService } from "../../../raft/server/status_service.ts";
 import { Journal } from "../node/support/journal.ts";
 import { freeAddress } from "../../support/free_ports.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Tracks the status of nodes, so that a test can wait for a change. */
 class StatusWatch {
@@ -35,7 +36,7 @@ function options(dataDir: string, changes: Partial<NodeOptions> = {}): NodeOptio
 
 const open = (options: NodeOptions) => openRaft(options, statusService(() => null));
 
-Deno.test("a single-node cluster keeps its state when it restarts from a snapshot", async () => {
+slow.test("a single-node cluster keeps its state when it restarts from a snapshot", async () => {
   const dataDir = await Deno.makeTempDir();
   const settings = options(dataDir);
   const expected: string[] = [];
@@ -58,7 +59,7 @@ Deno.test("a single-node cluster keeps its state when it restarts from a snapsho
   }
 });
 
-Deno.test("three members over TCP survive the loss and the return of the leader", async () => {
+slow.test("three members over TCP survive the loss and the return of the leader", async () => {
   const directory = await Deno.makeTempDir();
   const peers = { n1: freeAddress(), n2: freeAddress(), n3: freeAddress() };
   const watch = new StatusWatch();

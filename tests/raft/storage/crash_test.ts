@@ -5,6 +5,7 @@ import { CrashFileSystem } from "./crash_file_system.ts";
 import { checkState, runCrashStates } from "./crash_run.ts";
 import { openTiny, runWorkload } from "./full_run.ts";
 import { snapshottedLog } from "./sample_logs.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("a failed file operation stops the storage permanently, and loses no acknowledged data", async () => {
   let failures = 0;
@@ -29,7 +30,7 @@ Deno.test("a failed file operation stops the storage permanently, and loses no a
   assert(failures > 120, `${failures} failures`);
 });
 
-Deno.test("no acknowledged data is lost if power fails, and all or none of the unsynced names and bytes survive", async () => {
+slow.test("no acknowledged data is lost if power fails, and all or none of the unsynced names and bytes survive", async () => {
   const { points, violations } = await runCrashStates({ index: 0, count: 1 }, 0);
   assertEquals(violations, []);
   assert(points > 120, `${points} points`);

@@ -2,6 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { buildShape, classify, smallSize, type Verdict } from "./damage.ts";
 import { runDamage } from "./damage_run.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("a missing file is either detected or harmless", async () => {
   const shape = await buildShape(smallSize);
@@ -20,7 +21,7 @@ Deno.test("a missing file is either detected or harmless", async () => {
   assert(kinds.filter((kind) => kind === "refused").length >= 2, "meta and the newest segment are required");
 });
 
-Deno.test("a sample of each kind of damage is detected or harmless", async () => {
+slow.test("a sample of each kind of damage is detected or harmless", async () => {
   for (const { name, cases, violations } of await runDamage(smallSize, { index: 0, count: 37 })) {
     assertEquals([cases > 0, violations], [true, []], name);
   }

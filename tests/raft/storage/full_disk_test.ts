@@ -13,10 +13,11 @@ import { CrashFileSystem } from "./crash_file_system.ts";
 import { checkState } from "./crash_run.ts";
 import { runWorkload } from "./full_run.ts";
 import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 const noSpace = "No space left on device (os error 28)";
 
-Deno.test("ENOSPC is retried for a write, is fatal for other file operations, and never loses acknowledged data", async () => {
+slow.test("ENOSPC is retried for a write, is fatal for other file operations, and never loses acknowledged data", async () => {
   const survived = new Set<string>();
   const fatal = new Set<string>();
   const outside = new Set<string>();

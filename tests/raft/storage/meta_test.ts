@@ -17,6 +17,7 @@ import { waysToLosePower } from "./crash_run.ts";
 import { sectorBytes } from "./damage.ts";
 import { openTiny } from "./full_run.ts";
 import { configuration, owner } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 const self = owner.newMemberId;
 
@@ -59,7 +60,7 @@ for (
     { halfBytes: 8192, formerAddresses: 200, step: 37 },
   ]
 ) {
-  Deno.test(`damage to one half of meta is harmless and is repaired on the next open (halves of ${halfBytes} bytes)`, async () => {
+  slow.test(`damage to one half of meta is harmless and is repaired on the next open (halves of ${halfBytes} bytes)`, async () => {
     const { files, meta } = await directoryOf(formerAddresses);
     const bytes = files.get("meta") ?? new Uint8Array(0);
     const half = bytes.length / 2;

@@ -11,6 +11,7 @@ import { segmentName, segmentNumbers } from "../../../raft/storage/wal.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 const walLimits = { segmentBytes: 1_000, minimumSegmentBytes: 100 };
 
@@ -48,7 +49,7 @@ Deno.test("after a crash, pinned entries are not loaded into memory, and the pin
   assertEquals([storage.initial.snapshot.last.index, snapshotNames(await fileSystem.list()).length], [100, 2]);
 });
 
-Deno.test("entries are read back as last written, across truncations, segments and large records", async () => {
+slow.test("entries are read back as last written, across truncations, segments and large records", async () => {
   for (let seed = 1; seed <= 10; seed++) {
     const random = seededRandom(seed);
     const below = (limit: number): number => Math.floor(random() * limit);

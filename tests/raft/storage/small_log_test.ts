@@ -7,8 +7,9 @@ import { assert } from "@std/assert";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { batch, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
-Deno.test("a log that is compacted whenever it exceeds 1,000 bytes takes at most 12 KiB on disk", async () => {
+slow.test("a log that is compacted whenever it exceeds 1,000 bytes takes at most 12 KiB on disk", async () => {
   const fileSystem = new CrashFileSystem();
   await using storage = await FileStorage.open({ ...owner, fileSystem });
   await storage.write(batch([], { hardState: { currentTerm: 1, votedFor: null } }));

@@ -6,6 +6,7 @@
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { Scheduler, SchedulerError, SeededRandom, Simulation, SimulationError } from "../../../raft/testing/mod.ts";
 import { EventQueue } from "../../../raft/testing/scheduler.ts";
+import { slow } from "../../support/slow.ts";
 
 const never = (): boolean => false;
 
@@ -123,7 +124,7 @@ Deno.test("an exception in an event or microtask, or an unhandled rejection, fai
   await simulation.runFor(10);
 });
 
-Deno.test("a nested run and an endless loop that does not advance time are reported", async () => {
+slow.test("a nested run and an endless loop that does not advance time are reported", async () => {
   const scheduler = new Scheduler();
   const run = scheduler.run(never, 10);
   assertThrows(() => scheduler.run(never, 10), SchedulerError, "already running");

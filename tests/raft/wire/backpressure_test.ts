@@ -8,13 +8,14 @@ import { encodeCall } from "../../../raft/wire/rpc.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
 import { until } from "../../support/until.ts";
+import { slow } from "../../support/slow.ts";
 
 const clientHello = encodeHello({ ...anonymousHello, clusterName: "balsa" });
 
 /** Maximum number of bytes that the server reads at once. */
 const readBufferBytes = 64 * 1024;
 
-Deno.test("backpressure: the server stops reading at the limit of requests in flight, and resumes when they are answered", async () => {
+slow.test("backpressure: the server stops reading at the limit of requests in flight, and resumes when they are answered", async () => {
   const waiting: (() => void)[] = [];
   const maxInflightRequests = 50;
   await using server = await EchoServer.start({
@@ -97,7 +98,7 @@ async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   }
 }
 
-Deno.test("backpressure: a client that never reads costs the server little memory, and is eventually disconnected", async () => {
+slow.test("backpressure: a client that never reads costs the server little memory, and is eventually disconnected", async () => {
   const clock = new ManualClock();
   const { server: running, served } = await serverOfLargeReplies(clock);
   await using server = running;

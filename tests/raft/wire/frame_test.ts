@@ -12,6 +12,7 @@ import {
 } from "../../../raft/wire/frame.ts";
 import { encodeFrame } from "./encode_frame.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 /** An assembler that keeps copies of what it receives. */
 function collect(maxFrameBytes: number): { assembler: FrameAssembler; items: string[] } {
@@ -74,7 +75,7 @@ Deno.test("frame: frames are reassembled from chunks of any size", () => {
   }
 });
 
-Deno.test("frame: random frames that are split into random chunks arrive unchanged", () => {
+slow.test("frame: random frames that are split into random chunks arrive unchanged", () => {
   const random = new SeededRandom("frames");
   for (let round = 0; round < scaled(300); round++) {
     const sent = Array.from({ length: 1 + random.integer(20) }, () => {

@@ -14,6 +14,7 @@ import {
 import { currentVersion } from "../../../raft/core/version.ts";
 import { mutate } from "../common/encoding/random_values.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 const peer: Hello = {
   version: 3,
@@ -155,7 +156,7 @@ Deno.test("hello: invalid fields in a reply are rejected", () => {
   }
 });
 
-Deno.test("hello fuzz: decoding a damaged hello never throws", () => {
+slow.test("hello fuzz: decoding a damaged hello never throws", () => {
   const random = new SeededRandom("hello");
   const kinds = new Set<string>();
   for (let round = 0; round < scaled(50_000); round++) {

@@ -8,6 +8,7 @@ import { mutate } from "../common/encoding/random_values.ts";
 import { itemOf, withChecksum } from "./checked_item.ts";
 import { sampleMessages } from "./sample_messages.ts";
 import { scaled } from "../../support/scaled.ts";
+import { slow } from "../../support/slow.ts";
 
 function refuse(fields: readonly CborValue[], because: string): void {
   assertThrows(() => decodeMessage(itemOf(fields)), CborError, because);
@@ -143,7 +144,7 @@ Deno.test("message codec: invalid snapshot chunks are refused", () => {
   refuse([7, "n1", "n2", 7, [[100, 6], [[], []]], 0, data, 0, false], "it has no voters");
 });
 
-Deno.test("message codec fuzz: a mutated message with a correct checksum is either refused or re-encoded unchanged", () => {
+slow.test("message codec fuzz: a mutated message with a correct checksum is either refused or re-encoded unchanged", () => {
   const random = new SeededRandom("messages");
   let accepted = 0;
   for (let round = 0; round < scaled(100_000); round++) {

@@ -10,6 +10,7 @@ import { encodePart, frameHeaderBytes, isPart, numberOfPing, PartAssembler } fro
 import { decodeMessage, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { Outbox } from "../../../raft/wire/outbox.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
+import { slow } from "../../support/slow.ts";
 
 const maxBytes = 4 * 1024 * 1024;
 
@@ -92,7 +93,7 @@ function chunk(offset: number): InstallSnapshot {
   } as InstallSnapshot;
 }
 
-Deno.test("outbox: heartbeats arrive on time while a 1 MB value is in flight, and the value arrives intact and in order", async () => {
+slow.test("outbox: heartbeats arrive on time while a 1 MB value is in flight, and the value arrives intact and in order", async () => {
   for (const bytesPerMs of [250, 2_000, 100_000]) {
     const link = new Link(bytesPerMs);
     await link.pass(10);
@@ -116,7 +117,7 @@ Deno.test("outbox: heartbeats arrive on time while a 1 MB value is in flight, an
   }
 });
 
-Deno.test("outbox: a queued chunk is deduplicated, and messages of an earlier term are dropped", async () => {
+slow.test("outbox: a queued chunk is deduplicated, and messages of an earlier term are dropped", async () => {
   const link = new Link(250);
   for (const offset of [0, 500_000, 0, 500_000]) link.send(chunk(offset));
   await link.pass(5_000);

@@ -12,6 +12,7 @@ import type { Platform } from "../../../raft/server/platform.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { SharedPort } from "../../../raft/wire/shared_port.ts";
+import { slow } from "../../support/slow.ts";
 
 const hosts = ["m1", "m2", "m3"];
 const addressOf = (host: string): string => `127.0.0.1:${7001 + hosts.indexOf(host)}`;
@@ -70,7 +71,7 @@ Deno.test("shared port: rejects a second node of the same cluster, rejects a wro
   });
 });
 
-Deno.test("shared port: a shard controller and two groups can run on three machines with one port per machine", async () => {
+slow.test("shared port: a shard controller and two groups can run on three machines with one port per machine", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const controllers = Object.values(peers);

@@ -12,6 +12,7 @@ import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { RecordedOutput } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 async function run(...words: string[]): Promise<{ exitCode: number; results: string; notes: string }> {
   const output = new RecordedOutput();
@@ -26,7 +27,7 @@ async function startServer(
   return await KvServer.start({ id: "n1", listen: "127.0.0.1:0", dataDir, ...flags });
 }
 
-Deno.test("balsa disk: verify and inspect report whether a directory is locked, intact, damaged or missing", async () => {
+slow.test("balsa disk: verify and inspect report whether a directory is locked, intact, damaged or missing", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-disk-" });
   const directory = `${parent}/n1`;
   try {
@@ -82,7 +83,7 @@ Deno.test("balsa disk: verify and inspect report whether a directory is locked, 
   }
 });
 
-Deno.test("balsa disk recover: reports what would be lost, and recovers only with --accept-loss", async () => {
+slow.test("balsa disk recover: reports what would be lost, and recovers only with --accept-loss", async () => {
   const parent = await Deno.makeTempDir({ prefix: "balsa-recover-" });
   const [port1, port2] = choosePorts(0, 2);
   const peers = { n1: `127.0.0.1:${port1}`, n2: `127.0.0.1:${port2}` };

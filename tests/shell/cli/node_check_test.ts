@@ -8,6 +8,7 @@ import { freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
 import { RecordedOutput } from "../fakes.ts";
 import { testNeeding } from "../../support/requirements.ts";
+import { slow } from "../../support/slow.ts";
 
 /**
  * Runs `node --check` with the given settings file. In the returned notes, the temporary directory is replaced with
@@ -95,7 +96,7 @@ testNeeding("openssl")("node --check: reports a certificate that peers would rej
   await Deno.remove(directory, { recursive: true });
 });
 
-Deno.test("node --check: needs no more permissions than the node itself", async () => {
+slow.test("node --check: needs no more permissions than the node itself", async () => {
   const directory = await Deno.makeTempDir();
   const allowed = ["--allow-env", "--allow-net", `--allow-read=${directory}`, `--allow-write=${directory}/data`];
   const node = ["node", "--check", "--id", "n1", "--listen", `127.0.0.1:${port}`, "--peers", `n1=127.0.0.1:${port}`];

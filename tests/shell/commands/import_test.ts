@@ -9,6 +9,7 @@ import { realPlatform } from "../../../raft/server/open.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
 import { testNeeding } from "../../support/requirements.ts";
+import { slow } from "../../support/slow.ts";
 
 interface Imported {
   readonly code: number;
@@ -268,7 +269,7 @@ Deno.test("import decodes a large value from hex and from base64", async () => {
   }
 });
 
-Deno.test("import: keys that had a lease expire after its TTL, from an export and from a backup", async () => {
+slow.test("import: keys that had a lease expire after its TTL, from an export and from a backup", async () => {
   const directory = await Deno.makeTempDir();
   const path = `${directory}/keys`;
   try {

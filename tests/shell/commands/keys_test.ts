@@ -5,6 +5,7 @@ import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { complete } from "../../../shell/repl/repl.ts";
 import { FakeCluster } from "../../kv/fake_cluster.ts";
 import { fakeContext, someLeader } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Passes `body` a function that runs a REPL line and returns its exit code and output. */
 async function withLines(
@@ -293,7 +294,7 @@ for (const [line, ...messages] of usageErrors) {
   });
 }
 
-Deno.test("export and import round-trip strings and bytes", async () => {
+slow.test("export and import round-trip strings and bytes", async () => {
   const path = await Deno.makeTempFile();
   await withLines(false, async (run) => {
     for (let n = 0; n < 1500; n++) await run(`incr many${n} ${n}`);
@@ -463,7 +464,7 @@ Deno.test("the shell of a sharded store does not offer leases, and explains why"
   assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock ", "ls "]);
 });
 
-Deno.test("import limits the number of large values in flight, because a sharded store sends them all concurrently", async () => {
+slow.test("import limits the number of large values in flight, because a sharded store sends them all concurrently", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const put = clerk.put.bind(clerk);

@@ -9,6 +9,7 @@ import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { until } from "../../support/until.ts";
 import { fakeContext, RecordedOutput, someLeader } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("members: list prints names, addresses, roles, liveness and log positions, as a table or JSON", async () => {
   const { context, output } = fakeContext();
@@ -70,7 +71,7 @@ async function balsa(...words: string[]): Promise<{ exitCode: number; results: s
   return { exitCode, results: output.results.join("\n"), notes: output.notes.join("\n") };
 }
 
-Deno.test("members: add, move and remove work on real nodes; invalid changes have no effect", async () => {
+slow.test("members: add, move and remove work on real nodes; invalid changes have no effect", async () => {
   const dir = await Deno.makeTempDir({ prefix: "balsa-members-" });
   const addresses = choosePorts(0, 4).map((port) => `127.0.0.1:${port}`);
   const [n1 = "", n2 = "", moved = "", nowhere = ""] = addresses;

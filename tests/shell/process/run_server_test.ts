@@ -7,6 +7,7 @@ import { eachLine } from "../../../raft/common/encoding/text.ts";
 import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
 import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
 import { testNeeding } from "../../support/requirements.ts";
+import { slow } from "../../support/slow.ts";
 
 const settings = {
   id: "n1",
@@ -51,7 +52,7 @@ Deno.test("server: on a stop request the server is disposed of, which transfers 
 });
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
-  testNeeding("a POSIX system")(
+  slow(testNeeding("a POSIX system"))(
     `server: under a supervisor, with empty standard input, it runs until ${signal} and exits with 0`,
     async () => {
       const dataDir = await Deno.makeTempDir({ prefix: "balsa-stop-" });

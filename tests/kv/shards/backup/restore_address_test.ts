@@ -7,8 +7,9 @@ import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
 import { onHost } from "../../../support/host_network.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("shards restore: offers the address that was given, which a second run can correct", () =>
+slow.test("shards restore: offers the address that was given, which a second run can correct", () =>
   inWorld({ groups: [1], servers: 1 }, async (old, simulation) => {
     await old.controller().join(old.groups(1));
     await old.clerk().put("color", "blue");

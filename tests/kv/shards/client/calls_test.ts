@@ -5,11 +5,12 @@ import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
+import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 12 }, (_, at) => `key ${at}`);
 const codeOf = (error: unknown): string => error instanceof ClerkError ? error.code : String(error);
 
-Deno.test("shards: idempotency keys move with their shards, and are refused for another request in the same shard", () =>
+slow.test("shards: idempotency keys move with their shards, and are refused for another request in the same shard", () =>
   inWorld({ groups: [1, 2], servers: 1, maxRaftState: 2_000 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

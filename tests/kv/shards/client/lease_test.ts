@@ -2,10 +2,11 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 
-Deno.test("shards: when a group is given up, a lease with keys in that group is released in all shards and the lease's signal is aborted", async () => {
+slow.test("shards: when a group is given up, a lease with keys in that group is released in all shards and the lease's signal is aborted", async () => {
   await inWorld({ groups: [1, 2] }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

@@ -4,8 +4,9 @@ import { Lock } from "../../../../kv/mod.ts";
 import { lockQueuesSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("shards: waiters keep their order when the lock moves, and get the lock of a holder that has died", () =>
+slow.test("shards: waiters keep their order when the lock moves, and get the lock of a holder that has died", () =>
   inWorld({ groups: [1, 2], servers: 1, shardCount: 1 }, async (world, simulation) => {
     const [controller, clerk] = [world.controller(), world.clerk()];
     await controller.join(world.groups(1, 2));

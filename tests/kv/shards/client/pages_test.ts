@@ -3,6 +3,7 @@ import { assertEquals } from "@std/assert";
 import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { filledPage, limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("pages of several shards: the merged page ends where a shard may have unread keys", () => {
   const page = (cursor: string | null, ...keys: string[]) => {
@@ -16,7 +17,7 @@ Deno.test("pages of several shards: the merged page ends where a shard may have 
   assertEquals(mergedPage([page(null, "a"), page(null, "b", "c")], 10, false).index, 3);
 });
 
-Deno.test("pages of several shards: each shard is asked for a little more than its share of the limit, and the merged pages are full", () => {
+slow.test("pages of several shards: each shard is asked for a little more than its share of the limit, and the merged pages are full", () => {
   const shardCount = 256;
   const all = Array.from({ length: 20_000 }, (_, at) => `key ${at}`).toSorted();
   const limit = limitPerShard(1_000, shardCount);

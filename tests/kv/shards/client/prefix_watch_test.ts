@@ -4,6 +4,7 @@ import { ClerkError } from "../../../../kv/client/errors.ts";
 import type { Watch } from "../../../../kv/client/watch.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 async function nextKeys(watch: Watch, count: number): Promise<string[]> {
   const keys: string[] = [];
@@ -14,7 +15,7 @@ async function nextKeys(watch: Watch, count: number): Promise<string[]> {
   return keys;
 }
 
-Deno.test("shards: an idle prefix watch sends one request per group and period, also after shards have moved", async () => {
+slow.test("shards: an idle prefix watch sends one request per group and period, also after shards have moved", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 32, maxRaftState: 2 ** 20 }, async (world, simulation) => {
     const controller = world.controller();
     await world.settled(numberOf(await controller.join(world.groups(1))), [1]);
@@ -39,7 +40,7 @@ Deno.test("shards: an idle prefix watch sends one request per group and period, 
   });
 });
 
-Deno.test("shards: a prefix watch gets all changes when they exceed one answer, and ends with its Clerk", async () => {
+slow.test("shards: a prefix watch gets all changes when they exceed one answer, and ends with its Clerk", async () => {
   await inWorld({ groups: [1], servers: 1, shardCount: 4, maxRaftState: 2 ** 30 }, async (world) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();
@@ -77,7 +78,7 @@ Deno.test("shards: without hash tags, a prefix that looks like a tag cannot be w
   });
 });
 
-Deno.test("shards: a prefix watch follows the other shards while one is assigned to a dead group", async () => {
+slow.test("shards: a prefix watch follows the other shards while one is assigned to a dead group", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 4 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));
@@ -100,7 +101,7 @@ Deno.test("shards: a prefix watch follows the other shards while one is assigned
 });
 
 for (const kind of ["key", "prefix"]) {
-  Deno.test(`shards: a watch of a ${kind} stays with the former owner while a new leader opens that group`, async () => {
+  slow.test(`shards: a watch of a ${kind} stays with the former owner while a new leader opens that group`, async () => {
     await inWorld({ groups: [1, 2], servers: 3, shardCount: 2 }, async (world, simulation) => {
       const controller = world.controller();
       await world.settled(numberOf(await controller.join(world.groups(1))), [1]);

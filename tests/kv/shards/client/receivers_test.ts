@@ -4,8 +4,9 @@ import { shardOf } from "../../../../kv/shards/config.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { MembersClient } from "../../../../raft/members/client.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("a change that gives shards to a dead group is refused unless forced, and other changes are not", async () => {
+slow.test("a change that gives shards to a dead group is refused unless forced, and other changes are not", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 6 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -37,7 +38,7 @@ Deno.test("a change that would exceed a group's quota is refused unless forced",
   });
 });
 
-Deno.test("a group above its quota may receive a shard that adds nothing", async () => {
+slow.test("a group above its quota may receive a shard that adds nothing", async () => {
   const heapLimitOf = (group: number): number => group === 2 ? 1 : 2 ** 32;
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 4, maxRaftState: 2 ** 24, heapLimitOf }, async (world) => {
     const controller = world.controller();
@@ -88,7 +89,7 @@ Deno.test("no change of shards switches the version of a group whose upgrade is 
   });
 });
 
-Deno.test("a join checks a new group's capacity without waiting until it has applied all configurations", async () => {
+slow.test("a join checks a new group's capacity without waiting until it has applied all configurations", async () => {
   const heapLimitOf = (group: number): number => group === 3 ? 1 : 2 ** 32;
   const options = { groups: [1, 2, 3], servers: 1, shardCount: 3, maxRaftState: 2 ** 24, heapLimitOf };
   await inWorld(options, async (world, simulation) => {

@@ -7,10 +7,11 @@ import { sessionAllowanceOf } from "../../../../kv/shards/machine/allowances.ts"
 import { setThresholds } from "../../../support/thresholds.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 400 }, (_, at) => `key ${at}`);
 
-Deno.test("shards: all shards of a group share one limit on the memory of sessions", async () => {
+slow.test("shards: all shards of a group share one limit on the memory of sessions", async () => {
   // Each client keeps about 14 kB in its four sessions.
   using _small = setThresholds({ "sessions.maxBytes": 60_000, "sessionRelease.minBytes": Infinity });
   await inWorld({ groups: [1], servers: 1, shardCount: 4 }, async (world) => {
@@ -25,7 +26,7 @@ Deno.test("shards: all shards of a group share one limit on the memory of sessio
   });
 });
 
-Deno.test("shards: a closed client frees its session in each shard", async () => {
+slow.test("shards: a closed client frees its session in each shard", async () => {
   const platform = new MemoryPlatform();
   const alone = (listen: string) => ({ id: "n1", listen, peers: { n1: listen }, dataDir: listen.slice(-1), platform });
   await using first = await KvServer.start({ ...alone("127.0.0.1:1"), clusterName: "shard-controller" });

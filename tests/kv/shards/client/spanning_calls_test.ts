@@ -2,6 +2,7 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
 
@@ -36,7 +37,7 @@ Deno.test("shards: ranges, counts and prefix deletes span all shards; a transact
   });
 });
 
-Deno.test("shards: the error of a multi-step call reports the call's total timeout, not the time left for the last step", async () => {
+slow.test("shards: the error of a multi-step call reports the call's total timeout, not the time left for the last step", async () => {
   await inWorld({ groups: [1, 2] }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2));

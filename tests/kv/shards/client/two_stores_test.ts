@@ -8,13 +8,14 @@ import { ClerkError } from "../../../../kv/client/errors.ts";
 import { BackupError } from "../../../../raft/rsm/admin/backup.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { Stage } from "../../../simulation/shards/replaced_stores.ts";
+import { slow } from "../../../support/slow.ts";
 
 async function onStage(test: (stage: Stage) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(() => test(new Stage(simulation)), { timeoutMs: 300_000 });
 }
 
-Deno.test("two stores: a group keeps serving if its controller is down or empty, but stops serving while the controller belongs to another store", () =>
+slow.test("two stores: a group keeps serving if its controller is down or empty, but stops serving while the controller belongs to another store", () =>
   onStage(async (stage) => {
     const world = stage.start(1, 2);
     await stage.bootstrap(world);

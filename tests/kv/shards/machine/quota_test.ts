@@ -4,6 +4,7 @@ import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { sumOfStatistics } from "../../../../kv/shards/machine/statistics.ts";
 import { configuration, configureAll, Group, transfer } from "../some_groups.ts";
+import { slow } from "../../../support/slow.ts";
 
 const wide = `€${"x".repeat(3_999)}`;
 
@@ -44,7 +45,7 @@ Deno.test("group quota: the countMemory setting stays with the group when a shar
   assertEquals(put(two, 0, "b", wide), 1);
 });
 
-Deno.test("group quota: a shard counts towards the quota while it is still being fetched", () => {
+slow.test("group quota: a shard counts towards the quota while it is still being fetched", () => {
   const [one, two] = twoGroups();
   for (const group of [one, two]) group.run({ kind: "countMemory" });
   assertEquals([put(one, 0, "a", wide), put(two, 1, "a", wide)], [1, 1]);

@@ -3,8 +3,9 @@ import { assertEquals } from "@std/assert";
 import { KvServer } from "../../../../kv/kv_server.ts";
 import { ShardServer } from "../../../../kv/shards/server/server.ts";
 import { MembersClient, MemoryPlatform } from "../../../../raft/mod.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("shards: servers can be added to a group and removed from it", async () => {
+slow.test("shards: servers can be added to a group and removed from it", async () => {
   const platform = new MemoryPlatform();
   const [controller, first, second] = ["10.0.0.1:1", "10.0.0.2:1", "10.0.0.3:1"] as const;
   const shared = { platform, insecure: true, onEvent() {} };

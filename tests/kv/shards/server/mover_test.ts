@@ -2,8 +2,9 @@
 import { assertEquals } from "@std/assert";
 import { CopyReaders } from "../../../../kv/shards/machine/copy_readers.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("shards: shards that their former owner is still waiting for do not hold up one that it has", async () => {
+slow.test("shards: shards that their former owner is still waiting for do not hold up one that it has", async () => {
   await inWorld({ groups: [1, 2, 3], shardCount: 3 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1, 2, 3));
@@ -21,7 +22,7 @@ Deno.test("shards: shards that their former owner is still waiting for do not ho
   });
 });
 
-Deno.test("shards: a damaged copy does not hold up the other shards of its group, and moves once it is intact", async () => {
+slow.test("shards: a damaged copy does not hold up the other shards of its group, and moves once it is intact", async () => {
   const { read } = CopyReaders.prototype;
   let [damaged, isDamaged] = [-1, true];
   CopyReaders.prototype.read = function (copy, offset) {

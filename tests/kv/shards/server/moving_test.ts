@@ -3,6 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
 
@@ -56,7 +57,7 @@ Deno.test("shards: an unreachable server does not cost a timeout for each chunk 
   });
 });
 
-Deno.test("shards: a shard moves although its new owner reaches only followers of the former owner", async () => {
+slow.test("shards: a shard moves although its new owner reaches only followers of the former owner", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

@@ -4,8 +4,9 @@ import { idempotencyKeysSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("readiness: a shard that waits for its group's upgrade does not hold up that upgrade", async () => {
+slow.test("readiness: a shard that waits for its group's upgrade does not hold up that upgrade", async () => {
   const versionOf = (group: number): number => group === 2 ? idempotencyKeysSince - 1 : currentVersion;
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 2, versionOf }, async (world) => {
     const controller = world.controller();
@@ -34,7 +35,7 @@ Deno.test("readiness: a full group is ready, also with the idempotency keys of d
   );
 });
 
-Deno.test("readiness: without the controller, a group is ready until an election stops it from serving", async () => {
+slow.test("readiness: without the controller, a group is ready until an election stops it from serving", async () => {
   await inWorld({ groups: [1], shardCount: 2 }, async (world, simulation) => {
     const untilAll = (reason: RegExp): Promise<void> =>
       until(`${reason}`, () => world.servers.every((server) => reason.test(server.status().notReady ?? "?")), {
@@ -52,7 +53,7 @@ Deno.test("readiness: without the controller, a group is ready until an election
   });
 });
 
-Deno.test("readiness: a group is ready before it joins, and only degraded while a former owner has no leader", async () => {
+slow.test("readiness: a group is ready before it joins, and only degraded while a former owner has no leader", async () => {
   await inWorld({ groups: [1, 2], shardCount: 2 }, async (world, { clock }) => {
     const statuses = () => world.namesOf(2).map((name) => world.server(name)?.status());
     const isReady = (): boolean => statuses().every((status) => status?.notReady === "");

@@ -1,8 +1,9 @@
 import { assertEquals } from "@std/assert";
 import { NumberedSlots } from "../../../../raft/common/collections/numbered_slots.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("numbered slots behave like a Map, in any order of removal", () => {
+slow.test("numbered slots behave like a Map, in any order of removal", () => {
   const random = seededRandom(5);
   const slots = new NumberedSlots<number>();
   const model = new Map<number, number>();

@@ -2,6 +2,7 @@ import { assert, assertEquals } from "@std/assert";
 import { OrderedMap, type OrderedMapView } from "../../../../raft/common/collections/ordered_map.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { scaled } from "../../../support/scaled.ts";
+import { slow } from "../../../support/slow.ts";
 
 function sortedPairs(model: Map<string, number>): [string, number][] {
   return [...model].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
@@ -12,7 +13,7 @@ function assertSame(view: OrderedMapView<number>, model: Map<string, number>, me
   assertEquals([...view.range()].map(([key, value]) => [key, value]), sortedPairs(model), message);
 }
 
-Deno.test("OrderedMap: matches a sorted array under random writes, and its views never change", () => {
+slow.test("OrderedMap: matches a sorted array under random writes, and its views never change", () => {
   for (let seed = 1; seed <= scaled(60); seed++) {
     const random = seededRandom(seed);
     const map = new OrderedMap<number>();
@@ -33,7 +34,7 @@ Deno.test("OrderedMap: matches a sorted array under random writes, and its views
   }
 });
 
-Deno.test("OrderedMap: a range is half-open, and its bounds need not be existing keys", () => {
+slow.test("OrderedMap: a range is half-open, and its bounds need not be existing keys", () => {
   const random = seededRandom(7);
   const map = new OrderedMap<number>();
   const model = new Map<string, number>();

@@ -6,6 +6,7 @@ import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../../../r
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { randomValue } from "./random_values.ts";
 import { scaled } from "../../../support/scaled.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("cbor oracle: cborg decodes our encoding to the original value", () => {
   const random = new SeededRandom("cborg reads");
@@ -32,7 +33,7 @@ Deno.test("cbor oracle: cbor2 decodes our encoding to the original value", () =>
   }
 });
 
-Deno.test("cbor oracle: when we accept corrupted bytes, cborg decodes them to the same value", () => {
+slow.test("cbor oracle: when we accept corrupted bytes, cborg decodes them to the same value", () => {
   const random = new SeededRandom("damaged");
   let accepted = 0;
   for (let round = 0; round < scaled(20_000); round++) {

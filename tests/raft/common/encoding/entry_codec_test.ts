@@ -15,6 +15,7 @@ import {
   writeEntry,
 } from "../../../../raft/common/encoding/entry_codec.ts";
 import { cpuMsOf } from "../../../support/cpu_time.ts";
+import { slow } from "../../../support/slow.ts";
 
 const joint: Configuration = {
   voters: ["n1", "n2"],
@@ -208,7 +209,7 @@ Deno.test("entry codec: the empty configuration cannot be decoded", () => {
   assertThrows(() => readConfiguration(new CborReader(bytes)), CborError, "it has no voters");
 });
 
-Deno.test("entry codec: the work to decode a configuration is not quadratic in its members", () => {
+slow.test("entry codec: the work to decode a configuration is not quadratic in its members", () => {
   const decode = (size: number): void => {
     const ids = Array.from({ length: size }, (_, at) => at.toString().padStart(5, "0"));
     const bytes = written((writer) => writeConfiguration(writer, simpleConfiguration(ids)));

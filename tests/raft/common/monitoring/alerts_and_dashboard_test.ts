@@ -14,6 +14,7 @@ import { nodeEvents, nodeMetrics } from "../../../../raft/mod.ts";
 import { freePorts } from "../../../support/free_ports.ts";
 import { until } from "../../../support/until.ts";
 import { testNeeding } from "../../../support/requirements.ts";
+import { slow } from "../../../support/slow.ts";
 
 const docs = new URL("../../../../docs/", import.meta.url);
 
@@ -65,14 +66,14 @@ async function untilExported(nodes: readonly { readonly http: string }[], absent
   }, { timeoutMs: 20_000, details: () => `missing: ${missing.join(", ")}` });
 }
 
-Deno.test("the nodes of a store export the metrics of the alerts and the dashboard", async () => {
+slow.test("the nodes of a store export the metrics of the alerts and the dashboard", async () => {
   const nodes = twoNodes(new MemoryPlatform());
   await using running = new AsyncDisposableStack();
   for (const node of nodes) running.use(await KvServer.start(node));
   await untilExported(nodes, /^balsa_(?:jobs|shard)/);
 });
 
-Deno.test("the dashboard counts each call of a batch", async () => {
+slow.test("the dashboard counts each call of a batch", async () => {
   const { panels } = JSON.parse(await Deno.readTextFile(new URL("monitoring/dashboard.json", docs)));
   const [metric] = metricsIn(panels.find(({ title }: { title: string }) => title === "Calls a second").targets[0].expr);
   const node = twoNodes(new MemoryPlatform())[0]!;
@@ -84,7 +85,7 @@ Deno.test("the dashboard counts each call of a batch", async () => {
   assertEquals(lines.filter((line) => line.startsWith(`${metric} `)), [`${metric} 502`]);
 });
 
-Deno.test("the nodes of a shard group export the metrics of the alerts and the dashboard", async () => {
+slow.test("the nodes of a shard group export the metrics of the alerts and the dashboard", async () => {
   const platform = new MemoryPlatform();
   const nodes = twoNodes(platform);
   const listen = "127.0.0.1:9";

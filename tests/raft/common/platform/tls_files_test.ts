@@ -4,6 +4,7 @@ import { TlsFiles, TlsFilesError } from "../../../../raft/common/platform/tls_fi
 import { TestCertificates } from "../../../support/certificates.ts";
 import { until } from "../../../support/until.ts";
 import { testNeeding } from "../../../support/requirements.ts";
+import { slow } from "../../../support/slow.ts";
 
 const test = testNeeding("openssl");
 
@@ -44,26 +45,29 @@ test("TLS files: one file may hold certificate and key, and a missing key is rep
   assertThrows(() => new TlsFiles({ ...files, key: files.cert }), TlsFilesError, "not a private key in PEM format");
 });
 
-test("TLS files: a failed load is retried, and until then the expiry is that of the certificate in use", async () => {
-  const certificates = await TestCertificates.make();
-  const extensions = "subjectAltName=IP:127.0.0.1";
-  await certificates.add({ name: "renewed", extensions, days: 2 });
-  const problems: string[] = [];
-  const loaded = new TlsFiles(certificates.of("renewed"), (problem) => problems.push(problem));
-  const { expiresMs } = loaded.contents.expiry;
-  await certificates.add({ name: "renewed", extensions, days: 5 });
-  const { now } = Date;
-  try {
-    // The issuer's clock is ahead of this machine's.
-    Date.now = () => now() - 60_000;
-    assertEquals(loaded.contents.expiry.expiresMs, expiresMs);
-  } finally {
-    Date.now = now;
-  }
-  assertStringIncludes(loaded.problem ?? "", "is not valid until");
-  await until("the retry", () => loaded.contents.expiry.expiresMs > expiresMs);
-  assertEquals([loaded.problem, problems.length], [null, 1]);
-});
+slow(test)(
+  "TLS files: a failed load is retried, and until then the expiry is that of the certificate in use",
+  async () => {
+    const certificates = await TestCertificates.make();
+    const extensions = "subjectAltName=IP:127.0.0.1";
+    await certificates.add({ name: "renewed", extensions, days: 2 });
+    const problems: string[] = [];
+    const loaded = new TlsFiles(certificates.of("renewed"), (problem) => problems.push(problem));
+    const { expiresMs } = loaded.contents.expiry;
+    await certificates.add({ name: "renewed", extensions, days: 5 });
+    const { now } = Date;
+    try {
+      // The issuer's clock is ahead of this machine's.
+      Date.now = () => now() - 60_000;
+      assertEquals(loaded.contents.expiry.expiresMs, expiresMs);
+    } finally {
+      Date.now = now;
+    }
+    assertStringIncludes(loaded.problem ?? "", "is not valid until");
+    await until("the retry", () => loaded.contents.expiry.expiresMs > expiresMs);
+    assertEquals([loaded.problem, problems.length], [null, 1]);
+  },
+);
 
 test("TLS files: clients with the same files share one TLS context, and others do not", async () => {
   const certificates = await TestCertificates.make();

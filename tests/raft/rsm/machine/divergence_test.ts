@@ -10,6 +10,7 @@ import { DivergenceError } from "../../../../raft/node/replica_check.ts";
 import { digestOf } from "../../../../raft/rsm/machine/value_digest.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
 import { Journal } from "../../node/support/journal.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** A {@link Journal} (a state machine that records its commands) that also provides a digest of its state. */
 class JournalWithDigest extends Journal {
@@ -69,7 +70,7 @@ for (const isLeader of [false, true]) {
     await assertDiverged(cluster, victim);
   });
 
-  Deno.test(`${who} whose state is corrupted in memory is detected within 1,000 entries`, async () => {
+  slow.test(`${who} whose state is corrupted in memory is detected within 1,000 entries`, async () => {
     await using cluster = await Cluster.start(3, {}, () => new JournalWithDigest());
     const leader = await cluster.elect();
     const victim = isLeader ? leader : cluster.others(leader)[0] ?? leader;
@@ -143,7 +144,7 @@ Deno.test("if the replicas of a two-node cluster differ, both stop, because neit
   }
 });
 
-Deno.test("if two of three replicas differ while the third is unreachable, the two wait for the third for a while and then stop", async () => {
+slow.test("if two of three replicas differ while the third is unreachable, the two wait for the third for a while and then stop", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   const [corrupted, away] = cluster.others(leader);

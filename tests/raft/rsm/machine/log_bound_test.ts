@@ -12,6 +12,7 @@ import type { SnapshotSource } from "../../../../raft/rsm/machine/state_machine.
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
 import { Journal } from "../../node/support/journal.ts";
+import { slow } from "../../../support/slow.ts";
 
 const maxRaftStateBytes = 25_000;
 const boundBytes = 100_000;
@@ -243,7 +244,7 @@ async function watchLog(cluster: Cluster, member: Member, forMs: number): Promis
   return maxBytes;
 }
 
-Deno.test("a leader with a blocked snapshot keeps its log within the bound, remains leader, serves reads, and refuses commands that have waited too long", async () => {
+slow.test("a leader with a blocked snapshot keeps its log within the bound, remains leader, serves reads, and refuses commands that have waited too long", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;
   held.journalOf(leader).hold();

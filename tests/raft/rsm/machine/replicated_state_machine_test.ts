@@ -7,6 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { encodeCbor } from "../../../../raft/common/encoding/cbor.ts";
 import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/errors.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("a command submitted to the leader is executed once on every member, and its result is returned", async () => {
   await using cluster = await Cluster.start(3);
@@ -81,7 +82,7 @@ Deno.test("losing leadership does not fail a command: if its entry survives, the
   assertEquals(await cluster.outcome(outcome), 1);
 });
 
-Deno.test("a permanently partitioned leader reports an unknown outcome when the timeout expires", async () => {
+slow.test("a permanently partitioned leader reports an unknown outcome when the timeout expires", async () => {
   await using cluster = await Cluster.start(3);
   const old = await cluster.elect();
   cluster.network.isolate(old.id);
@@ -227,7 +228,7 @@ Deno.test("a leader with a lease reads without sending messages; a leader withou
   assert(afterPause.sent > 0);
 });
 
-Deno.test("a partitioned leader serves lease reads only until its lease expires", async () => {
+slow.test("a partitioned leader serves lease reads only until its lease expires", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("one"));

@@ -4,6 +4,7 @@ import { CommandError } from "../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { commands, type ShopCluster, state, withShop } from "./shop.ts";
+import { slow } from "../../../support/slow.ts";
 
 function lastApplied(shop: ShopCluster): number {
   return Math.max(...[...shop.servers.values()].map((node) => node.status().lastApplied));
@@ -37,7 +38,7 @@ Deno.test("connect: call, read and follow work as on a node, and reads write not
   });
 });
 
-Deno.test("connect: a large state is loaded in chunks; after that, only changes are sent", async () => {
+slow.test("connect: a large state is loaded in chunks; after that, only changes are sent", async () => {
   await withShop(2, async (shop) => {
     await using web = shop.client("web");
     for (let call = 0; call < 10; call++) await web.call.order(2000);
@@ -52,7 +53,7 @@ Deno.test("connect: a large state is loaded in chunks; after that, only changes 
   });
 });
 
-Deno.test("connect: works before cluster version 4, when there is no change feed, and follow() fails when no node answers", async () => {
+slow.test("connect: works before cluster version 4, when there is no change feed, and follow() fails when no node answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });

@@ -15,6 +15,7 @@ import {
   StateError,
 } from "../../../../raft/rsm/replicate/replicate.ts";
 import { PlainState } from "../../../../raft/rsm/replicate/state/state.ts";
+import { slow } from "../../../support/slow.ts";
 
 type Plain = ReturnType<typeof initial> & Record<string, unknown>;
 type Step<State = Plain, Argument = undefined> = (
@@ -266,7 +267,7 @@ Deno.test("state: commands of old log entries keep the behaviour of their releas
   ]]);
 });
 
-Deno.test("state: the status reports the number of entries, and growth to 80 % of the limit causes one warning", async () => {
+slow.test("state: the status reports the number of entries, and growth to 80 % of the limit causes one warning", async () => {
   await using node = await start(() => ({ name: "a", list: [] as number[] }));
   const resize = (entries: number) => node.run((s) => void (s.list = Array(entries - 2).fill(0)));
   await resize(7999);

@@ -3,6 +3,7 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { MembersClient } from "../../../../raft/members/client.ts";
 import { keepsOlderLeader } from "../../../../raft/rsm/replicate/member_versions.ts";
 import { type Diaries, type Diary, test } from "./jobs/diaries.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** Returns a program for one process, whose migration keeps its cursor in a variable. */
 function withCursor(onBatch = () => {}) {
@@ -50,14 +51,14 @@ for (const id of ["n1", "n2"]) {
   });
 }
 
-test("of two nodes that are deployed together, one tries the migration", { size: 5 }, async (cluster) => {
+slow(test)("of two nodes that are deployed together, one tries the migration", { size: 5 }, async (cluster) => {
   await beginDeploy(cluster, withCursor(), withCursor());
   await deploy(cluster, "n3", withCursor());
   await elect(cluster, "n1");
   await assertMigrated(cluster);
 });
 
-test("frozen non-voters delay neither the trial nor the migration", {}, async (cluster) => {
+slow(test)("frozen non-voters delay neither the trial nor the migration", {}, async (cluster) => {
   const { simulation } = cluster;
   await beginDeploy(cluster);
   await cluster.start("r1", { join: cluster.addresses });
@@ -100,18 +101,22 @@ async function tryOnBoth(cluster: Diaries): Promise<void> {
   assertEquals(count(cluster, "migrationTrial"), 2);
 }
 
-test("if all newer nodes have made a trial, an older one serves until the deploy reaches it", {}, async (cluster) => {
-  await tryOnBoth(cluster);
-  await cluster.stop("n3");
-  await cluster.until("the refusal", () => cluster.events.some((event) => /would skip a batch/.test(event)));
-  await cluster.start("n3");
-  assertEquals(await cluster.server("n3").call.note("d").then(() => cluster.notes()), ["a", "b", "c", "d"]);
-  await deploy(cluster, "n3", withCursor());
-  await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
-  assertEquals(await cluster.notes(), ["A", "B", "C", "D"]);
-});
+slow(test)(
+  "if all newer nodes have made a trial, an older one serves until the deploy reaches it",
+  {},
+  async (cluster) => {
+    await tryOnBoth(cluster);
+    await cluster.stop("n3");
+    await cluster.until("the refusal", () => cluster.events.some((event) => /would skip a batch/.test(event)));
+    await cluster.start("n3");
+    assertEquals(await cluster.server("n3").call.note("d").then(() => cluster.notes()), ["a", "b", "c", "d"]);
+    await deploy(cluster, "n3", withCursor());
+    await cluster.until("the migration", () => cluster.figure("stateVersion") === 1);
+    assertEquals(await cluster.notes(), ["A", "B", "C", "D"]);
+  },
+);
 
-test("if only nodes that have made a trial are left, the migration waits for a restart", {}, async (cluster) => {
+slow(test)("if only nodes that have made a trial are left, the migration waits for a restart", {}, async (cluster) => {
   await tryOnBoth(cluster);
   cluster.kill("n3");
   await cluster.until("the refusal", () => cluster.events.some((event) => /would skip a batch/.test(event)));
@@ -120,7 +125,7 @@ test("if only nodes that have made a trial are left, the migration waits for a r
   assertEquals(await cluster.notes(), ["A", "B", "C"]);
 });
 
-test("a begun migration fails on a node whose trial got further, until another leads", {}, async (cluster) => {
+slow(test)("a begun migration fails on a node whose trial got further, until another leads", {}, async (cluster) => {
   /** Its cursor is the last note that it has converted. */
   const byKey = (onBatch = () => {}) => {
     let cursor = "Z";
@@ -151,7 +156,7 @@ test("a begun migration fails on a node whose trial got further, until another l
   assertEquals(await cluster.notes(), ["B", "A", "C"]);
 });
 
-test("nodes that join to replace the old one migrate its state", { size: 1 }, async (cluster) => {
+slow(test)("nodes that join to replace the old one migrate its state", { size: 1 }, async (cluster) => {
   await beginDeploy(cluster);
   const join = [cluster.address("n1")];
   const ids = ["n2", "n3", "n4"];

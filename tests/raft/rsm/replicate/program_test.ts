@@ -17,6 +17,7 @@ import { MembersClient } from "../../../../raft/members/client.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { currentVersion, jobHistorySince } from "../../../../raft/core/version.ts";
+import { slow } from "../../../support/slow.ts";
 
 type Shop = Record<string, unknown>;
 type Program = ProgramOptions<Shop> & { readonly state: () => Shop; readonly commands: typeof commands };
@@ -62,7 +63,7 @@ class Shops extends AppCluster<Shop, typeof commands> {
 }
 
 function test(name: string, body: (shops: Shops) => Promise<void>, size = 3): void {
-  Deno.test(`program: ${name}`, async () => {
+  slow.test(`program: ${name}`, async () => {
     using simulation = new Simulation({ seed: name });
     await simulation.run(() => body(new Shops(simulation, { ...first, size })));
   });

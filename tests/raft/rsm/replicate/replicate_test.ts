@@ -3,6 +3,7 @@ import { MemoryPlatform } from "../../../../raft/server/platform.ts";
 import { CommandError, replicate, ReplicatedMap, StateError } from "../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 interface Transfer {
   readonly from: string;
@@ -111,7 +112,7 @@ Deno.test("replicate: an aborted first read does not fail other calls", async ()
   assertEquals(await counted, 2);
 });
 
-Deno.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
+slow.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];

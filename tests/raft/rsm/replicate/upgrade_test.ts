@@ -8,6 +8,7 @@ import { StateError } from "../../../../raft/rsm/replicate/replicate.ts";
 import { jobHistorySince } from "../../../../raft/core/version.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 const ids = ["n1", "n2", "n3"];
 
@@ -55,7 +56,7 @@ class Shops extends AppCluster<Shop, typeof first> {
   }
 }
 
-Deno.test("upgrade: calls from before and after the upgrade survive, even with an edited program", async () => {
+slow.test("upgrade: calls from before and after the upgrade survive, even with an edited program", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -96,7 +97,7 @@ Deno.test("upgrade: if the leader ran old entries with a different program, it s
   });
 });
 
-Deno.test("upgrade: a member can be rolled back until all members have run the new release for some time", async () => {
+slow.test("upgrade: a member can be rolled back until all members have run the new release for some time", async () => {
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -206,7 +207,7 @@ Deno.test("upgrade: a leader makes progress even if it is the only node that rep
   });
 });
 
-Deno.test("upgrade: with a delay, a program keeps version 7 until it ends, and refuses a call that needs more", async () => {
+slow.test("upgrade: with a delay, a program keeps version 7 until it ends, and refuses a call that needs more", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);

@@ -22,6 +22,7 @@ import type { BodyWriter } from "../../../../raft/wire/rpc.ts";
 import { mutate, randomValue } from "../../common/encoding/random_values.ts";
 import { protocol } from "./line_cluster.ts";
 import { scaled } from "../../../support/scaled.ts";
+import { slow } from "../../../support/slow.ts";
 
 const codec = new ServiceProtocol(protocol);
 type Request = ServiceRequest<string, string>;
@@ -158,7 +159,7 @@ Deno.test("service protocol: an invalid request is decoded as badRequest, and in
   assertThrows(() => codec.readRequest(cut, 0, false), CborError);
 });
 
-Deno.test("service protocol: a corrupted request is either rejected or round-trips to the same bytes", () => {
+slow.test("service protocol: a corrupted request is either rejected or round-trips to the same bytes", () => {
   const random = new SeededRandom("requests");
   let accepted = 0;
   for (let round = 0; round < scaled(30_000); round++) {

@@ -2,6 +2,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { maxOutstanding, type SessionOptions, SessionTable } from "../../../../raft/rsm/service/session_table.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** Results are strings; their size is their length. */
 type Table = SessionTable<string>;
@@ -154,7 +155,7 @@ Deno.test("SessionTable: two tables stay equal under random commands, even if on
   }
 });
 
-Deno.test("SessionTable: a session stores the same results as a Map, however widely the serial numbers are spread", () => {
+slow.test("SessionTable: a session stores the same results as a Map, however widely the serial numbers are spread", () => {
   const random = new SeededRandom(4);
   let table = tableWithSession();
   const kept = new Map<number, string>();

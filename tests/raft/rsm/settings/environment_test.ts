@@ -6,6 +6,7 @@ import { settingNames } from "../../../../raft/rsm/settings/server_settings.ts";
 import { nodeCommand } from "../../../../shell/cli/node.ts";
 import { identityOptions } from "../../../../shell/common/target.ts";
 import { freePorts } from "../../../support/free_ports.ts";
+import { slow } from "../../../support/slow.ts";
 
 const env = { BALSA_ID: "1_0", BALSA_LISTEN: "127.0.0.1:1", BALSA_JOIN: "a:1, b:2", BALSA_DATA: "data" };
 const node = { id: "1_0", listen: "127.0.0.1:1", join: ["a:1", "b:2"], dataDir: "data" };
@@ -71,7 +72,7 @@ Deno.test("nodeFromEnv: an error names the variable", () => {
   }
 });
 
-Deno.test("nodeFromEnv: a program starts with the options", async () => {
+slow.test("nodeFromEnv: a program starts with the options", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-env-" });
   const listen = `127.0.0.1:${freePorts(1)[0]}`;
   const own = { BALSA_ID: "n7", BALSA_LISTEN: listen, BALSA_PEERS: `n7=${listen}`, BALSA_DATA: dataDir };

@@ -11,6 +11,7 @@ import {
 } from "../../../../raft/testing/linearizability/configurations.ts";
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { below } from "./random.ts";
+import { slow } from "../../../support/slow.ts";
 
 const requiredCount = 100;
 const optionalCount = 70;
@@ -50,7 +51,7 @@ Deno.test("configurations with equal hashes are distinguished by their operation
   assertEquals(visited.add(colliding(open), 0), false);
 });
 
-Deno.test("the visited set agrees with a Set on random configurations", () => {
+slow.test("the visited set agrees with a Set on random configurations", () => {
   const random = seededRandom(1);
   const expected = new Set<string>();
   const visited = new VisitedConfigurations();

@@ -7,6 +7,7 @@ import { MemoryPlatform } from "../../../../../raft/server/platform.ts";
 import { CallError, replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const program = {
   state: () => ({ todos: [] as string[], visits: 0 }),
@@ -72,7 +73,7 @@ Deno.test("follow: rejects on a partitioned node, and finishes when the node is 
   });
 });
 
-Deno.test("follow: with onStale, reports each outage once and resumes, on a node and in a client", async () => {
+slow.test("follow: with onStale, reports each outage once and resumes, on a node and in a client", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const cluster = new AppCluster(simulation, { ...program, timeoutMs: 1000 });

@@ -11,6 +11,7 @@ import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { Viewers } from "../../../../../raft/rsm/replicate/feed/viewers.ts";
 import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
 import { ManualClock, settle } from "../../../../support/manual_clock.ts";
+import { slow } from "../../../../support/slow.ts";
 
 interface State {
   seats: number[];
@@ -87,7 +88,7 @@ Deno.test("viewers: the evaluation of selectors pauses so that timers can run, a
   }
 });
 
-Deno.test("viewers: an ended viewer is released although the state does not change", async () => {
+slow.test("viewers: an ended viewer is released although the state does not change", async () => {
   setFlagsFromString("--expose-gc");
   const collectGarbage = runInNewContext("gc") as () => void;
   const world = new ViewersFixture();

@@ -19,6 +19,7 @@ import { ObjectMachine } from "../../../../../raft/rsm/replicate/object_machine.
 import { encodedUndefined } from "../../../../../raft/rsm/replicate/program/object_protocol.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
+import { slow } from "../../../../support/slow.ts";
 
 test("timers run in order and never early, and can be replaced or cancelled by key", {}, async (cluster) => {
   await cluster.startAll();
@@ -151,7 +152,7 @@ test("the oldest failed jobs are dropped, and a list has pages", {}, async (clus
   assertEquals([failed, await listed("pending")], [all.slice(-failed.length), all]);
 });
 
-test("recurring work keeps its phase through retries, and each run has its own id", {}, async (cluster) => {
+slow(test)("recurring work keeps its phase through retries, and each run has its own id", {}, async (cluster) => {
   const runs: (EffectContext & { atMs: number })[] = [];
   const report = (_: unknown, context: EffectContext): void => {
     runs.push({ ...context, atMs: cluster.simulation.nowMs });
@@ -172,7 +173,7 @@ test("at cluster version 7, a recurring effect keeps its period", {}, async (clu
   assertEquals(runs, 11);
 });
 
-test("at cluster version 7, a success counts after a timeout", { effectTimeoutMs: 100 }, async (cluster) => {
+slow(test)("at cluster version 7, a success counts after a timeout", { effectTimeoutMs: 100 }, async (cluster) => {
   const ids: string[] = [];
   const mail = (_: unknown, { id }: EffectContext) => cluster.simulation.sleep(ids.push(id) && 400);
   await cluster.startAll({ version: 7, effects: { mail } });
@@ -222,7 +223,7 @@ Deno.test("schedule: an effect does not start if its leader was deposed during i
   }
 });
 
-test("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
+slow(test)("a timer is postponed while its command is unknown, and blocks no other timer", {}, async (cluster) => {
   const newer = { ...commands, shout: (state: Diary) => state.notes.push("HEY") };
   await cluster.startAll({ commands: newer });
   await cluster.run(({ after }) => [after(1000, "shout"), after(1001, "note")]);
@@ -254,7 +255,7 @@ test("invalid requests are rejected with the reason", {}, async (cluster) => {
   assertEquals([await cluster.notes(), cluster.figure("timers")], [[], undefined]);
 });
 
-test("recurring work keeps its due time across restarts, and runs only once for all missed periods", {
+slow(test)("recurring work keeps its due time across restarts, and runs only once for all missed periods", {
   every: { note: 5000, fail: 1000 },
 }, async (cluster) => {
   await cluster.startAll();
@@ -275,7 +276,7 @@ test("recurring work keeps its due time across restarts, and runs only once for 
   assertEquals([await cluster.notes(), cluster.figure("timers")], [["tick", "tick"], undefined]);
 });
 
-test("a backlog of effects takes one log entry for each round of attempts", { size: 1 }, async (cluster) => {
+slow(test)("a backlog of effects takes one log entry for each round of attempts", { size: 1 }, async (cluster) => {
   const rounds = 10;
   let sent = 0;
   await cluster.startAll({ effects: { mail: () => void sent++ } });
@@ -287,7 +288,7 @@ test("a backlog of effects takes one log entry for each round of attempts", { si
   assertEquals([sent, cluster.server("n1").status().commitIndex - before], [64 * rounds, rounds + 1]);
 });
 
-test("an effect is retried with backoff and the same id", {}, async (cluster) => {
+slow(test)("an effect is retried with backoff and the same id", {}, async (cluster) => {
   const attempts: (EffectContext & { argument: unknown; atMs: number })[] = [];
   const mail = (argument: unknown, context: EffectContext): void => {
     if (attempts.push({ ...context, argument, atMs: cluster.simulation.nowMs }) < 4) throw new Error("no route");
@@ -317,7 +318,7 @@ test("an effect is aborted on a deposed leader, and repeated by the next", {}, a
   assertEquals(attempts[0]?.id, attempts[1]?.id);
 });
 
-test("effects that outlast their timeout block no others, and their late success counts", {}, async (cluster) => {
+slow(test)("effects that outlast their timeout block no others, and their late success counts", {}, async (cluster) => {
   const started: unknown[] = [];
   const mail = (at: number) => cluster.simulation.sleep(started.push(at) && at < 64 ? 5000 : 0);
   await cluster.startAll({ effects: { mail }, effectTimeoutMs: 1000 });
@@ -330,7 +331,7 @@ test("effects that outlast their timeout block no others, and their late success
   await cluster.until("success", () => cluster.figure("effects") === undefined, 30_000);
 });
 
-test("an effect that hangs is retried, and only real runs count as attempts", {}, async (cluster) => {
+slow(test)("an effect that hangs is retried, and only real runs count as attempts", {}, async (cluster) => {
   const attempts: number[] = [];
   const mail = (_: unknown, { attempt }: EffectContext) => attempts.push(attempt) < 3 ? new Promise(() => {}) : null;
   await cluster.startAll({ effects: { mail }, effectTimeoutMs: 5000 });

@@ -5,6 +5,7 @@ import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "../random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
+import { slow } from "../../../../support/slow.ts";
 
 Deno.test("plain codec: random values are equal after encoding and decoding", () => {
   const random = new SeededRandom("values");
@@ -17,7 +18,7 @@ Deno.test("plain codec: random values are equal after encoding and decoding", ()
   }
 });
 
-Deno.test("plain codec: corrupted bytes decode to a plain value or throw a CborError", () => {
+slow.test("plain codec: corrupted bytes decode to a plain value or throw a CborError", () => {
   const random = new SeededRandom("damage");
   let refused = 0;
   for (let round = 0; round < scaled(20_000); round++) {

@@ -8,6 +8,7 @@ import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
 import { applyPatch } from "../../../../../raft/rsm/replicate/state/byte_patch.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
+import { slow } from "../../../../support/slow.ts";
 
 type Orders = ReplicatedMap<number, string>;
 
@@ -62,7 +63,7 @@ Deno.test("changes: a moved map and a changed byte take a few bytes, but only fr
   }
 });
 
-Deno.test("changes: a map is logged whole if another map in the state has the same digest", () => {
+slow.test("changes: a map is logged whole if another map in the state has the same digest", () => {
   const byDigest = new Map<number, Orders>();
   const padding = "x".repeat(300);
   // A search for the first collision of 32-bit digests; it takes about 100,000 steps.

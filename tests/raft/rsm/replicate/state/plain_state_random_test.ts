@@ -5,6 +5,7 @@ import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "../random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
+import { slow } from "../../../../support/slow.ts";
 
 function randomState(random: SeededRandom): object {
   // These are keys that the random programs use.
@@ -16,7 +17,7 @@ function randomState(random: SeededRandom): object {
   };
 }
 
-Deno.test("plain state: random commands have the same effect as on ordinary objects, and no effect if they throw", () => {
+slow.test("plain state: random commands have the same effect as on ordinary objects, and no effect if they throw", () => {
   let undone = 0;
   let refused = 0;
   for (let seed = 0; seed < scaled(200); seed++) {

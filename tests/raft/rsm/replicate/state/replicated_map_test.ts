@@ -14,6 +14,7 @@ import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "../random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
+import { slow } from "../../../../support/slow.ts";
 
 type Key = string | number;
 type Entries = [Key, unknown][];
@@ -77,7 +78,7 @@ function change(map: EitherMap, random: SeededRandom, steps: number, isLarge: bo
   return seen;
 }
 
-Deno.test("replicated map: random commands have the same effect as on a Map, and no effect if they throw", () => {
+slow.test("replicated map: random commands have the same effect as on a Map, and no effect if they throw", () => {
   for (let seed = 0; seed < scaled(60); seed++) {
     const random = new SeededRandom(`map ${seed}`);
     const isLarge = seed % 4 === 0;
@@ -227,7 +228,7 @@ Deno.test("replicated map: entries do not count towards the state's entry limit,
   assertEquals(state.read(({ map }) => map.size), 20_000);
 });
 
-Deno.test("replicated map: a snapshot is a point-in-time copy that is produced in slices of bounded size, and invalid bytes are rejected", () => {
+slow.test("replicated map: a snapshot is a point-in-time copy that is produced in slices of bounded size, and invalid bytes are rejected", () => {
   const state = new PlainState({ map: new ReplicatedMap<number, unknown>(), name: "a" });
   const fill = (value: string) =>
     state.run(({ map }) => {

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../../kv/client/errors.ts";
 import { FakeCluster, operationsIn, type Seen } from "../../../../kv/fake_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 /**
  * Returns the first serial number and the keys of each received batch. The key is null if a command was cancelled or
@@ -175,7 +176,7 @@ Deno.test("Clerk: if one answer in a reply cannot be decoded, only that call fai
   ]);
 });
 
-Deno.test("Clerk: with many concurrent range reads, the server computes each page only once", async () => {
+slow.test("Clerk: with many concurrent range reads, the server computes each page only once", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   await Promise.all(Array.from({ length: 30 }, (_, at) => clerk.put(`k${at}`, "v".repeat(50_000))));

@@ -7,6 +7,7 @@ import { settle } from "../../../../support/manual_clock.ts";
 import { assertCode } from "../../../../kv/assert_code.ts";
 import { type Action, FakeCluster, serialIn } from "../../../../kv/fake_cluster.ts";
 import { seededRandom } from "../../../../support/seeded_random.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const notLeader = (address: string | null): Action => ({
   kind: "refuse",
@@ -65,7 +66,7 @@ Deno.test("Clerk: follows a server's hint to the leader, and sends later calls s
   });
 });
 
-Deno.test("Clerk: without a leader hint, it tries the servers in turn and backs off after each round, until there is a leader", async () => {
+slow.test("Clerk: without a leader hint, it tries the servers in turn and backs off after each round, until there is a leader", async () => {
   await withClerk(3, async (cluster, clerk) => {
     cluster.script = () => notLeader(null);
     const put = clerk.put("k", "v");
@@ -183,7 +184,7 @@ Deno.test("Clerk: a late reply about an expired session does not discard the new
   });
 });
 
-Deno.test("Clerk: outstanding serial numbers stay within the cluster's window", async () => {
+slow.test("Clerk: outstanding serial numbers stay within the cluster's window", async () => {
   await withClerk(1, async (cluster, clerk) => {
     await clerk.put("k", "");
     cluster.script = (seen) => serialIn(seen) === 2 ? { kind: "serveAfter", delayMs: 1500 } : { kind: "serve" };

@@ -13,6 +13,7 @@ import { RollingReplacement } from "../../../../support/rolling_replacement.ts";
 import { ManualClock } from "../../../../support/manual_clock.ts";
 import { FakeCluster } from "../../../../kv/fake_cluster.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 Deno.test("service client: a refused command does not fail the other commands in its batch", async () => {
   using simulation = new Simulation({ seed: 1 });
@@ -106,7 +107,7 @@ Deno.test("service client: learns of new servers while connected, and uses them 
   }, { timeoutMs: 600_000 });
 });
 
-Deno.test("service client: an outdated member list from a replaced server does not override the current list", async () => {
+slow.test("service client: an outdated member list from a replaced server does not override the current list", async () => {
   const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {

@@ -9,6 +9,7 @@ import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts"
 import type { Waiter, Waiting } from "../../../../../raft/rsm/service/served_machine.ts";
 import { Simulation } from "../../../../../raft/testing/simulation.ts";
 import { Line, type LineClient, LineCluster } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 /** A {@link Line} machine with long polls. A query is a word, and is answered once that word has been appended. */
 class LongPollLine extends Line {
@@ -89,7 +90,7 @@ Deno.test("long poll: if its node goes silent, it is retried on another node soo
   });
 });
 
-Deno.test("long poll: calls are not delayed while thousands of queries are waiting", async () => {
+slow.test("long poll: calls are not delayed while thousands of queries are waiting", async () => {
   await withNodes(async (client, { simulation, machines }) => {
     await client.execute("first");
     const waits = Promise.all(Array.from({ length: 5_000 }, () => client.wait("a", { waitMs: 30_000 })));

@@ -13,6 +13,7 @@ import {
 } from "../../../../../mod.ts";
 import { sleep } from "../../../../../raft/common/ports/clock.ts";
 import { inWorld } from "../../../../kv/shards/in_world.ts";
+import { slow } from "../../../../support/slow.ts";
 
 /** Records each span when it ends. */
 function recorder(): Tracer & { spans: Record<string, unknown>[] } {
@@ -63,7 +64,7 @@ for (const Client of [Clerk, ShardClerk]) {
         sleep(clock, 5000));
     });
 
-  Deno.test(`${Client.name}: each call has one span, without keys or values`, () => {
+  slow.test(`${Client.name}: each call has one span, without keys or values`, () => {
     const tracer = recorder();
     return withClerk(tracer, async (clerk, wait) => {
       const calls = {

@@ -2,8 +2,9 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../../kv/mod.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
-Deno.test("Clerk.snapshot: a reader that pauses too long gets that reason, even if its connection has timed out", async () => {
+slow.test("Clerk.snapshot: a reader that pauses too long gets that reason, even if its connection has timed out", async () => {
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 1 });
   await simulation.run(async () => {

@@ -3,8 +3,9 @@ import { assert, assertEquals } from "@std/assert";
 import { RollingReplacement } from "../../../../support/rolling_replacement.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
+import { slow } from "../../../../support/slow.ts";
 
-Deno.test("a Clerk keeps working after all its servers were replaced, one after the other", async () => {
+slow.test("a Clerk keeps working after all its servers were replaced, one after the other", async () => {
   const cluster = new KvCluster(new Simulation({ seed: 1 }));
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {

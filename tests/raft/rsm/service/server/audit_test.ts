@@ -16,6 +16,7 @@ import { fetchView } from "../../../../../raft/rsm/service/client/view_fetch.ts"
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import { freePorts } from "../../../../support/free_ports.ts";
+import { slow } from "../../../../support/slow.ts";
 
 function recorder() {
   const lines: string[] = [];
@@ -64,7 +65,7 @@ Deno.test("audit: each administrative call and prefix deletion has one event, wh
 });
 
 for (const isSharded of [false, true]) {
-  Deno.test(`audit: the index of a deletion is the one that disk export needs (${isSharded ? "sharded" : "plain"})`, async () => {
+  slow.test(`audit: the index of a deletion is the one that disk export needs (${isSharded ? "sharded" : "plain"})`, async () => {
     await using files = new AsyncDisposableStack();
     const directory = files.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
     const { lines, onEvent, summary } = recorder();

@@ -6,6 +6,7 @@ import { assertSteps, withApi } from "../../../../kv/http/client.ts";
 import { inWorld } from "../../../../kv/shards/in_world.ts";
 import type { Simulation } from "../../../../../raft/testing/mod.ts";
 import { sleep } from "../../../../../raft/common/ports/clock.ts";
+import { slow } from "../../../../support/slow.ts";
 
 async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
   await clerk.put("live", "", { ttlMs: 60_000 });
@@ -69,7 +70,7 @@ Deno.test("on full disks, an expired key is missing", () =>
     await assertReadsGoOn(cluster.client(), simulation, cluster.ids, 2_000);
   }));
 
-Deno.test("if only the followers' disks are full, an expired key is missing", () =>
+slow.test("if only the followers' disks are full, an expired key is missing", () =>
   withApi({ size: 3 }, async (_, cluster, simulation) => {
     await cluster.until("a leader", () => Boolean(cluster.leader()));
     await assertReadsGoOn(cluster.client(), simulation, cluster.ids.filter((id) => id !== cluster.leader()), 12_000);

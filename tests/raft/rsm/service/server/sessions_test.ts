@@ -13,6 +13,7 @@ import { Sessions } from "../../../../../raft/rsm/service/server/sessions.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { mutate } from "../../../common/encoding/random_values.ts";
 import { Line, protocol } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 type Command = SessionCommand<string>;
 type Machine = Sessions<string, string, string, string>;
@@ -221,7 +222,7 @@ function largeMachine(length: number): Machine {
   return new Sessions(Object.assign(new Line(), { protocol: large, apply: () => "x".repeat(length) }));
 }
 
-Deno.test("Sessions: a snapshot with large results is written in slices of bounded size", () => {
+slow.test("Sessions: a snapshot with large results is written in slices of bounded size", () => {
   for (const [sessions, each] of [[30, 1], [2, 40]] as const) {
     const machine = largeMachine(1024 * 1024);
     for (let id = 1; id <= sessions; id++) machine.apply(open, at(0));
@@ -293,7 +294,7 @@ Deno.test("Sessions: a snapshot with values that the writer never produces is re
   assertThrows(() => load(1, 3, 40, 1, 1, 1, Uint8Array.of(...result, 0)), CborError, "1 bytes after the item");
 });
 
-Deno.test("Sessions: a corrupted snapshot is either rejected or restores a valid state", () => {
+slow.test("Sessions: a corrupted snapshot is either rejected or restores a valid state", () => {
   const random = new SeededRandom("damage");
   const machine = newMachine();
   for (let index = 1; index <= 60; index++) machine.apply(randomCommand(random, index), at(index));

@@ -5,6 +5,7 @@
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer } from "../../../../../kv/mod.ts";
 import { MemoryPlatform } from "../../../../../raft/mod.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
 const stale = { consistency: "stale" } as const;
@@ -38,7 +39,7 @@ Deno.test("a stale read fails if no server is a member, and the error includes t
   }
 });
 
-Deno.test("a restarted member answers stale reads only after it has heard from a leader", async () => {
+slow.test("a restarted member answers stale reads only after it has heard from a leader", async () => {
   const platform = new MemoryPlatform();
   const start = (id: keyof typeof peers): Promise<KvServer> =>
     KvServer.start({ id, listen: peers[id], peers, dataDir: id, platform });

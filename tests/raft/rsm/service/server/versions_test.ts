@@ -4,6 +4,7 @@ import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts"
 import type { ServiceStatus } from "../../../../../raft/server/status.ts";
 import { Simulation } from "../../../../../raft/testing/simulation.ts";
 import { type LineClient, LineCluster } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const names = ["n1", "n2", "n3"];
 
@@ -89,7 +90,7 @@ Deno.test("versions: a member that is down blocks the upgrade, but members are n
   });
 });
 
-Deno.test("versions: a node downgraded below the cluster version still votes and stores entries, but serves nothing and reports the reason", async () => {
+slow.test("versions: a node downgraded below the cluster version still votes and stores entries, but serves nothing and reports the reason", async () => {
   for (const seed of [3, 4, 5]) {
     await upgrade(seed, async (world) => {
       await world.start(4, ...names);
