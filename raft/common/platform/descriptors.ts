@@ -30,7 +30,7 @@ export function freeDescriptors(directory: string, enough: number): number {
 
 function reportedByLinux(): number | null {
   // Query the permission first, so that Deno does not prompt for it at the terminal.
-  if (globalThis.Deno?.permissions.querySync({ name: "read" }).state === "prompt") return null;
+  if ((globalThis.Deno?.permissions.querySync({ name: "read" }).state ?? "granted") !== "granted") return null;
   try {
     const [, limit] = /^Max open files +(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8")) ?? [];
     return limit === undefined ? null : Number(limit) - readdirSync("/proc/self/fd").length;

@@ -16,6 +16,7 @@ import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import process from "node:process";
 import { identityOf, isHeld, strictIdentityOf, subprocessesShareLocks, syncsDirectories } from "./operating_system.ts";
+import { createDirectory } from "./nonblocking_files.ts";
 import { isDenoBefore } from "./real_network.ts";
 import {
   type DirectoryLock,
@@ -272,13 +273,7 @@ export class RealFileSystem implements FileSystem {
       return lockWithoutWriting(path);
     });
     if (lock !== null) return lock;
-    throw new StorageError(
-      "locked",
-      `Cannot open data directory ${this.directory}: held by process ${
-        holderIn(path)
-      }. Stop that process or use another ` +
-        `directory.`,
-    );
+    throw new StorageError("locked", `Cannot open data directory ${this.directory}: ${describeHolder(path)}`);
   }
 
   /** Returns the names of the plain files, sorted. */
@@ -346,7 +341,8 @@ export class RealFileSystem implements FileSystem {
       if (!await mayRead(path)) break;
       parents.push(path);
     }
-    await fs.promises.mkdir(this.directory, { recursive: true, mode: 0o700 });
+    // On Deno, the recursive `mkdir` of `node:fs` would ask for permission to read the ancestors.
+    await createDirectory(this.directory);
     // The last parent existed before.
     for (const created of [this.directory, ...parents].slice(0, -1).reverse()) this.#inheritOwner(created);
     for (const parent of parents) await syncDirectory(parent);
@@ -442,6 +438,16 @@ async function syncDirectory(path: string): Promise<void> {
   } finally {
     fs.closeSync(directory);
   }
+}
+
+/** Says who holds a lock file, and what to do about it. */
+function describeHolder(path: string): string {
+  const holder = holderIn(path);
+  if (holder !== String(process.pid)) return `held by process ${holder}. Stop that process or use another directory.`;
+  // Processes in different containers often have the same id.
+  return `held by process ${holder}, which is this process, or one with the same id in another container. Another ` +
+    "thread may have started the node, as under deno serve --parallel, or an earlier node was not closed. Run one " +
+    "node for each directory, and connect to it with a client, such as a Clerk.";
 }
 
 /** Returns the process id in a lock file; "(unknown)" if it cannot be read. */

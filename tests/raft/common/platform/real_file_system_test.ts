@@ -47,7 +47,7 @@ Deno.test("a directory that is open in this process is refused, and can be opene
     const error = await assertRejects(
       () => open(parent),
       StorageError,
-      `Cannot open data directory ${parent}: held by process ${Deno.pid}`,
+      `Cannot open data directory ${parent}: held by process ${Deno.pid}, which is this process`,
     );
     assert(error instanceof StorageError && error.code === "locked");
     await first[Symbol.asyncDispose]();
@@ -75,7 +75,7 @@ Deno.test("a directory in use by another process is refused with an error that g
       const reader = holder.stdout.getReader();
       assertEquals(new TextDecoder().decode((await reader.read()).value), "held\n");
       await reader.cancel();
-      await assertRejects(() => open(`${parent}/n1`), StorageError, `held by process ${holder.pid}`);
+      await assertRejects(() => open(`${parent}/n1`), StorageError, `held by process ${holder.pid}. Stop that process`);
     } finally {
       holder.kill("SIGKILL");
       await holder.status;
