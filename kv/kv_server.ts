@@ -6,6 +6,7 @@
  */
 import { invalidNodeOption, realPlatform } from "../raft/server/open.ts";
 import { MemoryPlatform } from "../raft/server/platform.ts";
+import { type StartOptions, withNodeDefaults } from "../raft/server/single_node.ts";
 import type { Service } from "../raft/rsm/service/server/server.ts";
 import { serviceKinds } from "../raft/rsm/service/server/serving_node.ts";
 import { Clerk } from "./client/clerk.ts";
@@ -58,8 +59,18 @@ const memoryCheck = new OptionsCheck<MemoryServerOptions>(invalidNodeOption, {
 const memoryServer = { id: "n1", listen: "127.0.0.1:1", peers: { n1: "127.0.0.1:0" }, dataDir: "n1" };
 
 /**
- * A running server. The `peers` option lists the members of its cluster. Writes and linearizable reads need a
- * majority of them.
+ * A running server. With only a `dataDir`, it is a cluster of one on 127.0.0.1:7001. In a larger cluster, `peers` lists
+ * the members, and writes and linearizable reads need a majority of them.
+ *
+ * @example One server
+ * ```ts
+ * import { KvServer } from "@balsa/balsa";
+ *
+ * await using server = await KvServer.start({ dataDir: await Deno.makeTempDir() });
+ * await using clerk = server.clerk();
+ * await clerk.put("color", "blue");
+ * console.log(await clerk.get("color")); // blue
+ * ```
  *
  * @example Three servers in one program, to try things out
  * ```ts
@@ -106,11 +117,12 @@ export class KvServer implements AsyncDisposable {
    * running, which may be before the cluster has a leader. Rejects if the options are invalid, the directory belongs to
    * another node or process, or the port is in use. The error message says what to change.
    */
-  static async start(options: KvServerOptions): Promise<KvServer> {
+  static async start(options: StartOptions<KvServerOptions>): Promise<KvServer> {
     serverCheck.assert("KvServer.start()", options);
     // An ordinary node acts as a shard controller if its cluster name is `controllerClusterName`; see docs/shards.md.
     const role = options.clusterName === controllerClusterName ? controllerRole : undefined;
-    return new KvServer(options, await startKvService(options, role));
+    const complete = withNodeDefaults(options);
+    return new KvServer(complete, await startKvService(complete, role));
   }
 
   /**

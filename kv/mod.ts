@@ -10,14 +10,8 @@
  * ```ts
  * import { Clerk, KvServer } from "@balsa/balsa";
  *
- * const address = "127.0.0.1:17311";
- * await using _server = await KvServer.start({
- *   id: "n1",
- *   listen: address,
- *   peers: { n1: address },
- *   dataDir: await Deno.makeTempDir(),
- * });
- * await using clerk = new Clerk([address]);
+ * await using server = await KvServer.start({ dataDir: await Deno.makeTempDir() });
+ * await using clerk = new Clerk([server.address]);
  * await clerk.put("greeting", "hello");
  * await clerk.append("greeting", ", world");
  * console.log(await clerk.get("greeting")); // hello, world

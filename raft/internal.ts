@@ -37,6 +37,7 @@ export {
   logFormats,
   readNodeSettings,
   readTls,
+  requiredSettings,
   type ServerSettings,
   settingNames,
 } from "./rsm/settings/server_settings.ts";
@@ -46,6 +47,7 @@ export { readSwitch, readVariable, variableOf } from "./rsm/settings/environment
 export { isUnknownKind } from "./rsm/service/client/call_error.ts";
 export { TokensClient } from "./rsm/service/client/tokens_client.ts";
 export { RpcConnectError } from "./wire/rpc_client.ts";
+export { defaultAddress } from "./server/single_node.ts";
 export { stalledMs } from "./server/health.ts";
 export { realClock, sleep } from "./common/ports/clock.ts";
 export { FetchError, FetchRefusedError } from "./rsm/service/client/view_fetch.ts";

@@ -28,9 +28,6 @@
  * }
  *
  * await using counter = await ReplicatedStateMachine.start({
- *   id: "n1",
- *   listen: "127.0.0.1:17351",
- *   peers: { n1: "127.0.0.1:17351" },
  *   dataDir: await Deno.makeTempDir(),
  *   machine: new Counter(),
  * });
@@ -167,6 +164,7 @@ export {
   nodeMetrics,
 } from "./common/monitoring/metrics.ts";
 
+export type { StartOptions } from "./server/single_node.ts";
 export { MemoryPlatform } from "./server/platform.ts";
 export {
   checkNode,

@@ -5,6 +5,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
+import { avoidingDefaultPort } from "./support/default_port.ts";
 import { freePorts } from "./support/free_ports.ts";
 
 const root = new URL("../", import.meta.url);
@@ -129,7 +130,7 @@ Deno.test("examples: ports are replaced consistently, even if a new port number 
 
 for (const { place, code } of examples) {
   Deno.test(`example ${place}`, async () => {
-    const result = await run(withFreePorts(code));
+    const result = await run(withFreePorts(avoidingDefaultPort(code)));
     assertEquals(result.code, 0, result.text);
   });
 }

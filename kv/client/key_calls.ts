@@ -302,8 +302,7 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * const address = "127.0.0.1:0";
-   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using server = await KvServer.start({ dataDir });
    * await using clerk = new Clerk([server.address]);
    *
    * async function increment(): Promise<number> {
@@ -445,8 +444,7 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * const address = "127.0.0.1:0";
-   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using server = await KvServer.start({ dataDir });
    * await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("alice", "1");
@@ -700,8 +698,7 @@ export abstract class KeyCalls {
    * import { Clerk, KvServer, type Value } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * const address = "127.0.0.1:0";
-   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using server = await KvServer.start({ dataDir });
    * await using clerk = new Clerk([server.address]);
    *
    * await clerk.put("jobs/1", "sort");

@@ -57,7 +57,7 @@ const defaultLeaseMs = 10_000;
  * import { Clerk, KvServer, Lock } from "@balsa/balsa";
  *
  * const dataDir = await Deno.makeTempDir();
- * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
+ * await using server = await KvServer.start({ dataDir });
  * await using clerk = new Clerk([server.address]);
  * const lock = new Lock(clerk, "backup");
  * {

@@ -171,8 +171,7 @@ export class StoreCalls extends KeyCalls {
    * import { Clerk, KvServer } from "@balsa/balsa";
    *
    * const dataDir = await Deno.makeTempDir();
-   * const address = "127.0.0.1:0";
-   * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+   * await using server = await KvServer.start({ dataDir });
    * await using clerk = new Clerk([server.address]);
    * {
    *   await using lease = await clerk.lease({ ttlMs: 5000 });

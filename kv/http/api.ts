@@ -64,8 +64,7 @@ const probePaths = ["/livez", "/readyz"];
  * import { HttpApi } from "@balsa/balsa/http";
  *
  * const dataDir = await Deno.makeTempDir();
- * const address = "127.0.0.1:0";
- * await using server = await KvServer.start({ id: "n1", listen: address, peers: { n1: address }, dataDir });
+ * await using server = await KvServer.start({ dataDir });
  * await using api = new HttpApi([server.address]);
  * await using http = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, api.fetch);
  *

@@ -156,7 +156,7 @@ interface Progress {
  *
  * const dir = await Deno.makeTempDir();
  * const listen = "127.0.0.1:0";
- * await using n1 = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir: `${dir}/n1` });
+ * await using n1 = await KvServer.start({ listen, dataDir: `${dir}/n1` });
  * await using n2 = await KvServer.start({ id: "n2", listen, join: [n1.address], dataDir: `${dir}/n2` });
  *
  * const members = new MembersClient([n1.address]);

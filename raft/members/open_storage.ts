@@ -44,7 +44,7 @@ import { anonymousHello } from "../wire/hello.ts";
 import { WireListener } from "../wire/listener.ts";
 
 /** Options for opening and repairing a data directory. */
-export interface OpenStorageOptions extends Pick<OpenOptions, "machineKind" | "checkKind"> {
+export interface OpenStorageOptions extends Pick<OpenOptions, "machineKind" | "checkKind" | "checkMembers"> {
   /** The node's name. */
   readonly name: string;
   /** The cluster's name. */
@@ -145,6 +145,7 @@ async function repairDirectory(options: OpenStorageOptions, error: StorageError)
     if (damaged === null) {
       return error.code === "uncertain" ? "openable" : await waitUntilReplaceable(options, error, "");
     }
+    options.checkMembers?.(fileSystem.directory, damaged.meta, damaged.configuration);
     // A node that is in no cluster has not voted or acknowledged anything, so its data is not needed.
     return damaged.meta.clusterId === "" ? "replaceable" : await repair(options, error, damaged);
   } catch (failure) {

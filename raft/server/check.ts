@@ -9,6 +9,7 @@ import { lookup } from "node:dns/promises";
 import { stat } from "node:fs/promises";
 import { kindCheck } from "./machine_kind.ts";
 import { type NodeOptions, validateNodeOptions } from "./options.ts";
+import { checkOnlyMember, type StartOptions, withNodeDefaults } from "./single_node.ts";
 import { realNetwork } from "../common/platform/real_network.ts";
 import { messageOf } from "../common/ports/file_system.ts";
 import {
@@ -22,7 +23,8 @@ import {
 import { folderOf, RealFileSystem, whyNotWritable } from "../common/platform/real_file_system.ts";
 import { nameIn, TlsFiles, type TlsOptions } from "../common/platform/tls_files.ts";
 import { namesHosts, problemOfHost } from "../common/platform/tls_verification.ts";
-import { checkDirectory } from "../storage/directory.ts";
+import { checkDirectory, configurationOf, readDirectory } from "../storage/directory.ts";
+import type { Meta } from "../storage/meta.ts";
 import { isError } from "../common/ports/errors.ts";
 
 /** The result of checking a node's options against its host. */
@@ -41,15 +43,16 @@ export interface NodeFindings {
  * node and writes nothing. `resolveName` resolves a host name, and rejects if the name is unknown.
  */
 export async function checkNode(
-  options: NodeOptions & {
+  options: StartOptions & {
     readonly backups?: { readonly directory: string } | undefined;
     /** The controller's addresses, for a server of a shard group. */
     readonly controllers?: readonly string[] | undefined;
   },
   resolveName: (hostname: string) => Promise<unknown> = (hostname) => lookup(hostname),
 ): Promise<NodeFindings> {
-  validateNodeOptions(options);
-  const { listen, advertise, http, peers = {}, join = [], controllers = [], tls, backups } = options;
+  const node = withNodeDefaults(options);
+  validateNodeOptions(node);
+  const { listen, advertise, http, peers = {}, join = [], controllers = [], tls, backups } = node;
   const problems: [string, string][] = [];
   const remarks: string[] = [];
   const check = async (option: string, run: () => Promise<unknown> | string | void): Promise<void> => {
@@ -60,8 +63,8 @@ export async function checkNode(
       problems.push([option, messageOf(error)]);
     }
   };
-  if (tls !== undefined) await check("tls", () => checkCertificate(options, tls));
-  await check("dataDir", () => checkDataDirectory(options));
+  if (tls !== undefined) await check("tls", () => checkCertificate(node, tls));
+  await check("dataDir", () => checkDataDirectory(node));
   if (backups !== undefined) await check("backups", async () => void await writableFolder(backups.directory));
   await check("listen", () => checkListening(listen));
   if (http !== undefined) {
@@ -145,14 +148,24 @@ async function problemOfHosts(certificate: X509Certificate, options: NodeOptions
 }
 
 /** Throws if the node cannot use its directory. */
-async function checkDataDirectory({ id, dataDir, clusterName = "balsa", machineKind }: NodeOptions): Promise<string> {
+async function checkDataDirectory(options: NodeOptions): Promise<string> {
+  const { id, dataDir, clusterName = "balsa", machineKind } = options;
   const nearest = await writableFolder(dataDir);
   const fileSystem = new RealFileSystem(dataDir);
   const kind = machineKind && { checkKind: kindCheck(fileSystem, machineKind, clusterName) };
   const meta = nearest !== dataDir
     ? null
     : await checkDirectory({ ...kind, fileSystem, clusterName, newMemberId: `${id}#` });
+  if (meta !== null && options.isSingleNode) await checkSingleNode(fileSystem, meta);
   return meta === null ? `${dataDir} has no data: the node would start empty` : `${dataDir} has the data of ${id}`;
+}
+
+/** Throws if the directory has other members. Finds nothing if it is damaged, or a running node changes it meanwhile. */
+async function checkSingleNode(fileSystem: RealFileSystem, meta: Meta): Promise<void> {
+  const content = await readDirectory(fileSystem, meta).catch(() => null);
+  if (content === null) return;
+  for (const file of content.found.intact) file.close();
+  checkOnlyMember(fileSystem.directory, meta, configurationOf(content));
 }
 
 /**

@@ -10,14 +10,7 @@ import { nameOf } from "../core/types.ts";
 import type { ClusterClock } from "../members/clocks.ts";
 import type { Members } from "../members/members.ts";
 import { cachedFor } from "../common/monitoring/cached.ts";
-import {
-  EventLog,
-  type EventName,
-  type NodeEvent,
-  type Tell,
-  textLine,
-  writeLine,
-} from "../common/monitoring/events.ts";
+import { EventLog, type EventName, type NodeEvent, type Tell } from "../common/monitoring/events.ts";
 import { handleRequest, type HttpServer, type HttpSources, serveHttp } from "../common/monitoring/http.ts";
 import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "../common/monitoring/metrics.ts";
 import type { NodeStatus } from "../node/status.ts";
@@ -25,6 +18,8 @@ import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../common/ports/file_system.ts";
 import type { TlsFiles } from "../common/platform/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
+import { DefaultLog } from "./default_log.ts";
+import { singleNodeEvent } from "./single_node.ts";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";
 
@@ -66,6 +61,7 @@ export class Monitor implements AsyncDisposable {
    */
   readonly tell: Tell | undefined;
   readonly #events: EventLog | null;
+  readonly #defaultLog = new DefaultLog();
   readonly #clock: Clock;
   readonly #httpSources: HttpSources;
   #http: HttpServer | null = null;
@@ -82,12 +78,13 @@ export class Monitor implements AsyncDisposable {
 
   /** Creates the monitor. Call {@link serve} to start the HTTP server. */
   constructor(
-    { id, clusterName = "balsa", platform, apiUrl, onEvent = platform === undefined ? warnOnConsole : undefined }:
-      NodeOptions,
+    options: NodeOptions,
     clock: Clock,
     clusterStatus: ClusterStatusSource = () => null,
     serviceProblem: () => string | null = () => null,
   ) {
+    const { id, clusterName = "balsa", apiUrl } = options;
+    const onEvent = this.#listenerOf(options);
     this.#clock = clock;
     this.#events = onEvent === undefined ? null : new EventLog({ node: id, clock, onEvent });
     this.tell = this.#events?.tell;
@@ -154,6 +151,12 @@ export class Monitor implements AsyncDisposable {
     this.#timer?.cancel();
     this.#exported[Symbol.dispose]();
     await this.#http?.[Symbol.asyncDispose]();
+  }
+
+  #listenerOf({ onEvent, platform, isSingleNode }: NodeOptions): ((event: NodeEvent) => void) | undefined {
+    const listener = onEvent ?? (platform === undefined ? this.#defaultLog.write : undefined);
+    if (listener === undefined || !isSingleNode) return listener;
+    return (event) => listener(singleNodeEvent(event));
   }
 
   #measure({ members, tlsFiles }: MonitoredParts, instruments: NodeInstruments): void {
@@ -223,28 +226,12 @@ export class Monitor implements AsyncDisposable {
       this.#loggedMs.set(event, this.#clock.monotonicMs());
     }
     this.#events?.flush();
+    this.#defaultLog.flush(parts.members.waiting);
     this.#timer = this.#clock.after(checkIntervalMs, () => {
       void this.#measureDisk(parts);
       this.#check(parts);
     });
   }
-}
-
-/**
- * The default for `onEvent`: writes the events that need attention to the console. Two warnings are omitted:
- * `peerLost`, because it occurs whenever a node restarts, and `connectionRefused`, because the caller already learns
- * why it was refused.
- */
-function warnOnConsole(event: NodeEvent): void {
-  if (event.event === "founded") {
-    // This event reports the bootstrap of a cluster, which a standalone server logs as a warning. But for a program
-    // that embeds a node, a bootstrap is normal on the first run, so lower the level to "info" here.
-    return writeLine("warn", textLine({ ...event, level: "info", message: "Started a new, empty cluster" }));
-  }
-  const isRoutine = event.level === "info"
-    ? event.event !== "waiting"
-    : /^(?:peerLost|connectionRefused)$/.test(event.event);
-  if (!isRoutine) writeLine("warn", textLine(event));
 }
 
 function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: NodeInstruments): void {

@@ -22,10 +22,12 @@ import type { NodePorts } from "../node/options.ts";
 import { defaultTiming, electionTimeoutMs } from "../node/timing.ts";
 import { contactsOf, type NodeOptions, validateNodeOptions } from "./options.ts";
 import type { Platform } from "./platform.ts";
+import { busyPortError, checkOnlyMember } from "./single_node.ts";
+import { isError } from "../common/ports/errors.ts";
 import { type Clock, type Random, realClock, realRandom } from "../common/ports/clock.ts";
 import { type LocalNetworks, withLocalConnections } from "../common/platform/local_connections.ts";
 import { isDenoBefore, realNetwork, releasePort } from "../common/platform/real_network.ts";
-import type { Network } from "../common/ports/network.ts";
+import { isPortInUse, type Network } from "../common/ports/network.ts";
 import { freeDescriptors } from "../common/platform/descriptors.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import { RealFileSystem } from "../common/platform/real_file_system.ts";
@@ -225,6 +227,7 @@ async function openMonitored<Request>(
     };
   } catch (error) {
     await closeInOrder(transport, storage);
+    if (options.isSingleNode && isError(error) && isPortInUse(error)) throw busyPortError(listen, error);
     throw error;
   }
 }
@@ -251,12 +254,24 @@ function networksOf({ network }: Platform, advertised: () => string): LocalNetwo
 
 /** Returns the options that say which directory is opened, and for whom. */
 function ownerOf(
-  { id: name, clusterName = "balsa", machineKind = "custom" }: NodeOptions,
+  { id: name, clusterName = "balsa", machineKind = "custom", isSingleNode }: NodeOptions,
   fileSystem: FileSystem,
   random: Random,
-): Pick<OpenStorageOptions, "name" | "clusterName" | "machineKind" | "checkKind" | "mintId" | "fileSystem"> {
+): Pick<
+  OpenStorageOptions,
+  "name" | "clusterName" | "machineKind" | "checkKind" | "checkMembers" | "mintId" | "fileSystem"
+> {
   const checkKind = kindCheck(fileSystem, machineKind, clusterName);
-  return { fileSystem, name, clusterName, machineKind, checkKind, mintId: () => mintMemberId(name, random) };
+  const checkMembers = isSingleNode ? checkOnlyMember : undefined;
+  return {
+    fileSystem,
+    name,
+    clusterName,
+    machineKind,
+    checkKind,
+    checkMembers,
+    mintId: () => mintMemberId(name, random),
+  };
 }
 
 function peerTransport(

@@ -84,6 +84,12 @@ export interface NodeOptions {
    */
   readonly machineKind?: MachineKind | undefined;
   /**
+   * Whether `id` and `peers` are the defaults of a cluster of one; see `single_node.ts`.
+   *
+   * @internal
+   */
+  readonly isSingleNode?: boolean | undefined;
+  /**
    * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
    * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
    * cannot open enough files.
@@ -136,12 +142,14 @@ export const nodeKinds: Kinds<NodeOptions> = {
   http: "string",
   apiUrl: "unchecked",
   machineKind: "unchecked",
+  isSingleNode: "unchecked",
   maxConnections: "number",
   onEvent: "function",
 };
 
 /** Throws a {@link NodeOptionsError} unless a node can start with these options. */
 export function validateNodeOptions(options: NodeOptions): void {
+  requireOptions(options);
   const { id, listen, peers = {}, join, dataDir, clusterName = "balsa" } = options;
   const fail = (text: string): never => {
     throw new NodeOptionsError(`Cannot start node ${id}: ${text}`);
@@ -152,6 +160,7 @@ export function validateNodeOptions(options: NodeOptions): void {
       `Cannot start a node: \`${option}\` is ${text === "" ? "empty" : "not a string"}; give a non-empty string`,
     );
   }
+  if (options.isSingleNode) validateSingleListen(listen);
   const names = Object.keys(peers);
   for (const name of [id, ...names, ...options.preferredLeaders ?? []]) {
     if (!/^[\x21\x22\x24-\x7e]{1,48}$/.test(name)) {
@@ -210,6 +219,29 @@ export function validateNodeOptions(options: NodeOptions): void {
 export function contactsOf({ id, peers = {}, join = [] }: NodeOptions): Readonly<Record<string, string>> {
   const named = Object.entries(peers).filter(([name]) => name !== id);
   return Object.fromEntries([...named, ...join.map((address) => [address, address])]);
+}
+
+/** Reports all missing options at once. If only `peers` or `join` is missing, a later check explains the choice. */
+function requireOptions({ id, listen, dataDir, peers, join, isSingleNode }: NodeOptions): void {
+  const required = Object.entries({ id, listen, dataDir });
+  const missing = required.filter(([, value]) => value === undefined).map(([name]) => `\`${name}\``);
+  if (missing.length === 0) return;
+  if (peers === undefined && join === undefined) missing.push("`peers` or `join`");
+  const advice = isSingleNode
+    ? 'give a directory for its data, such as "./data"'
+    : "add what is missing, or give only `dataDir` for a cluster of one node";
+  throw new NodeOptionsError(`Cannot start a node without ${new Intl.ListFormat("en").format(missing)}; ${advice}`);
+}
+
+/** Several machines that all forgot `id` and `peers` must not each serve a cluster of their own. */
+function validateSingleListen(listen: string): void {
+  const address = tryParse(listen);
+  if (address === null) return validateListen(listen, false);
+  if (isLoopback(address.hostname)) return;
+  throw new NodeOptionsError(
+    `Cannot listen on ${listen}: a node that other machines can reach needs \`id\`, \`peers\` or \`join\`, and ` +
+      "`tls` or `insecure`; give them, or use a loopback address",
+  );
 }
 
 function tryParse(address: string): Address | null {

@@ -16,6 +16,7 @@ import { RequestedSnapshots, type SnapshotData } from "../node/requested_snapsho
 import type { NodeStatus } from "../node/status.ts";
 import { invalidNodeOption, nodeKinds, type NodeOptions, type OpenedRaft } from "./open.ts";
 import { Replica, startReplica, type SubmitOptions } from "./replica.ts";
+import { type StartOptions, withNodeDefaults } from "./single_node.ts";
 
 /** Options of {@link RaftServer.start}. */
 export interface RaftServerOptions extends NodeOptions, ReplicaOptions, LogConsumer {}
@@ -50,9 +51,6 @@ const callCheck = new OptionsCheck<SubmitOptions>((message) => new TypeError(mes
  *
  * const lines: string[] = [];
  * const raft = await RaftServer.start({
- *   id: "n1",
- *   listen: "127.0.0.1:17341",
- *   peers: { n1: "127.0.0.1:17341" },
  *   dataDir: await Deno.makeTempDir(),
  *   apply: ({ data }) => lines.push(new TextDecoder().decode(data)),
  * });
@@ -69,7 +67,7 @@ export class RaftServer implements AsyncDisposable {
   readonly #snapshots = new RequestedSnapshots(() => this.node);
   readonly #canRestore: boolean;
 
-  private constructor(opened: OpenedRaft, options: RaftServerOptions) {
+  private constructor(opened: OpenedRaft, options: StartOptions<RaftServerOptions>) {
     const commands = new Commands<EntryId>(opened.clock, opened.metrics?.instruments.commands);
     this.#opened = opened;
     this.#canRestore = typeof options.restore === "function";
@@ -90,9 +88,9 @@ export class RaftServer implements AsyncDisposable {
    * Opens the data directory and the port, restores the newest snapshot, and connects to the other members. Resolves
    * before the first call of `apply` or `onStatus`, and possibly before the cluster has a leader.
    */
-  static async start(options: RaftServerOptions): Promise<RaftServer> {
+  static async start(options: StartOptions<RaftServerOptions>): Promise<RaftServer> {
     startCheck.assert("RaftServer.start()", options);
-    return await startReplica({ ...options, machineKind: "log" }, async (opened) => {
+    return await startReplica({ ...withNodeDefaults(options), machineKind: "log" }, async (opened) => {
       const server = new RaftServer(opened, options);
       await server.node.run();
       return server;

@@ -59,6 +59,8 @@ export interface OpenOptions {
   readonly machineKind?: string;
   /** Throws if the directory belongs to another kind of state machine. Gets the content if it has been read already. */
   readonly checkKind?: (meta: Meta, content?: ReadDirectory) => Promise<void>;
+  /** Throws if the node must not start with the members of the directory's latest configuration. */
+  readonly checkMembers?: ((directory: string, meta: Meta, latest: Configuration) => void) | undefined;
   /** The clock for timers and latency measurements. */
   readonly clock: Clock;
   /** The metrics in which the storage records its measurements. */
@@ -147,6 +149,7 @@ export async function openDirectory(
   const opened: { close(): void }[] = [...found.intact];
   try {
     if (checksKindLater) await options.checkKind?.(meta, content);
+    options.checkMembers?.(fileSystem.directory, meta, configurationOf(content));
     if (options.refusesUncertainTail === true) checkTail(fileSystem.directory, log);
     await cleanUpAfterCrash(fileSystem, present, found, log);
     const wal = await Wal.open(fileSystem, meta.memberId, log, options.walLimits);
@@ -309,6 +312,11 @@ function copyError(directory: string, { memberId }: Meta): StorageError {
 export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "snapshot" | "entries">): Configuration {
   const entry = entries.findLast((entry) => entry.kind === "configuration");
   return entry?.kind === "configuration" ? entry.configuration : snapshot.configuration;
+}
+
+/** Returns the latest configuration in a directory's content. */
+export function configurationOf({ state }: ReadDirectory): Configuration {
+  return latestConfiguration({ snapshot: state.snapshot, entries: state.suffix.map(({ entry }) => entry) });
 }
 
 /** Creates the files of a new directory. `meta.ts` describes the order of the steps and the effect of a crash. */

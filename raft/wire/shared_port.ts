@@ -38,10 +38,8 @@ export interface SharedPortOptions {
  * const port = await SharedPort.open("127.0.0.1:0", realPlatform);
  * const start = async (clusterName: string) =>
  *   await KvServer.start({
- *     id: "n1",
  *     clusterName,
  *     listen: port.address,
- *     peers: { n1: port.address },
  *     dataDir: await Deno.makeTempDir(),
  *     platform: { ...realPlatform, network: port.networkOf(clusterName) },
  *   });

@@ -3,11 +3,12 @@
  *
  * @module
  */
+import { requiredSettings } from "../../raft/internal.ts";
 import type { Command } from "../common/command.ts";
 import { UsageError } from "../common/failure.ts";
 import type { CommandLine } from "../repl/parser.ts";
 
-/** Throws a UsageError, with the command's first example, if `line` lacks required flags. */
+/** Throws a UsageError, with one of the command's examples, if `line` lacks required flags. */
 export function requireFlags<Context>(line: CommandLine, commands: readonly Command<Context>[]): void {
   const command = commands.find(({ name }) => name === line.names.join(" "));
   if (command === undefined) return;
@@ -16,17 +17,30 @@ export function requireFlags<Context>(line: CommandLine, commands: readonly Comm
   // An unknown flag may be a misspelling of a required one, for which the parser has a suggestion.
   if (given.some((flag) => !known.includes(flag))) return;
 
+  const isServer = known.includes("--join");
+  const settings = isServer ? requiredSettings((name) => given.includes(`--${name}`)) : [];
+  const required = line.command.getOptions(true).filter(({ name, required }) => required || settings.includes(name));
   // Each requirement is met by any one of its flags.
-  const requirements = line.command.getOptions(true).filter(({ required }) => required).map(({ flags }) => flags);
   const isMissing = (flags: readonly string[]): boolean => !flags.some((flag) => given.includes(flag));
-  const missing = requirements.filter(isMissing);
+  const missing = required.map(({ flags }) => flags).filter(isMissing);
   if (missing.length === 0) return;
   // If only these are missing, the command itself explains how to choose between them.
   const clusterFlags = ["--peers", "--join"];
-  if (known.includes("--join") && isMissing(clusterFlags)) missing.push(clusterFlags);
+  const isNamedServer = isServer && required.some(({ name }) => name === "id");
+  if (isNamedServer && isMissing(clusterFlags)) missing.push(clusterFlags);
 
   const list = new Intl.ListFormat("en").format(missing.map((flags) => flags.join(" or ")));
-  const [, example] = command.examples?.[0] ?? [];
-  const advice = example === undefined ? "" : `. For example:\n  ${example}`;
-  throw new UsageError(`Cannot run ${command.name} without ${list}${advice}`);
+  const examples = command.examples?.map(([, example]) => example) ?? [];
+  const named = examples.find((example) => example.includes("--id "));
+  const lines = [`Cannot run ${command.name} without ${list}${exampleText(isNamedServer ? named : examples[0])}`];
+  if (isServer && !isNamedServer) {
+    lines.push(
+      `One of several nodes cannot run without --id, --listen, --data, and --peers or --join${exampleText(named)}`,
+    );
+  }
+  throw new UsageError(lines.join("\n"));
+}
+
+function exampleText(example: string | undefined): string {
+  return example === undefined ? "" : `. For example:\n  ${example}`;
 }

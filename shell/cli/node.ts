@@ -5,6 +5,7 @@
  */
 import { KvServer, type KvServerOptions } from "../../mod.ts";
 import { describeQuota } from "../../kv/internal_node.ts";
+import { defaultAddress } from "../../raft/internal.ts";
 import { checkNode, type NodeFindings } from "../../raft/internal_node.ts";
 import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
@@ -31,8 +32,8 @@ export const nodeCommand: Command<Output> = {
   name: "node",
   description: "Run one node until it is stopped (Ctrl-C).",
   options: [
-    ["--id <id:string>", "This node's name; must be listed in --peers", { required: true }],
-    ["--listen <address:string>", "HOST:PORT to listen on", { required: true }],
+    ["--id <id:string>", "This node's name; must be listed in --peers. Omit both for a cluster of one, called n1"],
+    ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${defaultAddress} by default`],
     ["--peers <list:string>", "All nodes of a new cluster, including this one: n1=HOST:PORT,n2=HOST:PORT,…"],
     ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
     ["--data <directory:string>", "Data directory; created if missing", { required: true }],
@@ -55,9 +56,10 @@ export const nodeCommand: Command<Output> = {
   ],
   choices: serverChoices,
   examples: [
+    ["A cluster of one node", "balsa node --data ./data/node"],
     [
-      "A cluster of one node",
-      "balsa node --id n1 --listen 127.0.0.1:7101 --peers n1=127.0.0.1:7101 --data ./data/node",
+      "The first of three nodes",
+      "balsa node --id n1 --listen 127.0.0.1:7001 --peers n1=127.0.0.1:7001,n2=127.0.0.1:7002,n3=127.0.0.1:7003 --data ./data/n1",
     ],
   ],
   run: (output, flags) =>

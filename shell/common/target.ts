@@ -4,7 +4,7 @@
  * @module
  */
 import type { TlsOptions } from "../../mod.ts";
-import { exposureProblem, readServers, readTls } from "../../raft/internal.ts";
+import { defaultAddress, exposureProblem, readServers, readTls } from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
 import type { Output } from "./output.ts";
@@ -72,8 +72,8 @@ export function readIdentity(
   throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
 }
 
-/** Default address of the first server of `balsa start`. */
-export const localCluster = "127.0.0.1:7001";
+/** Default address of the first server of `balsa start`, and of a single `balsa node`. */
+export const localCluster = defaultAddress;
 /** Default address of the first server of `balsa shards start`. */
 export const localShards = "127.0.0.1:7101";
 

@@ -12,6 +12,7 @@ import {
   readAddress,
   readNodeSettings as readServerSettings,
   readServers,
+  requiredSettings,
   type ServerSettings,
   settingNames,
 } from "../../raft/internal.ts";
@@ -146,8 +147,11 @@ export function toArguments(settings: NodeSettings): string[] {
 /** Parses the arguments that {@link toArguments} returns. */
 export function fromArguments(args: readonly string[]): NodeSettings {
   const flags = new Flags(readFlags(args));
-  if (["id", "listen", "data"].some((name) => flags.text(name) === null)) {
-    throw new UsageError("Cannot start a node: --id, --listen and --data are needed, as well as --peers or --join");
+  if (requiredSettings((name) => flags.has(name)).some((name) => !flags.has(name))) {
+    throw new UsageError(
+      "Cannot start a node: --id, --listen and --data are needed, as well as --peers or --join; " +
+        "a cluster of one node needs only --data",
+    );
   }
   const group = flags.text("group");
   const controllers = flags.text("controllers");

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import type { KvServerOptions } from "../../mod.ts";
-import { consoleLog, EventLog, missingUnits, realClock, type Tell } from "../../raft/internal.ts";
+import type { KvServerOptions, NodeEvent } from "../../mod.ts";
+import { consoleLog, defaultAddress, EventLog, missingUnits, realClock, type Tell } from "../../raft/internal.ts";
 import { describeFailure, exitFailed, exitOk } from "../common/failure.ts";
 import { Flags } from "../common/command.ts";
 import { fromArguments, type NodeSettings, readFlags, untilInputEndsFlag } from "./node_settings.ts";
@@ -86,7 +86,15 @@ async function runOnce(
   const ended = Promise.withResolvers<Error | null>();
   stop.addEventListener("abort", () => ended.resolve(null), { once: true });
   if (stop.aborted) ended.resolve(null);
-  const options = serverOptions(settings, ended.resolve);
+  let isStarting = true;
+  // The log begins with the node's address, so this detail of the startup follows later.
+  let connectionLimit = "";
+  const log = consoleLog(settings.log);
+  const onEvent = (event: NodeEvent): void => {
+    if (isStarting && event.event === "connectionLimit") connectionLimit = event.message;
+    else log(event);
+  };
+  const options = { ...serverOptions(settings, ended.resolve), onEvent };
   const { api, shards } = settings;
   // The HTTP API is imported only on demand, so that loading it does not slow down commands that do not use it.
   const starting = api === undefined
@@ -96,7 +104,6 @@ async function runOnce(
     );
   // Startup can take a long time, because a node with a damaged data directory first searches for a leader. After a
   // request to stop, wait at most `startTimeoutMs` for the startup to finish.
-  let isStarting = true;
   const started = starting.finally(() => {
     isStarting = false;
   });
@@ -106,8 +113,17 @@ async function runOnce(
     return null;
   }
   await using server = await started;
-  emit("listening", `listens on ${server.address}, data in ${settings.dataDir}`);
+  emit("listening", `listens on ${server.address}, data in ${settings.dataDir}${nextStep(settings, server.address)}`);
+  if (connectionLimit !== "") emit("connectionLimit", connectionLimit);
   return await ended.promise;
+}
+
+/** Returns what the user of a single node types next, as the end of a log line. */
+function nextStep({ isSingleNode, tls }: NodeSettings, address: string): string {
+  if (!isSingleNode) return "";
+  const servers = address === defaultAddress ? "" : ` --servers ${address}`;
+  const identity = tls === undefined ? "" : ` --tls-cert CLIENT.crt --tls-key CLIENT.key --tls-ca ${tls.ca}`;
+  return `; in another terminal, run: balsa shell${servers}${identity}`;
 }
 
 function waitMs(durationMs: number): Promise<void> {

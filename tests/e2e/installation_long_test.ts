@@ -9,13 +9,14 @@ import { KvServer } from "../../mod.ts";
 import manifest from "../../package.json" with { type: "json" };
 import { buildRelease } from "../../tools/release.ts";
 import { oldest } from "../../tools/targets.ts";
+import { avoidingDefaultPort } from "../support/default_port.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
 
 const root = new URL("../../", import.meta.url);
 const readme = await Deno.readTextFile(new URL("README.md", root));
-const example = (/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "").replaceAll(":7301", `:${freePorts(1)[0]}`);
+const example = avoidingDefaultPort(/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "");
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 

@@ -33,13 +33,15 @@ async function ask(port, path = "/", init = {}) {
 
 Deno.test("the README's commands run a node and a shell beside it", async () => {
   await using stack = new AsyncDisposableStack();
-  const text = read("README.md").replaceAll(":7101", `:${freePorts(1)[0]}`).replace(
-    "./data/node",
-    temporaryDirectory(stack),
-  );
+  const text = read("README.md").replace("./data/node", temporaryDirectory(stack));
   const [node, shell] = [...text.matchAll(/^deno run -A shell\/main.ts (.*)/gm)].map(([, words]) => words.split(" "));
-  await stack.use(new RunningCommand(node)).prints("leaderChanged");
-  assertEquals(await balsa(shell, "Put color blue\nAppend color -green\nGet color\n"), "blue-green\n");
+  // Tests run in parallel, so this one leaves the default port alone, and follows the node's advice.
+  const running = stack.use(new RunningCommand([...node, "--listen", "127.0.0.1:0"]));
+  await running.prints("leaderChanged");
+  const advice = /listening: .* run: balsa (.*)/.exec(running.printed)[1].split(" ");
+  assertEquals(advice.slice(0, -2), shell);
+  assertEquals(running.printed.match(/ (warn|error) /), null);
+  assertEquals(await balsa(advice, "Put color blue\nAppend color -green\nGet color\n"), "blue-green\n");
 });
 
 Deno.test("each layer's example runs as three processes from a URL, across kill -9", async (test) => {

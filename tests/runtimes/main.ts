@@ -15,6 +15,7 @@ import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
+import { avoidingDefaultPort } from "../support/default_port.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { CommandLine, runProgram } from "../support/command_line.ts";
 import { until } from "../support/until.ts";
@@ -127,7 +128,7 @@ async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<vo
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {
-      await Deno.writeTextFile(`${work}/example.${language}`, code);
+      await Deno.writeTextFile(`${work}/example.${language}`, avoidingDefaultPort(code));
       const { text } = await run(program, `example.${language}`);
       record(name, normalize(text) === normalize(prints), `a program from ${page} prints ${text.replace(/\s+/g, " ")}`);
       await Deno.remove(`${work}/data`, { recursive: true }).catch(() => {});

@@ -260,9 +260,6 @@ const consoleLogCheck = new OptionsCheck<ConsoleLogOptions>(TypeError, {
  * import { consoleLog, KvServer } from "@balsa/balsa";
  *
  * await using _server = await KvServer.start({
- *   id: "n1",
- *   listen: "127.0.0.1:0",
- *   peers: { n1: "127.0.0.1:0" },
  *   dataDir: await Deno.makeTempDir(),
  *   onEvent: consoleLog({ format: "json" }),
  * });

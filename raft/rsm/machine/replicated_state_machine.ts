@@ -19,7 +19,7 @@ import type { SnapshotView } from "./snapshots.ts";
 import { cborCodec, type CommandCodec } from "./state_machine.ts";
 import { type SnapshotPolicy, snapshotPolicyOf } from "../../node/snapshot_threshold.ts";
 import { StateMachineDriver } from "./state_machine_driver.ts";
-import type { NodeOptions } from "../../server/open.ts";
+import { type StartOptions, withNodeDefaults } from "../../server/single_node.ts";
 import { Replica, startReplica, type SubmitOptions } from "../../server/replica.ts";
 
 /** How fresh a read must be. */
@@ -95,10 +95,11 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * Resolves once the node is running, which may be before the cluster has a leader; {@link submit} waits for a leader.
    */
   static async start<Command, Result, Query = never, Answer = never>(
-    options: NodeOptions & MachineOptions<Command, Result, Query, Answer>,
+    options: StartOptions & MachineOptions<Command, Result, Query, Answer>,
   ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
-    checkedPolicyOf(options.id, options);
-    return await startReplica(options, async (opened) => {
+    const node = withNodeDefaults(options);
+    checkedPolicyOf(node.id, options);
+    return await startReplica(node, async (opened) => {
       const machine = await ReplicatedStateMachine.attach(opened, options);
       machine.#opened = opened;
       return machine;

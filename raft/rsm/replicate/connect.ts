@@ -9,9 +9,6 @@
  * import { connect, replicate } from "@balsa/balsa";
  *
  * await using bank = await replicate({
- *   id: "n1",
- *   listen: "127.0.0.1:7001",
- *   peers: { n1: "127.0.0.1:7001" },
  *   dataDir: await Deno.makeTempDir(),
  *   state: () => ({ accounts: { ann: 10 } as Record<string, number> }),
  *   commands: { pay: ({ accounts }, name: string) => accounts[name] = (accounts[name] ?? 0) - 1 },

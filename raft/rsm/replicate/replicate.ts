@@ -12,9 +12,6 @@
  * }
  *
  * await using bank = await replicate({
- *   id: "n1",
- *   listen: "127.0.0.1:7001",
- *   peers: { n1: "127.0.0.1:7001" },
  *   dataDir: await Deno.makeTempDir(),
  *   state: () => ({ accounts: { ann: 10, bob: 0 } as Record<string, number> }),
  *   commands: {
@@ -56,6 +53,7 @@ import { EventLog, type NodeEvent } from "../../common/monitoring/events.ts";
 import { systemAreaSince } from "../../core/version.ts";
 import { defaultUpgradeAfterMs } from "../../node/members_port.ts";
 import { invalidNodeOption, realPlatform } from "../../server/open.ts";
+import { type StartOptions, withNodeDefaults } from "../../server/single_node.ts";
 import type { Clock } from "../../common/ports/clock.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
@@ -198,27 +196,30 @@ export async function replicate<
   CommandName extends string = string,
   EffectName extends string = never,
 >(
-  options: Omit<ReplicateOptions<State, Commands>, "effects" | "every"> & {
-    readonly state: () => StorableState<State>;
-    /**
-     * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
-     * type.
-     */
-    readonly commands: ThisType<Commands> & { readonly [Name in CommandName]?: unknown };
-    /** See {@link ProgramOptions.effects}. */
-    readonly effects?:
-      | (
-        & Record<string, CheckedEffect>
-        & { readonly [Name in EffectName]?: unknown }
-        & ThisType<Readonly<Record<string, ReplicatedEffect>>>
-      )
-      | undefined;
-    /** See {@link ProgramOptions.every}. */
-    readonly every?:
-      | Readonly<Record<string, number>>
-      | NoInfer<string extends CommandName ? never : { readonly [Name in CommandName | EffectName]?: number }>
-      | undefined;
-  },
+  options:
+    & Omit<ReplicateOptions<State, Commands>, "id" | "listen" | "effects" | "every">
+    & Pick<StartOptions, "id" | "listen">
+    & {
+      readonly state: () => StorableState<State>;
+      /**
+       * A command can call another command with `this.other(state)`. The calling command then needs an explicit return
+       * type.
+       */
+      readonly commands: ThisType<Commands> & { readonly [Name in CommandName]?: unknown };
+      /** See {@link ProgramOptions.effects}. */
+      readonly effects?:
+        | (
+          & Record<string, CheckedEffect>
+          & { readonly [Name in EffectName]?: unknown }
+          & ThisType<Readonly<Record<string, ReplicatedEffect>>>
+        )
+        | undefined;
+      /** See {@link ProgramOptions.every}. */
+      readonly every?:
+        | Readonly<Record<string, number>>
+        | NoInfer<string extends CommandName ? never : { readonly [Name in CommandName | EffectName]?: number }>
+        | undefined;
+    },
 ): Promise<Replicated<State, Commands>> {
   replicateCheck.assert("replicate()", options);
   const { state, commands, platform } = options;
@@ -243,9 +244,10 @@ export async function replicate<
         `{ ${variable} } with state, and assign to state.${variable}`,
     );
   }
-  const claim = platform === undefined ? claimProcess(options) : undefined;
+  const complete = withNodeDefaults(options);
+  const claim = platform === undefined ? claimProcess(complete) : undefined;
   try {
-    const node = await serveObject<State, Commands>(machine, options, claim);
+    const node = await serveObject<State, Commands>(machine, complete, claim);
     if (platform === undefined) closeWithServer(node);
     return traceMethods(node, ["read"], options);
   } catch (error) {

@@ -28,6 +28,7 @@ export interface EnvNodeOptions extends NodeOptions {
   readonly backups?: BackupSchedule;
 }
 
+/** The defaults of a single node would override the `id` and `peers` in `{ ...defaults, ...nodeFromEnv() }`. */
 const requiredNames = ["id", "listen", "data"];
 /** The numeric settings. In these, `10_000` is read as 10000. In other settings, such as a name, it stays `10_000`. */
 const numericNames = ["maxConnections", "maxRaftState", "upgradeAfter", "quota", "backupEvery", "backupKeep"];
@@ -83,7 +84,8 @@ function flagsFrom(env: Readonly<Record<string, string | undefined>>): Flags {
   }
   const missing = requiredNames.filter((name) => !(name in given)).map(variableOf);
   if (missing.length === 0) return new Flags(given);
-  throw new UsageError(`Cannot start a node: set ${missing.join(", ")} in the environment`);
+  const contacts = "peers" in given || "join" in given ? "" : ", as well as BALSA_PEERS or BALSA_JOIN";
+  throw new UsageError(`Cannot start a node: set ${missing.join(", ")} in the environment${contacts}`);
 }
 
 /** Replaces each flag in a message with its environment variable, such as `--tls-ca` with `BALSA_TLS_CA`. */

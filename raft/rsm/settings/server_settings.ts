@@ -9,6 +9,7 @@ import { UsageError } from "./usage_error.ts";
 import type { BackupSchedule } from "../admin/scheduled_backups.ts";
 import { type ConsoleLogOptions, eventLevels } from "../../common/monitoring/events.ts";
 import type { TlsOptions } from "../../common/platform/tls_files.ts";
+import { defaultAddress, singleNodeAt } from "../../server/single_node.ts";
 
 /** The settings of a node. */
 export interface ServerSettings {
@@ -24,6 +25,8 @@ export interface ServerSettings {
   readonly peers?: Readonly<Record<string, string>> | undefined;
   /** Addresses of nodes of a running cluster, `HOST:PORT`. Cannot be combined with `peers`. */
   readonly join?: readonly string[] | undefined;
+  /** Whether `id` and `peers` are the defaults of a cluster of one. */
+  readonly isSingleNode?: boolean | undefined;
   /** See `NodeOptions.preferredLeaders`. */
   readonly preferredLeaders?: readonly string[] | undefined;
   /** The node's data directory. */
@@ -78,18 +81,23 @@ export const settingNames: readonly string[] = [
 /** The values of `--log-format`. */
 export const logFormats = ["text", "json"] as const;
 
+/** A node without any of these settings is a cluster of one. */
+const memberSettings = ["id", "peers", "join"];
+
+/** Returns the names of the settings that a node needs, besides `peers` or `join`. */
+export function requiredSettings(isGiven: (name: string) => boolean): readonly string[] {
+  return memberSettings.some(isGiven) ? ["id", "listen", "data"] : ["data"];
+}
+
 /** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
 export function readNodeSettings(flags: Flags): ServerSettings {
-  const listen = flags.needed("listen");
   const dataDir = flags.directory("data");
   const http = flags.text("http");
   const advertise = flags.text("advertise");
   if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
   return {
-    id: flags.needed("id"),
-    listen: readAddress("--listen", listen, true),
+    ...readMember(flags),
     advertise: advertise === null ? undefined : readAddress("--advertise", advertise, true),
-    ...readContacts(flags.text("peers"), flags.text("join")),
     preferredLeaders: flags.text("preferredLeaders")?.split(/\s*,\s*/),
     dataDir,
     clusterName: flags.text("cluster") ?? "",
@@ -104,6 +112,17 @@ export function readNodeSettings(flags: Flags): ServerSettings {
     quotaBytes: flags.amount("quota", bytes, 2 ** 20, Number.MAX_SAFE_INTEGER) ?? undefined,
     tls: readTls(flags),
     ...readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
+  };
+}
+
+function readMember(flags: Flags): Pick<ServerSettings, "id" | "listen" | "peers" | "join" | "isSingleNode"> {
+  if (!memberSettings.some((name) => flags.has(name))) {
+    return singleNodeAt(readAddress("--listen", flags.text("listen") ?? defaultAddress, true));
+  }
+  return {
+    id: flags.needed("id"),
+    listen: readAddress("--listen", flags.needed("listen"), true),
+    ...readContacts(flags.text("peers"), flags.text("join")),
   };
 }
 

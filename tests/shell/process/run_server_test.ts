@@ -2,9 +2,11 @@
  * Tests how a server exits after a failure or on request. Nodes, coordinators and shard servers share this code.
  */
 import { assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { KvServer, MemoryPlatform } from "../../../mod.ts";
 import { choosePorts } from "../../../shell/process/local_cluster.ts";
 import { eachLine } from "../../../raft/common/encoding/text.ts";
-import { nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
+import { fromArguments, nodeCommandLine, untilInputEndsFlag } from "../../../shell/process/node_settings.ts";
 import { runServer, type StartServer } from "../../../shell/process/run_server.ts";
 import { testNeeding } from "../../support/requirements.ts";
 import { slow } from "../../support/slow.ts";
@@ -50,6 +52,33 @@ Deno.test("server: on a stop request the server is disposed of, which transfers 
   assertEquals(await runServer(settings, start, stop.signal), 0);
   assertEquals(counts, { started: 1, disposed: 1 });
 });
+
+const firstLines = {
+  "--data d": "127.0.0.1:7001, data in d; in another terminal, run: balsa shell",
+  "--data d --listen 127.0.0.1:9":
+    "127.0.0.1:9, data in d; in another terminal, run: balsa shell --servers 127.0.0.1:9",
+  "--data d --listen 127.0.0.1:9 --id n1 --peers n1=127.0.0.1:9": "127.0.0.1:9, data in d",
+};
+for (const [flags, expected] of Object.entries(firstLines)) {
+  Deno.test(`server: with ${flags}, the log begins with the address`, async () => {
+    const stop = new AbortController();
+    const lines: string[] = [];
+    using _info = stub(console, "info", (line: string) => {
+      lines.push(line.replace(/^\S+ info n1 /, ""));
+      if (line.includes("listening")) stop.abort();
+    });
+    const platform = Object.assign(new MemoryPlatform(), { freeDescriptors: () => 10_000 });
+    await runServer(
+      fromArguments(flags.split(" ")),
+      (options) => KvServer.start({ ...options, platform }),
+      stop.signal,
+    );
+    assertEquals(lines.slice(0, 2), [
+      `listening: listens on ${expected}`,
+      "connectionLimit: accepts up to 4096 client connections",
+    ]);
+  });
+}
 
 for (const signal of ["SIGTERM", "SIGINT"] as const) {
   slow(testNeeding("a POSIX system"))(

@@ -142,9 +142,6 @@ const rangeCheck = new OptionsCheck<ReplicatedRange<string>>((message) => new St
  * }
  *
  * await using shop = await replicate({
- *   id: "n1",
- *   listen: "127.0.0.1:7001",
- *   peers: { n1: "127.0.0.1:7001" },
  *   dataDir: await Deno.makeTempDir(),
  *   state: () => ({ last: 0, orders: new ReplicatedMap<number, Order>() }),
  *   commands: {

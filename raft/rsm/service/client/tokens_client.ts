@@ -57,7 +57,7 @@ const tokenKind = new OptionsCheck<Token>(
  * import { Clerk, KvServer, TokensClient } from "@balsa/balsa";
  *
  * const dataDir = await Deno.makeTempDir();
- * await using server = await KvServer.start({ id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" }, dataDir });
+ * await using server = await KvServer.start({ dataDir });
  * const rights = { read: false, write: false, admin: false, prefix: null };
  *
  * await using first = new TokensClient([server.address]);

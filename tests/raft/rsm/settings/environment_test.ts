@@ -60,6 +60,7 @@ Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
 Deno.test("nodeFromEnv: an error names the variable", () => {
   const invalid: readonly (readonly [Record<string, string>, string])[] = [
     [{ BALSA_ID: "", BALSA_DATA: "" }, "set BALSA_ID, BALSA_DATA in the environment"],
+    [{ BALSA_ID: "", BALSA_JOIN: "" }, "set BALSA_ID in the environment, as well as BALSA_PEERS or BALSA_JOIN"],
     [{ BALSA_JOIN: "" }, "without BALSA_PEERS or BALSA_JOIN"],
     [{ BALSA_LISTEN: "host" }, 'Cannot read BALSA_LISTEN "host": "host" has no port'],
     [{ BALSA_TLS_KEY: "key" }, "without BALSA_TLS_CERT and BALSA_TLS_CA"],

@@ -1,0 +1,153 @@
+/** Tests nodes that are started without `id`, `peers` and `join`. The default port is used only in memory. */
+import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import {
+  KvServer,
+  MembersClient,
+  MemoryPlatform,
+  type NodeEvent,
+  NodeOptionsError,
+  RaftServer,
+  replicate,
+  ReplicatedStateMachine,
+  type StartOptions,
+} from "../../../mod.ts";
+import { StorageError } from "../../../raft/common/ports/file_system.ts";
+import { emptyConfiguration, simpleConfiguration } from "../../../raft/core/configuration.ts";
+import { checkNode } from "../../../raft/server/check.ts";
+import { checkOnlyMember } from "../../../raft/server/single_node.ts";
+import type { Meta } from "../../../raft/storage/meta.ts";
+import { freeAddress } from "../../support/free_ports.ts";
+import { Journal } from "../node/support/journal.ts";
+
+/** Starts a node, adds one to its counter, and returns the count. */
+const layers: Record<string, (options: StartOptions) => Promise<number>> = {
+  async KvServer(options) {
+    await using server = await KvServer.start(options);
+    await using clerk = server.clerk();
+    assertEquals(server.address, options.listen ?? "127.0.0.1:7001");
+    return await clerk.increment("count");
+  },
+  async replicate(options) {
+    await using app = await replicate({ ...options, state: () => ({ n: 0 }), commands: { add: (state) => ++state.n } });
+    return await app.call.add();
+  },
+  async RaftServer(options) {
+    let count = 0;
+    await using raft = await RaftServer.start({ ...options, apply: () => void count++ });
+    await raft.propose(new Uint8Array(1));
+    return count;
+  },
+  async ReplicatedStateMachine(options) {
+    await using replica = await ReplicatedStateMachine.start({ ...options, machine: new Journal() });
+    return await replica.submit("line");
+  },
+};
+
+const refusals: readonly (readonly [object, string])[] = [
+  [{ dataDir: undefined }, "without `dataDir`; give a directory"],
+  [{ id: "n2" }, "without `listen` and `peers` or `join`; add what is missing"],
+  [{ id: "n2", listen: "127.0.0.1:1" }, "neither `peers` nor `join`"],
+  [{ id: "", listen: "127.0.0.1:1" }, "`id` is empty"],
+  [{ peers: {} }, "without `id` and `listen`;"],
+  [{ join: ["127.0.0.1:1"] }, "without `id` and `listen`;"],
+  [{ listen: "7002" }, 'Cannot listen on "7002": it is not HOST:PORT'],
+  [{ listen: "0.0.0.0:1", insecure: true }, "a node that other machines can reach needs `id`"],
+];
+
+for (const [layer, count] of Object.entries(layers)) {
+  Deno.test(`single node: ${layer} starts without a warning, and keeps its data at another address`, async () => {
+    const events: string[] = [];
+    const onEvent = ({ level, node, event }: NodeEvent): void => void events.push(`${level} ${node} ${event}`);
+    const options = { dataDir: "data", platform: new MemoryPlatform(), timing: { tickMs: 1 }, onEvent };
+    assertEquals(await count(options), 1);
+    assertEquals(events.slice(0, 2), ["info n1 founded", "info n1 leaderChanged"]);
+    assertEquals(await count({ ...options, listen: "127.0.0.1:7002" }), 2);
+  });
+
+  Deno.test(`single node: ${layer} does not complete the options of any other node`, async () => {
+    for (const [given, message] of refusals) {
+      await assertRejects(
+        () => count({ dataDir: "data", platform: new MemoryPlatform(), ...given }),
+        NodeOptionsError,
+        message,
+      );
+    }
+  });
+}
+
+function temporaryDirectory(stack: AsyncDisposableStack): string {
+  return stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+}
+
+function filesIn(directory: string): Record<string, string> {
+  const names = [...Deno.readDirSync(directory)].map(({ name }) => name);
+  return Object.fromEntries(names.map((name) => [name, Deno.readFileSync(`${directory}/${name}`).toBase64()]));
+}
+
+Deno.test("single node: a busy port names the option", async () => {
+  await using stack = new AsyncDisposableStack();
+  using other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  const options = { dataDir: temporaryDirectory(stack), listen: `127.0.0.1:${other.addr.port}` };
+  await assertRejects(() => KvServer.start(options), Error, "the port is in use; give another address in `listen`");
+});
+
+Deno.test("single node: it grows to three with its data, and then its directory refuses the defaults", async () => {
+  await using stack = new AsyncDisposableStack();
+  const root = temporaryDirectory(stack);
+  const single = { dataDir: `${root}/n1`, listen: "127.0.0.1:0" };
+  {
+    await using server = await KvServer.start(single);
+    await using clerk = server.clerk();
+    await clerk.put("color", "ultramarine");
+  }
+  assertEquals((await checkNode(single)).problems, []);
+  const peers = { n1: freeAddress(), n2: freeAddress(), n3: freeAddress() };
+  const start = (id: keyof typeof peers) =>
+    KvServer.start({ id, listen: peers[id], peers, dataDir: `${root}/${id}`, onEvent() {} });
+  {
+    await using n2 = await start("n2");
+    await using _n3 = await start("n3");
+    {
+      await using _n1 = await start("n1");
+      const members = new MembersClient([peers.n1]);
+      await members.add("n2", peers.n2);
+      await members.add("n3", peers.n3);
+    }
+    await using clerk = n2.clerk();
+    assertEquals(await clerk.get("color"), "ultramarine");
+  }
+
+  const assertRefused = async (): Promise<void> => {
+    const before = filesIn(single.dataDir);
+    const advice = `--id n1 --listen ${peers.n1} --peers n1=${peers.n1},n2=${peers.n2},n3=${peers.n3}`;
+    await assertRejects(() => KvServer.start(single), StorageError, advice);
+    assertEquals(filesIn(single.dataDir), before);
+  };
+  // Opening the directory would delete this file.
+  await Deno.writeTextFile(`${single.dataDir}/meta.tmp`, "");
+  await assertRefused();
+  assertMatch((await checkNode(single)).problems.join(), /^dataDir,.*n1 is in a cluster with n2, n3\./);
+
+  // Nor is a damaged log repaired.
+  const segment = `${single.dataDir}/${
+    Object.keys(filesIn(single.dataDir)).sort().find((name) => name.endsWith(".log"))
+  }`;
+  const bytes = await Deno.readFile(segment);
+  bytes.set([0], new TextDecoder("latin1").decode(bytes).indexOf("ultramarine"));
+  await Deno.writeFile(segment, bytes);
+  await assertRefused();
+});
+
+Deno.test("single node: other members are found before the log has its first entry", () => {
+  const check = (fields: object, logged = emptyConfiguration): void =>
+    checkOnlyMember("data", { memberId: "n1#a", clusterId: "", ...fields } as Meta, logged);
+  const one = { configuration: simpleConfiguration(["n1#a"]) };
+  const two = { configuration: simpleConfiguration(["n1#a", "n2#b"]) };
+  check({});
+  check({ draft: one });
+  check({ clusterId: "c", firstEntry: one });
+  check({ clusterId: "c", firstEntry: two }, one.configuration);
+  assertThrows(() => check({ draft: two }), StorageError, "with n2.");
+  assertThrows(() => check({ clusterId: "c", firstEntry: two }), StorageError, "with n2.");
+  assertThrows(() => check({ clusterId: "c" }), StorageError, "--join HOST:PORT");
+});
