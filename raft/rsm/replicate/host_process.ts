@@ -1,9 +1,11 @@
 /**
  * Ties a node to the process that hosts it. This module detects when a hot reload starts the same node a second time.
- * It also closes the node when `deno serve` shuts down.
+ * It also connects `shutdown.ts` to the signals and servers of Deno.
  *
  * @module
  */
+import { realClock } from "../../common/ports/clock.ts";
+import { gracePeriodMs, pause, shutDown, type TerminatedProcess } from "./shutdown.ts";
 import { StateError } from "./state/copy.ts";
 import type { NodeOptions } from "../../server/open.ts";
 
@@ -28,13 +30,10 @@ export function claimProcess({ id, dataDir }: Pick<NodeOptions, "id" | "dataDir"
 }
 
 /** The nodes to close on SIGTERM. They share one listener, so that none takes another's for the program's. */
-const servedNodes: AsyncDisposable[] = [];
+const servedNodes: { readonly node: AsyncDisposable; readonly timeoutMs: number }[] = [];
 
-/** Grace period after SIGTERM, in milliseconds. During this time, the server's last requests may still use the node. */
-const gracePeriodMs = 500;
-
-/** How long after SIGTERM a process may go on if nothing else handles the signal, in milliseconds. */
-const exitTimeoutMs = 5000;
+/** The exit code that shells report for a process that SIGTERM has ended. */
+const terminatedCode = 143;
 
 /** How often to check whether the main module has been evaluated, in milliseconds. */
 const pollMs = 100;
@@ -44,52 +43,77 @@ const pollMs = 100;
  * then waits until nothing else is open, so an open node would keep the process alive. Programs of 0.3.0 rely on
  * this under `deno run` too, if they export a `fetch` handler and their own listener stops only their server.
  */
-export function closeWithServer(node: AsyncDisposable): void {
+export function closeWithServer(node: AsyncDisposable, timeoutMs: number): void {
   if (typeof Deno === "undefined") return;
   isServed().then((isServed) => {
     if (!isServed) return;
     if (servedNodes.length === 0) listenForSigterm();
-    servedNodes.push(node);
+    servedNodes.push({ node, timeoutMs });
   }, () => {});
 }
 
-/**
- * A listener keeps SIGTERM from ending the process. So if this is the only one, it sends the signal again. If the program
- * or `deno serve` listens too, they decide when the process ends.
- */
+/** Shuts down at the first SIGTERM, and finds out whether the program or `deno serve` has handled it too. */
 function listenForSigterm(): void {
   // Both checks are needed, because an earlier listener may remove itself before this one runs.
-  const isFirst = changesCaughtSignals(() => Deno.addSignalListener("SIGTERM", close));
+  const isFirst = changesCaughtSignals(() => Deno.addSignalListener("SIGTERM", onSignal));
+  let wasUnhandled = false;
   let signals = 0;
-  function close(): void {
+  function onSignal(): void {
     signals++;
     if (signals > 1) return;
-    for (const node of servedNodes.splice(0)) setTimeout(() => void node[Symbol.asyncDispose](), gracePeriodMs);
+    shutDownNodes(() => wasUnhandled);
     // An earlier listener may have sent the signal again to end the process, as the npm package signal-exit does.
     if (isFirst) stopListening();
     else setTimeout(stopListening, gracePeriodMs);
   }
   function stopListening(): void {
-    const isLast = changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", close));
-    const isUnhandled = isFirst || signals > 1;
-    if (isLast && isUnhandled) Deno.unrefTimer(setTimeout(() => Deno.kill(Deno.pid, "SIGTERM"), exitTimeoutMs));
+    const isLast = changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", onSignal));
+    if (isLast) wasUnhandled = isFirst || signals > 1;
   }
 }
 
-/**
- * Whether `action` adds a signal's first listener, or removes its last. Deno has no API for that, but its internal table
- * of resources has one for each caught signal. Without that table the result is false, so no drain is ever cut short.
- */
+function shutDownNodes(wasUnhandled: () => boolean): void {
+  const served = servedNodes.splice(0);
+  const host: TerminatedProcess = {
+    wasUnhandled,
+    hasListener,
+    isAccepting: () => countResources("http") > 0,
+    closeNodes: () => Promise.all(served.map(({ node }) => node[Symbol.asyncDispose]())),
+    repeatSignal: () => Deno.kill(Deno.pid, "SIGTERM"),
+    exit() {
+      if (hasListener()) Deno.exit(terminatedCode);
+      // systemd counts death by the signal as a clean stop. But the first process of a container is immune to it.
+      setTimeout(() => Deno.exit(terminatedCode), gracePeriodMs);
+      host.repeatSignal();
+    },
+  };
+  void shutDown(host, Math.max(...served.map(({ timeoutMs }) => timeoutMs)), realClock);
+}
+
+function hasListener(): boolean {
+  const probe = (): void => {};
+  Deno.addSignalListener("SIGTERM", probe);
+  return !changesCaughtSignals(() => Deno.removeSignalListener("SIGTERM", probe));
+}
+
+/** Whether `action` adds a signal's first listener, or removes its last. */
 function changesCaughtSignals(action: () => void): boolean {
+  const before = countResources("signal");
+  action();
+  return countResources("signal") !== before;
+}
+
+/**
+ * Counts the caught signals, or the servers of `Deno.serve` that accept requests. Deno has no API for either, but its
+ * internal table of resources lists them. Without that table the result is 0: the nodes then close after the grace
+ * period, and the signal is repeated at the timeout.
+ */
+function countResources(kind: "signal" | "http"): number {
   const internals: { core?: { resources?: () => object } } | undefined = Reflect.get(
     Deno,
     Reflect.get(Deno, "internal"),
   );
-  const count = (): number =>
-    Object.values(internals?.core?.resources?.() ?? {}).filter((kind) => kind === "signal").length;
-  const before = count();
-  action();
-  return count() !== before;
+  return Object.values(internals?.core?.resources?.() ?? {}).filter((found) => found === kind).length;
 }
 
 /** Whether the main module exports a `fetch` handler. */
@@ -102,6 +126,6 @@ async function isServed(): Promise<boolean> {
       // The main module is still in a top-level await, possibly waiting for this node to start.
       if (!(error instanceof ReferenceError)) throw error;
     }
-    await new Promise<void>((resolve) => Deno.unrefTimer(setTimeout(resolve, pollMs)));
+    await pause(realClock, pollMs);
   }
 }

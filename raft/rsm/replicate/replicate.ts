@@ -46,6 +46,7 @@ import { MemberPrograms } from "./legacy_member_programs.ts";
 import type { ProgramOptions, ReplicatedCommand, ReplicatedEffect } from "./program/program.ts";
 import { Readiness } from "./readiness.ts";
 import { type ObjectService, Scheduler } from "./scheduler.ts";
+import { defaultShutdownTimeoutMs } from "./shutdown.ts";
 import type { CommandState, CopiedAnswer, ReadFunction, StorableState } from "./state/state_types.ts";
 import { Viewers } from "./feed/viewers.ts";
 import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } from "../admin/scheduled_backups.ts";
@@ -126,6 +127,12 @@ export interface ReplicateOptions<State extends object, Commands>
    * `MembersClient.finishUpgrade`. See docs/upgrades.md for the features that switch earlier.
    */
   readonly upgradeAfterMs?: number | undefined;
+  /**
+   * How long a web app may drain after SIGTERM, in milliseconds; 10 s by default, or `Infinity`. Balsa then ends the
+   * process. If the program has stopped its server and still listens for SIGTERM, it gets the signal again instead.
+   * Applies on Deno, if the main module's default export has a `fetch` handler.
+   */
+  readonly shutdownTimeoutMs?: number | undefined;
   /** Saves backups periodically; off by default. */
   readonly backups?: BackupSchedule | undefined;
   /** Records an OpenTelemetry span for each call; see docs/frameworks.md. */
@@ -137,6 +144,7 @@ const replicateCheck = new OptionsCheck<ReplicateOptions<object, unknown>>(inval
   state: "unchecked",
   commands: "unchecked",
   upgradeAfterMs: tolerantNumber,
+  shutdownTimeoutMs: "number",
   backups: backupsKind,
   tracer: "tracer",
   version: "unchecked",
@@ -223,6 +231,12 @@ export async function replicate<
 ): Promise<Replicated<State, Commands>> {
   replicateCheck.assert("replicate()", options);
   const { state, commands, platform } = options;
+  const shutdownTimeoutMs = options.shutdownTimeoutMs ?? defaultShutdownTimeoutMs;
+  if (!(shutdownTimeoutMs > 0)) {
+    throw invalidNodeOption(
+      `Cannot replicate: \`shutdownTimeoutMs\` is ${shutdownTimeoutMs}; give a positive number, or Infinity`,
+    );
+  }
   if (typeof state !== "function" || typeof commands !== "object" || commands === null) {
     throw new StateError(
       "Cannot replicate: `state` must be a function that returns an object, and `commands` an object of functions",
@@ -248,7 +262,7 @@ export async function replicate<
   const claim = platform === undefined ? claimProcess(complete) : undefined;
   try {
     const node = await serveObject<State, Commands>(machine, complete, claim);
-    if (platform === undefined) closeWithServer(node);
+    if (platform === undefined) closeWithServer(node, shutdownTimeoutMs);
     return traceMethods(node, ["read"], options);
   } catch (error) {
     claim?.[Symbol.dispose]();
