@@ -4,9 +4,8 @@
  *
  * @module
  */
-import { invalidNodeOption, realPlatform } from "../raft/server/open.ts";
+import { invalidNodeOption, realPlatform, type StartOptions, withNodeDefaults } from "../raft/server/open.ts";
 import { MemoryPlatform } from "../raft/server/platform.ts";
-import { type StartOptions, withNodeDefaults } from "../raft/server/single_node.ts";
 import type { Service } from "../raft/rsm/service/server/server.ts";
 import { serviceKinds } from "../raft/rsm/service/server/serving_node.ts";
 import { Clerk } from "./client/clerk.ts";

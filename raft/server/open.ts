@@ -45,6 +45,7 @@ export { checkNode, type NodeFindings } from "./check.ts";
 export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";
 export { advertisedAddress } from "../members/own_address.ts";
+export { type StartOptions, withNodeDefaults } from "./single_node.ts";
 export type { Platform } from "./platform.ts";
 
 /** The real clock, network and disk, on Deno, Node or Bun. */

@@ -5,7 +5,6 @@
  */
 import { KvServer, type KvServerOptions } from "../../mod.ts";
 import { describeQuota } from "../../kv/internal_node.ts";
-import { defaultAddress } from "../../raft/internal.ts";
 import { checkNode, type NodeFindings } from "../../raft/internal_node.ts";
 import type { Command, Flags, Option } from "../common/command.ts";
 import { exitOk, UsageError } from "../common/failure.ts";
@@ -19,6 +18,7 @@ import {
   storeOptionRows,
 } from "../process/node_settings.ts";
 import type { Output } from "../common/output.ts";
+import { localCluster } from "../common/target.ts";
 import { runInForeground, serverOptions, type StartServer } from "../process/run_server.ts";
 
 /** The `--check` option, shared by the commands that start a server with {@link runOrCheck}. */
@@ -33,7 +33,7 @@ export const nodeCommand: Command<Output> = {
   description: "Run one node until it is stopped (Ctrl-C).",
   options: [
     ["--id <id:string>", "This node's name; must be listed in --peers. Omit both for a cluster of one, called n1"],
-    ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${defaultAddress} by default`],
+    ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${localCluster} by default`],
     ["--peers <list:string>", "All nodes of a new cluster, including this one: n1=HOST:PORT,n2=HOST:PORT,…"],
     ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
     ["--data <directory:string>", "Data directory; created if missing", { required: true }],

@@ -19,7 +19,7 @@ import type { SnapshotView } from "./snapshots.ts";
 import { cborCodec, type CommandCodec } from "./state_machine.ts";
 import { type SnapshotPolicy, snapshotPolicyOf } from "../../node/snapshot_threshold.ts";
 import { StateMachineDriver } from "./state_machine_driver.ts";
-import { type StartOptions, withNodeDefaults } from "../../server/single_node.ts";
+import { type StartOptions, withNodeDefaults } from "../../server/open.ts";
 import { Replica, startReplica, type SubmitOptions } from "../../server/replica.ts";
 
 /** How fresh a read must be. */

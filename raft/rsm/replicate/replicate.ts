@@ -53,8 +53,7 @@ import { type BackupSchedule, BackupScheduler, backupsKind, validateSchedule } f
 import { EventLog, type NodeEvent } from "../../common/monitoring/events.ts";
 import { systemAreaSince } from "../../core/version.ts";
 import { defaultUpgradeAfterMs } from "../../node/members_port.ts";
-import { invalidNodeOption, realPlatform } from "../../server/open.ts";
-import { type StartOptions, withNodeDefaults } from "../../server/single_node.ts";
+import { invalidNodeOption, realPlatform, type StartOptions, withNodeDefaults } from "../../server/open.ts";
 import type { Clock } from "../../common/ports/clock.ts";
 import { CallError } from "../service/client/call_error.ts";
 import type { ServiceReadOptions } from "../service/client/options.ts";
