@@ -17,6 +17,7 @@ import { checkNode } from "../../../raft/server/check.ts";
 import { checkOnlyMember } from "../../../raft/server/single_node.ts";
 import type { Meta } from "../../../raft/storage/meta.ts";
 import { freeAddress } from "../../support/free_ports.ts";
+import { slow } from "../../support/slow.ts";
 import { Journal } from "../node/support/journal.ts";
 
 /** Starts a node, adds one to its counter, and returns the count. */
@@ -91,7 +92,7 @@ Deno.test("single node: a busy port names the option", async () => {
   await assertRejects(() => KvServer.start(options), Error, "the port is in use; give another address in `listen`");
 });
 
-Deno.test("single node: it grows to three with its data, and then its directory refuses the defaults", async () => {
+slow.test("single node: it grows to three with its data, and then its directory refuses the defaults", async () => {
   await using stack = new AsyncDisposableStack();
   const root = temporaryDirectory(stack);
   const single = { dataDir: `${root}/n1`, listen: "127.0.0.1:0" };
