@@ -1,5 +1,8 @@
-/** Tests that `deno task test` runs the files that it is given, and nothing else. */
+/** Tests that `deno task test` runs the files that it is given, and nothing else, and what it reports. */
 import { assertEquals, assertMatch } from "@std/assert";
+import { mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
 
 async function task(...args: string[]) {
   const options = {
@@ -25,22 +28,67 @@ Deno.test("deno task test FILE: runs only that file, even if it is a long test, 
   }
 });
 
-Deno.test("deno task test --filter TEXT: the text is not taken for a path, even if it looks like one", async () => {
-  const cwd = await Deno.makeTempDir({ prefix: "balsa-run-" });
-  try {
-    await Deno.mkdir(`${cwd}/tests/support`, { recursive: true });
-    await Deno.writeTextFile(`${cwd}/tests/support/time_limit.ts`, "");
-    await Deno.mkdir(`${cwd}/without_jsr`);
-    await Deno.writeTextFile(`${cwd}/without_jsr/deno.json`, "{}");
-    for (const file of ["tests/quick_test.ts", "outside_test.ts"]) {
-      await Deno.writeTextFile(`${cwd}/${file}`, 'Deno.test("about mod.ts", () => {});');
-    }
-    const args = ["run", "-A", import.meta.resolve("./run.ts"), "--filter", "mod.ts"];
-    const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd, env: { NO_COLOR: "1" } }).output();
-    assertMatch(new TextDecoder().decode(stdout), /ok \| 1 passed \| 0 failed/);
-  } finally {
-    await Deno.remove(cwd, { recursive: true });
+/** A repository with the given files, whose task `test` is the real one. */
+function repositoryWith(files: Record<string, string>) {
+  const directory = mkdtempDisposableSync(join(tmpdir(), "balsa-run-"));
+  const all = {
+    "deno.json": JSON.stringify({ tasks: { test: `deno run -A ${import.meta.resolve("./run.ts")}` } }),
+    "without_jsr/deno.json": "{}",
+    "tests/support/time_limit.ts": `import "${import.meta.resolve("./support/time_limit.ts")}";`,
+    ...files,
+  };
+  for (const [name, text] of Object.entries(all)) {
+    const path = join(directory.path, name);
+    Deno.mkdirSync(dirname(path), { recursive: true });
+    Deno.writeTextFileSync(path, text);
   }
+  const run = async (line: string): Promise<string> => {
+    const options = { args: ["-c", line], cwd: directory.path, env: { NO_COLOR: "1" } };
+    return new TextDecoder().decode((await new Deno.Command("sh", options).output()).stdout);
+  };
+  return { run, [Symbol.dispose]: () => directory.remove() };
+}
+
+Deno.test("deno task test --filter TEXT: the text is not taken for a path, even if it looks like one", async () => {
+  const test = 'Deno.test("about mod.ts", () => {});';
+  using repository = repositoryWith({ "tests/quick_test.ts": test, "outside_test.ts": test });
+  assertMatch(await repository.run("deno task test --filter mod.ts"), /ok \| 1 passed \| 0 failed/);
+});
+
+Deno.test("deno task test: leaves out slow tests only without a path, a filter or --long", async () => {
+  using repository = repositoryWith({
+    "tests/kv/a_test.ts": `import { slow } from "${import.meta.resolve("./support/slow.ts")}";
+      Deno.test("case 1", () => {}); slow.test("case 2", () => {}); slow(Deno.test)("case 3", () => {});`,
+  });
+  assertMatch(await repository.run("deno task test"), /adds the slow ones[^]*ok \| 1 passed/);
+  for (const words of ["tests", "tests/kv --fail-fast", "tests/kv/a_test.ts", "--filter case", "--long"]) {
+    assertMatch(await repository.run(`SKIP_SLOW_TESTS=1 deno task test ${words}`), /ok \| 3 passed/, words);
+  }
+});
+
+Deno.test("deno task test: a green run prints only progress and a summary", async () => {
+  using repository = repositoryWith({
+    "tests/a_test.ts": 'for (let at = 0; at < 300; at++) Deno.test(`case ${at}`, () => console.log("noise"));',
+  });
+  assertMatch(await repository.run("deno task test tests"), /^250 passed …\nok \| 300 passed .*\n+$/);
+  assertMatch(await repository.run("deno task test --reporter=pretty"), /noise[^]*case 299/);
+});
+
+Deno.test("deno task test: a failure shows its output, and a command that repeats it", async () => {
+  using repository = repositoryWith({
+    "tests/helper.ts": "export const test = (name, body) => Deno.test(name, body);",
+    "tests/a_test.ts": `import { test } from "./helper.ts";
+      const fail = (text) => () => { console.log(text); throw new Error("wrong"); };
+      Deno.test("good", () => console.log("noise"));
+      Deno.test("a node's $HOME", fail("first clue"));
+      Deno.test("steps", (t) => t.step("inner", fail("second clue")));
+      test("a helper's test", fail("third clue"));`,
+  });
+  const text = await repository.run("deno task test");
+  assertEquals(text.match(/^(?:noise|\w+ clue)$/gm), ["first clue", "second clue", "third clue"], text);
+  const commands = text.match(/^ {2}deno task test .*/gm) ?? [];
+  assertEquals(commands.length, 3, text);
+  for (const command of commands) assertMatch(await repository.run(command), /FAILED \| 0 passed \| 1 failed/);
 });
 
 Deno.test("deno task test FOLDER: loses no file that `deno test` would run, and fails if one exits", async () => {

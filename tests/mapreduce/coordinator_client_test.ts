@@ -3,9 +3,8 @@ import { assertEquals } from "@std/assert";
 import { CoordinatorServer } from "../../mapreduce/coordinator/coordinator.ts";
 import { CoordinatorClient } from "../../mapreduce/coordinator/coordinator_client.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
-import { slow } from "../support/slow.ts";
 
-slow.test("mapreduce: a claim with an unknown outcome is retried even after the client's session has expired", async () => {
+Deno.test("mapreduce: a claim with an unknown outcome is retried even after the client's session has expired", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const listen = "10.0.0.1:7001";
