@@ -51,6 +51,13 @@ function alloc(length: number): Bytes {
 /** Stands in for `Buffer`. */
 export const Buffer = { prototype: Bytes.prototype, from, alloc, allocUnsafeSlow: alloc };
 
+// node:os
+
+/** A page cannot query the machine's memory. */
+export function totalmem(): number {
+  return Infinity;
+}
+
 // node:process
 
 /** Stands in for `process`. */

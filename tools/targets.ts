@@ -53,6 +53,7 @@ const nodeModules = [
   "fs",
   "fs/promises",
   "net",
+  "os",
   "perf_hooks",
   "process",
   "stream",

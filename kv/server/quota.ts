@@ -8,12 +8,15 @@
  *
  * @module
  */
-import { getHeapStatistics } from "node:v8";
 import { maxStoreBytes } from "../limits.ts";
 import type { Platform, Tell } from "../../raft/mod.ts";
 import { NodeOptionsError } from "../../raft/server/open.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
-import { processMemoryLimit } from "../../raft/common/platform/memory_limit.ts";
+import {
+  nodeOldGenerationLimit,
+  processMemoryLimit,
+  runtimeHeapLimit,
+} from "../../raft/common/platform/memory_limit.ts";
 import { countMemorySince } from "../version.ts";
 
 type HeapLimit = Pick<Platform, "heapLimitBytes">;
@@ -21,8 +24,8 @@ type HeapLimit = Pick<Platform, "heapLimitBytes">;
 const mebibyte = 1024 * 1024;
 
 /**
- * The default size of V8's young generation. It counts towards the heap limit, so long-lived objects must fit into the
- * rest of the heap.
+ * The default size of V8's young generation on Deno. It counts towards the heap limit, so long-lived objects must fit
+ * into the rest of the heap.
  */
 const youngGenerationBytes = 96 * mebibyte;
 /** Memory that a node needs besides its keys. */
@@ -50,7 +53,9 @@ const retryMs = 1_000;
  */
 export function quotaFor({ heapLimitBytes }: HeapLimit = {}): number {
   if (heapLimitBytes !== undefined) return quotaWithin(heapLimitBytes, Infinity);
-  return quotaWithin(getHeapStatistics().heap_size_limit, processMemoryLimit());
+  // Node 24's young generation is up to twice as large, so its heap limit overstates the space for keys.
+  const heapBytes = Math.min(runtimeHeapLimit() ?? Infinity, nodeOldGenerationLimit() + youngGenerationBytes);
+  return quotaWithin(heapBytes, processMemoryLimit());
 }
 
 /**

@@ -168,11 +168,17 @@ function storeWarnings(
     warnings.push([
       "memorySmall",
       `The store may grow to ${quota}, but only ${fit} fit in this node's memory, so this node would run out of memory. ` +
-      "Lower --quota, or give all members the same container memory limit, and the same heap limit with " +
-      "--v8-flags=--max-old-space-size=MEBIBYTES",
+      `Lower --quota, or give all members the same container memory limit${heapAdvice()}`,
     ]);
   }
   return warnings;
+}
+
+/** Names this runtime's flag for the heap limit. Bun has no such limit. */
+function heapAdvice(): string {
+  if ("Bun" in globalThis) return "";
+  const prefix = "Deno" in globalThis ? "--v8-flags=" : "";
+  return `, and the same heap limit with ${prefix}--max-old-space-size=MEBIBYTES`;
 }
 
 function formatMinute(timeMs: number): string {

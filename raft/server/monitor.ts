@@ -5,7 +5,6 @@
  * @module
  */
 import process from "node:process";
-import { getHeapStatistics } from "node:v8";
 import { nameOf } from "../core/types.ts";
 import type { ClusterClock } from "../members/clocks.ts";
 import type { Members } from "../members/members.ts";
@@ -16,6 +15,7 @@ import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "..
 import type { NodeStatus } from "../node/status.ts";
 import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../common/ports/file_system.ts";
+import { runtimeHeapLimit } from "../common/platform/memory_limit.ts";
 import type { TlsFiles } from "../common/platform/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
 import { DefaultLog } from "./default_log.ts";
@@ -237,10 +237,10 @@ export class Monitor implements AsyncDisposable {
 function measureProcess({ cpuSeconds, residentBytes, heapBytes, heapLimit }: NodeInstruments): void {
   const { user, system } = process.cpuUsage();
   cpuSeconds.value = (user + system) / 1e6;
-  residentBytes.set(process.memoryUsage().rss);
-  const { used_heap_size, heap_size_limit } = getHeapStatistics();
-  heapBytes.set(used_heap_size);
-  heapLimit.set(heap_size_limit);
+  const { rss, heapUsed } = process.memoryUsage();
+  residentBytes.set(rss);
+  heapBytes.set(heapUsed);
+  heapLimit.set(runtimeHeapLimit());
 }
 
 /** Sets the gauges from a node's status. */

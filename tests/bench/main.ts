@@ -18,6 +18,7 @@ import { http } from "./sections/http.ts";
 import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
+import { metrics } from "./sections/metrics.ts";
 import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { nonVoters } from "./sections/non_voters.ts";
 import { overload } from "./sections/overload.ts";
@@ -53,6 +54,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "non-voters": nonVoters,
   "start": start,
   "idle": idle,
+  "metrics": metrics,
   "catch-up": catchUp,
   "slow-catch-up": slowCatchUp,
   "pauses": pauses,

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { oldest } from "../../tools/targets.ts";
+import { onDeno, scrape } from "./sections/metrics.ts";
 import { callsTable, load } from "./sections/releases.ts";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -26,4 +27,21 @@ for (const name of ["node@24.24.0", `bun@${oldest.bun}`]) {
 Deno.test("bench: a Node that cannot load the sources is rejected", async () => {
   const runtime = await install(`node@${oldest.node}`);
   await assertRejects(() => load("this code", root, runtime), Error, "set RUNTIME to Node 24 or later");
+});
+
+async function quotaMebibytes(command: readonly string[]): Promise<number> {
+  return Math.floor((await scrape(command, 2_000)).quotaBytes / 2 ** 20);
+}
+
+Deno.test("the same memory limit gives the same quota on Deno, Node and Bun", async () => {
+  const inTwoGibibytes = ["sh", "-c", 'ulimit -d 2097152 && exec "$@"', "sh"];
+  for (const runtime of [onDeno, [await install("node@24.24.0")], [await install(`bun@${oldest.bun}`)]]) {
+    assertEquals(await quotaMebibytes([...inTwoGibibytes, ...runtime]), 554, runtime[0]);
+  }
+});
+
+Deno.test("the same heap limit gives the same quota on Deno and Node", async () => {
+  const flag = "--max-old-space-size=256";
+  assertEquals(await quotaMebibytes([...onDeno, `--v8-flags=${flag}`]), 144);
+  assertEquals(await quotaMebibytes([await install("node@24.24.0"), flag]), 144);
 });

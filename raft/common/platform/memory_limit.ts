@@ -1,17 +1,41 @@
 /**
- * The limit that the operating system puts on the memory of this process.
+ * The limits that the operating system and the runtime put on the memory of this process.
  *
  * @module
  */
 import { readFileSync } from "node:fs";
+import { totalmem } from "node:os";
 import process from "node:process";
+import { getHeapStatistics } from "node:v8";
 
 /**
- * Returns the container's memory limit (cgroup v1 or v2) or `ulimit -d`, whichever is lower, in bytes. A limit that is
- * not set or cannot be read counts as Infinity. On Deno, reading the container's limit requires
+ * Returns the size in bytes at which the heap is full, or undefined on Bun, which has no such limit. Bun's
+ * `getHeapStatistics()` walks the whole heap, and derives a "limit" from the memory used so far.
+ */
+export function runtimeHeapLimit(): number | undefined {
+  return "Bun" in globalThis ? undefined : getHeapStatistics().heap_size_limit;
+}
+
+/** Returns Node's `--max-old-space-size` in bytes, or Infinity without that flag. The last occurrence counts. */
+export function nodeOldGenerationLimit(flags: string = nodeFlags()): number {
+  const last = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1);
+  const mebibytes = Number(last?.[1]);
+  return mebibytes > 0 ? mebibytes * 2 ** 20 : Infinity;
+}
+
+function nodeFlags(): string {
+  const isNode = globalThis.navigator?.userAgent?.startsWith("Node.js");
+  return isNode ? [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ") : "";
+}
+
+/**
+ * Returns the lowest of the machine's memory, the container's limit (cgroup v1 or v2) and `ulimit -d`, in bytes. A limit
+ * that is not set or cannot be read counts as Infinity. On Deno, reading the first two requires
  * `--allow-sys=systemMemoryInfo`, and reading `ulimit -d` or a limit of cgroup v1 requires `--allow-all`.
  */
 export function processMemoryLimit(readText = (path: string): string => readFileSync(path, "utf8")): number {
+  const machineBytes = limitFrom({ name: "sys", kind: "systemMemoryInfo" }, totalmem);
+  // Without a limit, Bun reports the machine's memory here, and Deno and Node report 0 or a huge number.
   const containerBytes = limitFrom({ name: "sys", kind: "systemMemoryInfo" }, () => process.constrainedMemory());
   const dataBytes = limitFrom({ name: "read" }, () => {
     return Number(/^Max data size +(\d+)/m.exec(readText("/proc/self/limits"))?.[1]);
@@ -22,7 +46,7 @@ export function processMemoryLimit(readText = (path: string): string => readFile
     // "No limit" is written as about 2^63.
     return Number.isSafeInteger(bytes) ? bytes : 0;
   });
-  return Math.min(containerBytes, rootBytes, dataBytes);
+  return Math.min(machineBytes, containerBytes, rootBytes, dataBytes);
 }
 
 function limitFrom(
