@@ -7,7 +7,7 @@ import { validTtl, write } from "./common.ts";
 import { checkedOptions, type ExpiringAdapterOptions } from "./expiring.ts";
 import { hidingKey } from "./secret_keys.ts";
 import { invalidArgument } from "../client/errors.ts";
-import { fromJson } from "../client/json.ts";
+import { fromJson, sessionToJson } from "../client/json.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 
 interface Session {
@@ -54,8 +54,7 @@ export function sessionStore(
   }
   const ttlOf = ({ cookie }: Session): number =>
     cookie?.expires ? new Date(cookie.expires).getTime() - Date.now() : defaultTtlMs;
-  // Not putJson(), which rejects NaN and functions; other session stores accept them.
-  const set = async (id: string, data: Session) => await write(clerk, prefix + id, JSON.stringify(data), ttlOf(data));
+  const set = async (id: string, data: Session) => await write(clerk, prefix + id, sessionToJson(data), ttlOf(data));
   const touch = (id: string, ttlMs: number) =>
     ttlMs <= 0 ? clerk.delete(prefix + id) : clerk.expire(prefix + id, validTtl(ttlMs));
   const all = () =>
@@ -67,7 +66,7 @@ export function sessionStore(
   /** Keeps a slow request from restoring a session that another one has destroyed or regenerated. */
   async function compareAndSet(id: string, generation: string, data: Session): Promise<void> {
     const ttlMs = ttlOf(data);
-    const next = ttlMs <= 0 ? null : JSON.stringify(data);
+    const next = ttlMs <= 0 ? null : sessionToJson(data);
     await clerk.update(prefix + id, (stored) => {
       if (hasGeneration(id, stored, generation)) return next;
       throw Object.assign(new Error("Cannot save a session: it has ended or was regenerated"), { code: "ENOENT" });

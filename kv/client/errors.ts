@@ -118,7 +118,7 @@ const failureMessages: Readonly<Record<WriteFailure, string>> = {
   wrongType: "text and bytes cannot be mixed in one value",
   valueTooLarge: "the value would exceed 1 MiB",
   storeFull: "the store is full; delete keys first (balsa sizes shows which prefixes are large)",
-  notANumber: "its value is not a whole number in decimal digits",
+  notANumber: "its value is not a whole number in decimal digits (check for a trailing line feed, which echo adds)",
   outOfRange: "the absolute value of the result would exceed 281474976710656",
   unknownLease: "the lease does not exist or has ended",
   leaseFull: "the lease already has 10000 keys",

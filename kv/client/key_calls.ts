@@ -186,7 +186,8 @@ export abstract class KeyCalls {
 
   /**
    * Sets a key to `value`, serialized as JSON. Fails with "invalid" for a value that JSON cannot represent, such as
-   * undefined, a function, a bigint or a circular object. As in `JSON.stringify`, undefined properties are omitted.
+   * undefined, a promise, a Map, a bigint or a circular object. Warns once about other objects whose contents JSON
+   * drops, such as an Error, `Headers` or an iterator. As in `JSON.stringify`, undefined properties are omitted.
    *
    * @example Storing and reading an object
    * ```ts
@@ -377,6 +378,8 @@ export abstract class KeyCalls {
    * keys. Each batch is atomic and executed exactly once, but other clients may read and write between batches. If the
    * call fails, some keys may already have been deleted. With an idempotency key, a repeat continues after the last
    * completed batch, and returns the total.
+   *
+   * **The empty prefix deletes every key**, so check a prefix that comes from input.
    */
   async deletePrefix(prefix: string, options: WriteOptions = {}): Promise<number> {
     checks.deletePrefix.assert("deletePrefix()", options);

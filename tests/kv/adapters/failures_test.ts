@@ -162,3 +162,18 @@ Deno.test("oncePerTick: a failed job is logged, and gives the scheduler no reaso
   await oncePerTick(clerk, "invoices", () => Promise.reject(new Error("no paper")))();
   assertStringIncludes(log.text, "no paper");
 });
+
+Deno.test("adapters: a promise is refused, and a session warns about a value that JSON empties", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  using warnings = captureWarnings();
+  using _errors = errorLog();
+  const sessions = Object(sessionStore(clerk, sessionModule));
+  await sessions.set("id", { user: "Ada", cart: new Set([1]) });
+  assertStringIncludes(warnings.lines.join(), '"cart" is an instance of Set');
+  const user = Promise.resolve("Bob");
+  await assertRejects(() => sessions.set("id", { user }), TypeError, '"user" is a Promise; await it');
+  await assertRejects(() => sessions.compareAndSet("id", "id", { user }), TypeError, '"user" is a Promise; await it');
+  assertEquals(await sessions.get("id"), { user: "Ada", cart: {} });
+  for (const { set } of cachesOf(clerk, undefined)) await assertRejects(() => set("user", user), ClerkError);
+});

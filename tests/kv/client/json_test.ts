@@ -1,5 +1,7 @@
 import { assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
+import { toJson } from "../../../kv/client/json.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
 Deno.test("Clerk: getJson returns the value passed to putJson, and null for a missing key", async () => {
@@ -32,6 +34,9 @@ Deno.test("Clerk: putJson rejects values that JSON would reject, omit or change"
     [{ price: 1n }, '"price" is a bigint, which JSON cannot represent'],
     [{ list: [1, undefined] }, '"1" is undefined, which JSON cannot represent'],
     [{ call: () => {} }, '"call" is a function, which JSON cannot represent'],
+    [Promise.resolve(1), "the value is a Promise; await it"],
+    [{ user: Promise.resolve(1) }, '"user" is a Promise; await it'],
+    [Object.create({ then() {} }), "the value is a Promise; await it"],
     [circular, "TypeError: Converting circular structure to JSON"],
   ];
   await clerk.put("k", "before");
@@ -39,6 +44,7 @@ Deno.test("Clerk: putJson rejects values that JSON would reject, omit or change"
     const error = await assertRejects(() => clerk.putJson("k", value), ClerkError);
     assertEquals([error.code, error.message], ["invalid", `Cannot put "k" as JSON: ${message}`]);
   }
+  await assertRejects(() => clerk.updateJson("new", () => [Promise.resolve(1)]), ClerkError, '"0" is a Promise');
   assertEquals(await clerk.getWithVersion("k"), { value: "before", version: 1 });
 });
 
@@ -52,4 +58,37 @@ Deno.test("Clerk: getJson of a value that is not JSON fails, and suggests the ri
   assertInstanceOf(text.cause, SyntaxError);
   const bytes = await assertRejects(() => clerk.getJson("bytes"), ClerkError, "it holds bytes; use getBytes");
   assertEquals(bytes.code, "wrongType");
+});
+
+Deno.test("toJson warns once for each type whose contents it drops", () => {
+  class Account {
+    readonly #balance = 1;
+    get balance(): number {
+      return this.#balance;
+    }
+  }
+  const emptied = {
+    "Headers": new Headers({ a: "1" }),
+    "URLSearchParams": new URLSearchParams("a=1"),
+    "Error": Object.assign(new TypeError("lost"), { code: 1 }),
+    "Array Iterator": [1].values(),
+    "RegExp": /a/,
+    "ArrayBuffer": new ArrayBuffer(1),
+    "Response": new Response(),
+    "Account": new Account(),
+  };
+  for (const [type, part] of Object.entries(emptied)) {
+    using warnings = captureWarnings();
+    assertEquals(toJson("k", { part, again: part }), JSON.stringify({ part, again: part }));
+    assertEquals(warnings.lines.map((text) => text.split(",")[0]), [`Balsa: "part" is an instance of ${type}`]);
+  }
+});
+
+Deno.test("toJson does not warn about objects that keep their contents", () => {
+  class Point {
+    x = 1;
+  }
+  using warnings = captureWarnings();
+  toJson("k", [{}, [], Object.create(null), { then: 1 }, new Point(), new Date(), new URL("file:///"), Object(1)]);
+  assertEquals(warnings.lines.length, 0);
 });
