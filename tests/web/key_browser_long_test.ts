@@ -169,6 +169,10 @@ async function seeChanges(world: World): Promise<void> {
 
   await clerk.put("live/b", "3", { ttlMs: 3_600_000 });
   await page.untilText("#details", /expires/);
+  await click(page, "#save");
+  await page.untilText("#result", /^Saved/);
+  await page.untilText("#details", /expires/);
+  assertEquals(typeof await clerk.ttl("live/b"), "number", "saving keeps the TTL");
   for (const [value, shown] of [[new Uint8Array([0, 255]), "00 ff"], ["a\r\nb", "a\nb"]] as const) {
     await clerk.put("live/b", value);
     await untilEditor(page, shown);

@@ -141,13 +141,13 @@ async function write(key: string, body: string | null, version: number, signal: 
     : crypto.getRandomValues(new Uint32Array(4)).join("-");
   unanswered = { request, idempotencyKey };
   const condition = version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
-  const attempt = (more = {}): Promise<Response> =>
-    send(
-      "kv/",
-      { key },
-      { method: body === null ? "DELETE" : "PUT", body, headers: { ...condition, ...more }, signal },
-      412,
-    );
+  const replacesValue = body !== null && version > 0;
+  const attempt = (more = {}): Promise<Response> => {
+    const init = { method: body === null ? "DELETE" : "PUT", body, headers: { ...condition, ...more }, signal };
+    const sendWith = (query = {}): Promise<Response> => send("kv/", { key, ...query }, init, 412);
+    // Keeping the TTL or lease needs cluster version 8.
+    return replacesValue ? orSimpler(sendWith({ keepTtl: "true" }), 400, sendWith) : sendWith();
+  };
   // A full store may have no space for the idempotency key, and must still allow deletes.
   const response = await orSimpler(attempt({ "idempotency-key": `"${idempotencyKey}"` }), 507, attempt);
   unanswered = null;

@@ -38,7 +38,7 @@ function detailsOf(stored: Stored): string {
   if (version === 0) return "The key does not exist. Saving creates it.";
   const { length } = typeof value === "string" ? new TextEncoder().encode(value) : value;
   const size = `${length.toLocaleString("en")} ${length === 1 ? "byte" : "bytes"}`;
-  const expires = expiry === undefined ? "" : `expires ${expiry.toLocaleString()}; saving makes it permanent`;
+  const expires = expiry === undefined ? "" : `expires ${expiry.toLocaleString()}`;
   return [`Version ${version}`, size, whyReadOnly(stored), expires].filter((part) => part !== "").join(" · ");
 }
 
@@ -187,8 +187,9 @@ export class Editor {
     void this.#run(true, async (signal) => {
       const saved = await writeKey(key, value, version, signal);
       if (saved !== null) {
+        const { expiry } = this.#theirs ?? this.#base;
         // Keep what was typed during the request.
-        this.#show(key, { version: saved, value }, this.#value.value !== typed);
+        this.#show(key, { version: saved, value, expiry }, this.#value.value !== typed);
         showMessage(this.#result, "Saved.", "good");
         return this.#events.onWrite();
       }
