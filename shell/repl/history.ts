@@ -67,6 +67,7 @@ export class History {
 
 /** A key press, as node:readline describes it. */
 export interface Key {
+  readonly sequence?: string | undefined;
   readonly name?: string | undefined;
   readonly ctrl?: boolean | undefined;
   readonly meta?: boolean | undefined;

@@ -44,6 +44,9 @@ export interface EditorHandlers {
 /** Roughly how many characters Deno's readline lays out in a millisecond. */
 const charactersPerMs = 1000;
 
+/** What surrounds a paste if another program has left the terminal in bracketed paste mode. */
+const pasteMarkers = ["\x1b[200~", "\x1b[201~"];
+
 /** Reads lines from the terminal, which is in raw mode until {@link close}. */
 export class LineEditor {
   readonly #handlers: EditorHandlers;
@@ -56,6 +59,7 @@ export class LineEditor {
   #search: HistorySearch | null = null;
   /** Text that readline has not received yet. */
   #buffered = "";
+  #previousSequence = "";
   #flushTimer: ReturnType<typeof setTimeout> | undefined;
 
   /** `history` has the oldest command first. */
@@ -135,6 +139,7 @@ export class LineEditor {
   }
 
   #press(text: string | undefined, key: Key): void {
+    if (this.#isPasteMarker(key)) return;
     if (this.#search !== null) return this.#pressInSearch(this.#search, text, key);
     if (text !== undefined && this.#isText(text, key)) {
       if (this.#buffered === "") this.#flushWhenIdle(text.length);
@@ -146,6 +151,13 @@ export class LineEditor {
     if (!isControl(key, "r") || this.#handlers.isBusy()) return this.#forwardKey(text, key);
     this.#search = new HistorySearch(this.#commands, this.line);
     this.#show(this.#search.shown);
+  }
+
+  /** Deno's readline reports a marker as two keys, of which the second is an ordinary `~`. */
+  #isPasteMarker({ sequence = "" }: Key): boolean {
+    const completesMarker = pasteMarkers.includes(this.#previousSequence + sequence);
+    this.#previousSequence = sequence;
+    return completesMarker || pasteMarkers.includes(`${sequence}~`);
   }
 
   #isText(text: string, key: Key): boolean {

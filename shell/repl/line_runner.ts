@@ -14,6 +14,7 @@ import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggest
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
 import { LineJoiner } from "./line_joiner.ts";
+import { openAfter, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
 import { quoted, tokenize, unreadJsonEscape } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
@@ -112,7 +113,7 @@ export class LineRunner {
 function commandForCall(line: string): string | null {
   const [, name = "", list = ""] = /^\s*(\w+)\((.*)\);?\s*$/.exec(line) ?? [];
   if (!known.has(name.toLowerCase())) return null;
-  const written = list.match(/"(?:[^"\\]|\\.)*"|'[^']*'|[[{].*[\]}]|[^\s,]+/g) ?? [];
+  const written = list.match(/".*?(?<!\\)(?:\\\\)*"|'[^']*'|[[{].*[\]}]|[^\s,]+/g) ?? [];
   return [name.toLowerCase(), ...written.map((word) => word.replace(/^["']([\w/.:-]+)["']$/, "$1"))].join(" ");
 }
 
@@ -143,62 +144,107 @@ function usageHint(words: readonly string[]): string {
 const maxLineBytes = 16 * 1024 * 1024;
 
 /**
- * Runs the shell without a terminal. Every line of `input` is run, even after a line has failed. Returns {@link
- * exitUnknown} if the outcome of any line is unknown, and otherwise {@link exitFailed} if any line failed.
+ * Runs the shell without a terminal. Every command of `input` is run, even after one has failed. Returns {@link
+ * exitUnknown} if the outcome of any command is unknown, and otherwise {@link exitFailed} if any command failed.
  */
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
-  const runner = new LineRunner(context);
-  let exitCode = exitOk;
-  let hasWarned = false;
   try {
-    for await (const { text, lineNumber, hasOpenBracket = false } of commandsOf(input)) {
-      if (hasOpenBracket && !hasWarned) {
-        hasWarned = true;
-        context.output.note(
-          `line ${lineNumber}: an open bracket is taken literally, because a command follows; quote it`,
-        );
-      }
-      const lineCode = await runner.run(text, `line ${lineNumber}: `, hasOpenBracket);
-      if (lineCode === exitUnknown || (lineCode !== exitOk && exitCode === exitOk)) {
-        exitCode = lineCode === exitUnknown ? exitUnknown : exitFailed;
-      }
-      if (context.isLeaving || context.signal.aborted) break;
-    }
+    return await new Batch(context).run(eachLine(input, { maxLineBytes }));
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CommandFailed(`Cannot read the commands: ${error.message}`);
   }
-  return exitCode;
+}
+
+/** Groups the lines of a script into commands, and runs them. */
+class Batch {
+  readonly #context: ShellContext;
+  readonly #runner: LineRunner;
+  readonly #joiner = new LineJoiner();
+  readonly #warnings = new Set<string>();
+  #linesRead = 0;
+  /** The number of the line on which the latest command starts. */
+  #firstLine = 0;
+  /** The quote that a refused command has left open. Lines are skipped until it is closed. */
+  #strayQuote: StrayQuote | null = null;
+  #hasSkipped = false;
+  #exitCode = exitOk;
+
+  constructor(context: ShellContext) {
+    this.#context = context;
+    this.#runner = new LineRunner(context);
+  }
+
+  async run(lines: AsyncIterable<string>): Promise<number> {
+    for await (const line of lines) {
+      this.#linesRead++;
+      if (this.#followsLiteralBracket(line)) {
+        this.#warnOnce("an open bracket is taken literally, because a command follows; quote it");
+        await this.#runCommand(this.#joiner.take().trimEnd(), true);
+        if (this.#isOver()) return this.#exitCode;
+      }
+      if (this.#strayQuote === null) await this.#add(line);
+      else this.#skip(line, this.#strayQuote);
+      if (this.#isOver()) return this.#exitCode;
+    }
+    if (this.#joiner.unfinished !== "") await this.#runCommand(this.#joiner.take());
+    return this.#exitCode;
+  }
+
+  #isOver(): boolean {
+    return this.#context.isLeaving || this.#context.signal.aborted;
+  }
+
+  /**
+   * Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. A line that starts
+   * with a command name cannot be the continuation of a JSON value.
+   */
+  #followsLiteralBracket(line: string): boolean {
+    const { unfinished, isInQuote } = this.#joiner;
+    const isInBrackets = unfinished !== "" && !isInQuote;
+    return isInBrackets && startsWithCommand(line) && !unfinished.trimEnd().includes("\n");
+  }
+
+  async #add(line: string): Promise<void> {
+    if (this.#joiner.unfinished === "") this.#firstLine = this.#linesRead;
+    const command = this.#joiner.add(line);
+    if (this.#joiner.unfinished.length > maxLineBytes) {
+      throw new TextError(`the value that starts in line ${this.#firstLine} has more than ${maxLineBytes} bytes`);
+    }
+    if (command !== null) await this.#runCommand(command);
+  }
+
+  #skip(line: string, quote: StrayQuote): void {
+    if (!this.#hasSkipped) {
+      this.#context.output.note(
+        `line ${this.#linesRead}: Nothing runs up to the closing ${quote.closer}, ` +
+          `because line ${this.#firstLine} leaves a quote open; put straight quotes around the whole value`,
+      );
+    }
+    this.#strayQuote = openAfter(quote, line);
+    this.#hasSkipped = this.#strayQuote !== null;
+  }
+
+  async #runCommand(command: string, isComplete = false): Promise<void> {
+    const code = await this.#runner.run(command, `line ${this.#firstLine}: `, isComplete);
+    if (code === exitUnknown) this.#exitCode = exitUnknown;
+    else if (code !== exitOk && this.#exitCode === exitOk) this.#exitCode = exitFailed;
+
+    const quote = strayQuoteOf(command);
+    if (code === exitUsage) this.#strayQuote = quote;
+    // Unlike the prompt, this accepts a valid line such as `append html href="`, because scripts rely on it.
+    else if (quote?.startsString) {
+      this.#warnOnce("an open quote is taken literally, so the next line is a command; quote the whole value");
+    }
+  }
+
+  #warnOnce(message: string): void {
+    if (this.#warnings.has(message)) return;
+    this.#warnings.add(message);
+    this.#context.output.note(`line ${this.#firstLine}: ${message}`);
+  }
 }
 
 function startsWithCommand(line: string): boolean {
   return known.has(/^\s*([a-z]+)(?:\s+[^\s:]|\s*$)/i.exec(line)?.[1]?.toLowerCase() ?? "");
-}
-
-/** Yields each command of the input, with the number of its first line. */
-async function* commandsOf(
-  input: ReadableStream<Uint8Array>,
-): AsyncGenerator<{ readonly text: string; readonly lineNumber: number; readonly hasOpenBracket?: boolean }> {
-  const joiner = new LineJoiner();
-  let linesRead = 0;
-  let lineNumber = 1;
-  for await (const line of eachLine(input, { maxLineBytes })) {
-    linesRead++;
-    // Scripts for release 0.1 have lines such as `append list [`, where the bracket is a plain value. If the next line
-    // starts with a command name, it cannot be the continuation of a JSON value. In that case, run the line with the
-    // bracket as a complete command.
-    const isInBrackets = joiner.unfinished !== "" && !joiner.isInQuote;
-    if (isInBrackets && startsWithCommand(line) && !joiner.unfinished.trimEnd().includes("\n")) {
-      yield { text: joiner.take().trimEnd(), lineNumber, hasOpenBracket: true };
-      lineNumber = linesRead;
-    }
-    const text = joiner.add(line);
-    if (joiner.unfinished.length > maxLineBytes) {
-      throw new TextError(`the value that starts in line ${lineNumber} has more than ${maxLineBytes} bytes`);
-    }
-    if (text === null) continue;
-    yield { text, lineNumber };
-    lineNumber = linesRead + 1;
-  }
-  if (joiner.unfinished !== "") yield { text: joiner.take(), lineNumber };
 }

@@ -15,6 +15,7 @@ import { LineJoiner } from "./line_joiner.ts";
 import { LineRunner } from "./line_runner.ts";
 import { counted, cut, palette } from "../common/render.ts";
 import type { ShellContext } from "../common/session.ts";
+import { openAfter, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
 import { onOneLine } from "./tokenize.ts";
 
 export { complete } from "./completion.ts";
@@ -69,6 +70,8 @@ class Repl {
   readonly #joiner = new LineJoiner();
   /** Commands that the user has entered while another command is running. */
   readonly #pending: string[] = [];
+  /** The quote that a refused command has left open. Lines are skipped until it is closed. */
+  #strayQuote: StrayQuote | null = null;
   #inFlight: AbortController | null = null;
   /** Whether Ctrl-D has ended the input. The editor stays open for Ctrl-C until the queue is empty. */
   #hasInputEnded = false;
@@ -99,6 +102,7 @@ class Repl {
 
   #onLine(line: string): void {
     if (this.#hasInputEnded) return this.#context.output.note("The line was not run, because it follows Ctrl-D");
+    if (this.#strayQuote !== null) return this.#skipUntilClosed(openAfter(this.#strayQuote, line));
     const command = this.#joiner.add(line);
     this.#editor.setPrompt(command === null ? continuationPrompt : prompt);
     if (command === null || command.trim() === "") {
@@ -108,8 +112,25 @@ class Repl {
     const entry = onOneLine(command);
     this.#history.add(entry);
     this.#editor.remember(entry);
+    const quote = strayQuoteOf(command);
+    if (quote?.startsString) return this.#refuseOpenQuote(quote);
     this.#pending.push(command);
     if (this.#inFlight === null) void this.#runPending();
+  }
+
+  #refuseOpenQuote(quote: StrayQuote): void {
+    this.#reportError(
+      `Cannot read the line: its ${quote.opener} does not start a quoted value; ` +
+        "type a space, and straight quotes around the whole value.\n" +
+        `Nothing runs until the closing ${quote.closer} or Ctrl-C`,
+    );
+    this.#skipUntilClosed(quote);
+  }
+
+  #skipUntilClosed(quote: StrayQuote | null): void {
+    this.#strayQuote = quote;
+    this.#editor.setPrompt(quote === null ? prompt : continuationPrompt);
+    if (this.#inFlight === null) this.#editor.draw();
   }
 
   async #runPending(): Promise<void> {
@@ -141,7 +162,8 @@ class Repl {
 
   #interrupt(): void {
     const { output } = this.#context;
-    const discarded = this.#joiner.take() + this.#editor.line;
+    const discarded = (this.#strayQuote?.opener ?? this.#joiner.take()) + this.#editor.line;
+    this.#strayQuote = null;
     this.#editor.discardLine();
     this.#editor.setPrompt(prompt);
     if (discarded !== "") output.control("^C\n");

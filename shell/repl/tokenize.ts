@@ -44,6 +44,12 @@ interface Word {
   readonly end: number;
 }
 
+/** A word, and its source with quotes and escapes. */
+interface WrittenWord {
+  readonly text: string;
+  readonly written: string;
+}
+
 /** A line that cannot be read. */
 class Unreadable extends Error {
   /** See {@link Tokens}. */
@@ -65,12 +71,11 @@ export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
   if (comment.test(line)) return { kind: "words", words };
   try {
-    for (let at = skipBlanks(line, 0); at < line.length;) {
-      const depth = isComplete ? 0 : openDepth(line, at);
+    const reader = new WordReader(line);
+    while (!reader.isAtEnd) {
+      const depth = isComplete ? 0 : reader.openDepth();
       if (depth > 0) return { kind: "unfinished", depth };
-      const word = readWord(line, at);
-      words.push(word.text);
-      at = skipBlanks(line, word.end);
+      words.push(reader.read().text);
     }
     return { kind: "words", words };
   } catch (error) {
@@ -115,12 +120,45 @@ export function unreadJsonEscape(command: string): string | undefined {
 }
 
 /** Yields each word of a readable command, and how it was written. */
-function* wordsOf(command: string): Generator<{ readonly text: string; readonly written: string }> {
+export function* wordsOf(command: string): Generator<WrittenWord> {
   if (comment.test(command)) return;
-  for (let at = skipBlanks(command, 0); at < command.length;) {
-    const { text, end } = readWord(command, at);
-    yield { text, written: command.slice(at, end) };
-    at = skipBlanks(command, end);
+  const reader = new WordReader(command);
+  while (!reader.isAtEnd) yield reader.read();
+}
+
+/**
+ * A word with an open bracket costs a search through the rest of the line. After this many searches that found no JSON,
+ * brackets are ordinary characters, so that a line takes linear time.
+ */
+const maxFailedSearches = 16;
+
+/** Reads the words of a line from left to right. */
+class WordReader {
+  readonly #line: string;
+  #at: number;
+  #searchesLeft = maxFailedSearches;
+
+  constructor(line: string) {
+    this.#line = line;
+    this.#at = skipBlanks(line, 0);
+  }
+
+  get isAtEnd(): boolean {
+    return this.#at >= this.#line.length;
+  }
+
+  /** Returns the number of open brackets if the rest of the line is an unfinished JSON value, and 0 otherwise. */
+  openDepth(): number {
+    return this.#searchesLeft > 0 ? openDepth(this.#line, this.#at) : 0;
+  }
+
+  read(): WrittenWord {
+    const json = this.#searchesLeft > 0 ? readJson(this.#line, this.#at) : null;
+    const { text, end } = json ?? readWord(this.#line, this.#at);
+    const written = this.#line.slice(this.#at, end);
+    if (json === null && /^[[{]/.test(written) && bracketBalance(written) > 0) this.#searchesLeft--;
+    this.#at = skipBlanks(this.#line, end);
+    return { text, written };
   }
 }
 
@@ -134,8 +172,15 @@ function isBlank(character: string): boolean {
   return character === " " || character === "\t";
 }
 
+/**
+ * Matches a string in double quotes: it ends at the first quote after an even number of backslashes. A pattern that
+ * repeats a group for each escape would overflow the stack on a long value.
+ */
+const doubleQuoted = /^"(.*?(?<!\\)(?:\\\\)*)"/s;
+const singleQuoted = /^'([^']*)'/;
+
 /** Matches a JSON string or a bracket. */
-const stringOrBracket = /"[^"\\\n]*(?:\\.[^"\\\n]*)*"|[[\]{}]/g;
+const stringOrBracket = /(?<!\\)"[^\n]*?(?<!\\)(?:\\\\)*"|[[\]{}]/g;
 
 function depthChange(token: string): number {
   return token === "{" || token === "[" ? 1 : token === "}" || token === "]" ? -1 : 0;
@@ -209,7 +254,7 @@ function readOption(line: string, start: number): Word | null {
 
 function readWord(line: string, start: number): Word {
   if (/["']/.test(line.charAt(start))) return readQuoted(line, start);
-  return readJson(line, start) ?? readOption(line, start) ?? readPlain(line, start);
+  return readOption(line, start) ?? readPlain(line, start);
 }
 
 const escapes: Readonly<Record<string, string>> = { '"': '"', "\\": "\\", n: "\n", r: "\r", t: "\t" };
@@ -266,8 +311,7 @@ function joinQuotedParts(line: string, start: number): Word {
         `${rest} directly follows a closing quote; put a space between them, or quote the whole word: ${quoted(word)}`,
       );
     }
-    const [all, content = ""] = (quote === '"' ? /"([^"\\]*(?:\\.[^"\\]*)*)"/sy : /'([^']*)'/y).exec(line.slice(at)) ??
-      [];
+    const [all, content = ""] = (quote === '"' ? doubleQuoted : singleQuoted).exec(line.slice(at)) ?? [];
     if (all === undefined) {
       throw new Unreadable(
         `the quote opened at ${describePosition(line, at)} is never closed; close it, or escape it as \\${quote}`,
@@ -291,12 +335,13 @@ function unescaped(content: string): string {
 
 /** Reads a word that does not begin with a quote. */
 function readPlain(line: string, start: number): Word {
-  const [written = ""] = /[^ \t\\]*(?:\\[ \t]?[^ \t\\]*)*/y.exec(line.slice(start)) ?? [];
+  const [written = ""] = line.slice(start).split(/(?<!\\)[ \t]/, 1);
   const end = start + written.length;
   const escaped = written.match(/\\./gs) ?? [];
   const spaces = escaped.some((pair) => /\s/.test(pair));
   const all = escaped.every((pair) => /[\s"'\\]/.test(pair.charAt(1)));
   const hasQuotes = /["']/.test(written.replace(/\\./gs, ""));
+  checkSpaceBeforeQuote(written);
   checkQuotes(line, written, end);
   if (all && !hasQuotes && !/(?:^|[^\\])(?:\\\\)*\\$/.test(written)) {
     return { text: written.replace(/\\(.)/gs, "$1"), end };
@@ -306,6 +351,15 @@ function readPlain(line: string, start: number): Word {
   throw new Unreadable(
     `only some of the backslashes in ${written} escape something; write '${written}' if all of them belong to the word`,
     quoteOpenAfter(line, end),
+  );
+}
+
+/** Rejects a word whose first quote seems to start a new word, as in text that was copied from a web page. */
+function checkSpaceBeforeQuote(written: string): void {
+  const before = written.charAt(written.search(/["'“]/) - 1);
+  if (!/[\u00a0\u2007\u202f]/.test(before)) return;
+  throw new Unreadable(
+    `the space before the quote in ${written} is a no-break space; type an ordinary space, or quote the whole word`,
   );
 }
 

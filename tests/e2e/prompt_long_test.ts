@@ -36,6 +36,18 @@ Deno.test("the prompt of deno task start", { ignore: Deno.build.os !== "linux" }
     assertEquals(await stored("cache"), "warm");
   });
 
+  await test.step("nothing runs between misplaced quotes, until they close or Ctrl-C is pressed", async () => {
+    await terminal.type('put cache MOTD="Reset:\rdel cache\r', /until the closing "[^]*del cache\n +\.\.\.> $/);
+    await terminal.type('wait"\r', /balsa> $/);
+    await terminal.type('put cache “Reset:\rdel cache\r\x03put size 12"\r', ok);
+    assertEquals([await stored("cache"), await stored("size")], ["warm", '12"']);
+  });
+
+  await test.step("the markers of a bracketed paste are ignored", async () => {
+    await terminal.type("put pasted \x1b[200~~/blue\x1b[201~~\r", ok);
+    assertEquals(await stored("pasted"), "~/blue~");
+  });
+
   await test.step("Ctrl-Z is ignored, Tab completes, and Ctrl-R searches", async () => {
     await terminal.type("\x1aGe\t", /Get $/);
     await terminal.type("cache\r", /warm\nbalsa> $/);

@@ -2,6 +2,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runBatch } from "../../../shell/repl/line_runner.ts";
 import { onOneLine, quoted } from "../../../shell/repl/tokenize.ts";
+import { strayQuoteOf } from "../../../shell/repl/stray_quotes.ts";
 import { renderField } from "../../../shell/common/render.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { fakeContext } from "../fakes.ts";
@@ -12,7 +13,7 @@ async function run(script: string): Promise<{ exitCode: number; values: unknown[
   return { exitCode, values: [...store.values], notes: output.notes };
 }
 
-const fragments = [..."\"'\\\n\n\r\t #{}[]-n\x1b\u2028é👍", "c:", "--json", "\nput intruder x\n", "\nexit\n"];
+const fragments = [..."\"'\\\n\n\r\t #{}[]-n\x1b\u2028é👍“”‘’\u00a0", "c:", "--json", "\nput intruder x\n", "\nexit\n"];
 
 /** Ways to quote a value. A CR is always escaped, because CRLF is a line ending. */
 const styles: readonly ((value: string) => string)[] = [
@@ -33,6 +34,56 @@ Deno.test("any quoted string is stored unchanged and runs no other command, also
     assertEquals(await run(commands.join("\n")), { exitCode: 0, values, notes: [] }, `seed ${seed}`);
     assertEquals(recalled.filter((line) => line.includes("\n")), [], `seed ${seed}`);
   }
+});
+
+Deno.test("no pasted line runs, whatever precedes the quote and however it is curled", async () => {
+  for (let seed = 1; seed <= 200; seed++) {
+    const random = seededRandom(seed);
+    const pick = (choices: readonly string[]): string => choices[Math.floor(random() * choices.length)] ?? "";
+    const [opener, closer] = pick(['""', "''", "“”", "‘’", "„“", "””", "«»"]);
+    const start = pick(["put a MOTD=", "put a b\u00a0", "put a say(", "put a b ", "export A=", "MOTD=", "put a {b:"]);
+    const parts = ["\nput intruder x\n", "\nexit\n", "\n", " ", "\u00a0", "#", "[", "é", "it’s", "--json"];
+    const text = Array.from({ length: seed % 8 }, () => pick(parts)).join("");
+    const script = `${start}${opener}To reset:${text}\nput intruder x\n${closer}\nput after 1`;
+    const { exitCode, values } = await run(script);
+    assertEquals([exitCode, values], [1, [["after", "1"]]], `seed ${seed}: ${JSON.stringify(script)}`);
+  }
+});
+
+Deno.test("skipped lines are reported once for each quote, and later lines keep their numbers", async () => {
+  for (
+    const [first, inner, last] of [
+      ['put note\u00a0"To reset:', '\\"', '"'],
+      ["put note\u202f“To reset:", "“nested”", "\\”"],
+      ["put a B='To reset:", "it's", "'"],
+      ['put a b"To reset:', '"pair"', '"'],
+    ]
+  ) {
+    const { values, notes } = await run(`${first}\n${inner}\nput intruder x\n${last}\n`.repeat(2));
+    assertEquals([values, notes.map((note) => note.split(":")[0])], [[], ["line 1", "line 2", "line 5", "line 6"]]);
+    assertStringIncludes(notes[3] ?? "", "because line 5 leaves a quote open");
+  }
+});
+
+Deno.test("apostrophes, inch marks and paired quotes are stored as typed", async () => {
+  for (
+    const value of ["it's", "it’s", '12"', "12”", `5'11"`, "5''", 'b"c', "“b”", 'b="c"', "1\u00a0km", '["\u00a0"]']
+  ) {
+    assertEquals(await run(`put a ${value}\nput b 1`), { exitCode: 0, values: [["a", value], ["b", "1"]], notes: [] });
+  }
+});
+
+Deno.test("a valid line of a script keeps its open quote, with one warning", async () => {
+  const { exitCode, values, notes } = await run('put a href="\nput b “');
+  assertEquals([exitCode, values, notes.length], [0, [["a", 'href="'], ["b", "“"]], 1]);
+  assertStringIncludes(notes.join(), "line 1: an open quote is taken literally");
+});
+
+Deno.test("a quote seems to start a string after a separator, or if its text runs into the next word", () => {
+  const startsString = (line: string): boolean => strayQuoteOf(line)?.startsString ?? false;
+  const opening = ['put a B="c', "“a", 'put a b"c d'];
+  const others = ['cas a 12" 14', 'put a b"c --json', "# “a", `put a '“'`, 'put a b=\\"c'];
+  assertEquals([...opening, ...others].filter(startsString), opening);
 });
 
 for (

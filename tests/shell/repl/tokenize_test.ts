@@ -78,3 +78,13 @@ Deno.test("tokenize reads a value of the maximum length, however it is quoted", 
     assertEquals(tokens.kind === "words" && (tokens.words[2]?.length ?? 0) >= value.length, true);
   }
 });
+
+Deno.test("tokenize stops searching for JSON after 16 lone brackets", () => {
+  const lastWord = (before: string): string | undefined => {
+    const tokens = tokenize(`mget ${before} x [1, 2]`);
+    return tokens.kind === "words" ? tokens.words.at(-1) : undefined;
+  };
+  assertEquals(lastWord("[ ".repeat(15) + "[a] [1] '[' a[ ".repeat(20)), "[1, 2]");
+  assertEquals(lastWord("[ ".repeat(16)), "2]");
+  assertEquals(lastWord("[ ".repeat(10_000)), "2]");
+});
