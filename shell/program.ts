@@ -96,7 +96,7 @@ function newRoot({ colors, columns }: Output): Parser {
     .example("One more node", "balsa node --id n4 --listen HOST:PORT --join HOST:PORT --data DIR")
     .example("Add that node as a member", "balsa member add --servers HOST:PORT n4 HOST:PORT")
     .example("A value that begins with a dash", "balsa put --servers HOST:PORT -- temperature -17")
-    .help({ colors, width: columns })
+    .help({ colors, width: columns, hints: false })
     .throwErrors()
     .noExit();
   for (const [flags, description] of [configOption, ...identityOptions]) root.globalOption(flags, description);

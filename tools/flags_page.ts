@@ -133,6 +133,7 @@ function commandRows(command: Command<Output>): string[] {
   const usage = parsed.endsWith("[value]") ? parsed : (command.usage ?? parsed).replace(/\[--[^\]]*\]/g, "");
   const text = [
     escape(sentence(description)),
+    escape(command.inputHelp ?? ""),
     guides[name] && `[Syntax](${guides[name]}).`,
     others.length > 0 && `Takes ${others.join("; ")}.`,
   ].filter(Boolean).join(" ");

@@ -138,6 +138,9 @@ export function readerFor(text: string, line: number): ImportReader {
   return /^\s*[[{]/.test(text) ? new JsonReader(line) : new CsvReader(line);
 }
 
+/** A CSV file has rows above its header. They were read as keys, but are a title. */
+export class TitleRowError extends CommandFailed {}
+
 function lineError(line: number, problem: string): CommandFailed {
   return new CommandFailed(`Cannot import line ${line}: ${problem}`);
 }
@@ -528,6 +531,7 @@ class CsvReader implements ImportReader {
   /** The column indexes of the key and the value. */
   #columns: readonly [key: number, value: number] = [0, 1];
   #hasKeys = false;
+  #hasHeader = false;
   /** Whether a space follows each delimiter in the header. */
   #isSpaced = false;
   #remark = "";
@@ -560,7 +564,11 @@ class CsvReader implements ImportReader {
     }
     if (cells.every((cell) => cell === "")) return [];
     if (isHeader(cells)) {
-      if (this.#hasKeys) throw lineError(this.#firstLine, "the header must be the first line");
+      if (this.#hasKeys) {
+        const error = lineError(this.#firstLine, "the header must be the first line");
+        throw this.#hasHeader ? error : new TitleRowError(`${error.message}; remove the lines above it`);
+      }
+      this.#hasHeader = true;
       if (/value/i.test(cells[0] ?? "")) this.#columns = [1, 0];
       return [];
     }

@@ -17,6 +17,7 @@ import {
   type ShellCommand,
   type ShellContext,
 } from "../common/session.ts";
+import { noteWildcard } from "./wildcard.ts";
 
 /** How much of a binary value `get` shows on a terminal. */
 const maxShownBytes = 256;
@@ -24,8 +25,13 @@ const maxShownBytes = 256;
 /** The values of `--consistency`; the first is the default. */
 const consistencies = ["linearizable", "lease", "stale"] as const satisfies readonly Consistency[];
 
+const inputHelp = 'If the value is "-" or omitted, it is read from standard input.';
+
 const keepTtlOption = ["--keep-ttl", "Keep the TTL or lease that the key has"] as const;
-const ttlOption = ["--ttl <time:string>", "Delete the key after this time, such as 10s or 7d"] as const;
+const ttlOption = [
+  "--ttl <time:string>",
+  "Delete the key after this time, such as 10s or 7d; a plain number is in milliseconds",
+] as const;
 
 /** The option that makes a write safe to repeat. */
 export const idempotencyOption = [
@@ -62,7 +68,8 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "put",
     arguments: "<key> [value]",
     usage: "<key> <value>",
-    description: 'Replace the value of a key; if the value is "-" or omitted, read standard input',
+    description: "Replace the value of a key",
+    inputHelp,
     options: [
       ttlOption,
       keepTtlOption,
@@ -93,7 +100,8 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     name: "append",
     arguments: "<key> [value]",
     usage: "<key> <value>",
-    description: "Append to the value of a key; reads standard input like put",
+    description: "Append to the value of a key",
+    inputHelp,
     options: [idempotencyOption, jsonOption],
     literalWords: 2,
     readsInput: true,
@@ -145,7 +153,11 @@ export const singleKeyCommands: readonly ShellCommand[] = [
     arguments: "<key> [by]",
     usage: "<key> [by]",
     description: "Add to the integer that a key holds, and print the sum",
-    options: [["--ttl <time:string>", "If the key is new, delete it after this time"], idempotencyOption, jsonOption],
+    options: [
+      ["--ttl <time:string>", "If the key is new, delete it after this time; a plain number is in milliseconds"],
+      idempotencyOption,
+      jsonOption,
+    ],
     run: increment,
   },
 ];
@@ -319,6 +331,7 @@ async function deleteKeys(context: ShellContext, flags: Flags, words: readonly s
   });
   if (flags.isSet("json")) context.output.result(JSON.stringify({ deleted }));
   else if (context.output.isTerminal) context.output.result(`${deleted} ${deleted === 1 ? "key" : "keys"} deleted`);
+  if (deleted === 0) noteWildcard(context.output, "del --prefix", key ?? prefix ?? "");
 }
 
 /** `incr KEY [BY]`: prints the sum. */

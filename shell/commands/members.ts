@@ -47,7 +47,9 @@ export const memberCommands: readonly ShellCommand[] = [
     async run(context, _flags, [name]) {
       const checked = name === undefined ? undefined : readName(name);
       await change(context, (members) => members.lead(checked));
-      await printLeader(context);
+      const leader = await describeLeader(context);
+      // A script gets the same line as from `leader`.
+      context.output.result(context.output.isTerminal ? `${leader} leads now` : leader);
     },
   },
   { name: "member", description: "Show and change who belongs to the cluster" },
@@ -176,12 +178,15 @@ async function checkMembers(context: ShellContext): Promise<MemberList> {
   return list;
 }
 
-/** Prints the current leader. */
 async function printLeader(context: ShellContext): Promise<void> {
+  context.output.result(await describeLeader(context));
+}
+
+async function describeLeader(context: ShellContext): Promise<string> {
   const { members } = await listMembers(context);
   const leader = members.find(({ isLeader }) => isLeader);
   if (leader === undefined) throw new CommandFailed("There is no leader; see: status");
-  context.output.result(`${leader.name} at ${leader.address}`);
+  return `${leader.name} at ${leader.address}`;
 }
 
 function listMembers(context: ShellContext): Promise<MemberList> {

@@ -46,6 +46,8 @@ export interface Command<Context> {
   readonly details?: readonly string[];
   /** Whether the argument `-` stands for standard input. If so, `run` receives that argument as {@link inputWord}. */
   readonly readsInput?: boolean;
+  /** How the command uses standard input. The prompt's help omits this, because the prompt reads its commands there. */
+  readonly inputHelp?: string;
   /** The command's options. */
   readonly options?: readonly Option[];
   /** Options that the command's subcommands inherit. */

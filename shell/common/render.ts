@@ -148,27 +148,32 @@ const statusColumns: readonly (readonly [
  * columns if the lines would be wider than `columns` characters.
  */
 export function renderStatus(reports: readonly ServerReport[], colors: Palette, columns = Infinity): string {
+  const problems = [...clusterProblems(reports), ...reports.flatMap(warningsOf)].flatMap((text) => wrap(text, columns));
+  return [...serverLines(reports, colors, columns), ...problems.map(colors.bad)].join("\n");
+}
+
+function serverLines(reports: readonly ServerReport[], colors: Palette, columns: number): string[] {
   const up = reports.filter((report) => report.kind === "up");
-  const table = (isNarrow: boolean): string => {
-    const shown = statusColumns.filter((column) => column[1] || !isNarrow)
-      .filter(([header]) =>
-        !["program", ">entries"].includes(header) || up.some(({ program }) => program !== undefined)
-      );
-    return renderTable(
-      shown.map(([header]) => header),
-      up.map((one) => shown.map(([, , cell]) => cell(one, colors))),
-      colors,
-    );
-  };
-  const full = table(false);
-  const isTooWide = full.split("\n").some((line) => width(line) > columns);
-  const down = reports.filter((report) => report.kind === "down")
-    .map(({ address, reason }) => `${address}  ${colors.bad("unreachable")}  ${reason}`);
-  const problems = [...clusterProblems(reports), ...reports.flatMap(warningsOf)].flatMap((text) => wrap(text, columns))
-    .map((
-      text,
-    ) => colors.bad(text));
-  return [...up.length === 0 ? [] : [isTooWide ? table(true) : full], ...down, ...problems].join("\n");
+  const down = reports.filter((report) => report.kind === "down");
+  const failures = down.map(({ reason }) => `${colors.bad("unreachable")}  ${reason}`);
+  if (up.length === 0) return down.map(({ address }, at) => `${address}  ${failures[at]}`);
+
+  const names = new Map(up.flatMap(({ peers }) => peers.map(({ address, id }) => [address, id] as const)));
+  const hasProgram = up.some(({ program }) => program !== undefined);
+  const relevant = statusColumns.filter(([header]) => hasProgram || !["program", ">entries"].includes(header));
+  const table = (shown: typeof statusColumns): string[] =>
+    renderTable(shown.map(([header]) => header), [
+      ...up.map((one) => shown.map(([, , cell]) => cell(one, colors))),
+      ...down.map(({ address }) => [address, names.get(address) ?? "?"]),
+    ], colors).split("\n");
+  const full = table(relevant);
+  const isTooWide = full.some((line) => width(line) > columns);
+  const [header = "", ...rows] = isTooWide ? table(relevant.filter(([, isNarrow]) => isNarrow)) : full;
+
+  // A failure starts in the role's column, and spans the remaining ones.
+  const roleColumn = width(header.slice(0, header.indexOf("role")));
+  const downRows = rows.slice(up.length).map((row, at) => row.padEnd(roleColumn) + failures[at]);
+  return [header, ...rows.slice(0, up.length), ...downRows];
 }
 
 /**
@@ -209,7 +214,9 @@ export function wrap(text: string, columns: number): string[] {
  * Formats the highest cluster version that a node supports. If the cluster still uses a lower version, both are shown,
  * as in `7, uses 6`.
  */
-function renderVersion({ version, clusterVersion }: ReachableServer): string {
+function renderVersion({ version, clusterVersion, state }: ReachableServer): string {
+  // A waiting node has no cluster yet.
+  if (state === "waiting") return String(version);
   return clusterVersion < version ? `${version}, uses ${clusterVersion}` : String(version);
 }
 

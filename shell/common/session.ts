@@ -154,7 +154,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     askServers: (signal, timeoutMs) =>
       Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
     output: target.output,
-    waiting: new WaitingNotice(target.output),
+    waiting: new WaitingNotice(target.output, { waitsForever: target.timeoutMs === null }),
     timeoutMs: target.timeoutMs,
     recentKeys: new Set(),
     signal: new AbortController().signal,

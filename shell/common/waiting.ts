@@ -78,11 +78,13 @@ export function describeReason({ reason, server, detail }: ClientWaiting): strin
 /** The notice about a waiting call. */
 export class WaitingNotice {
   readonly #output: Output;
+  readonly #waitsForever: boolean;
   #cause: WaitCause | null = null;
   #isShown = false;
 
-  /** `output` receives the notice. */
-  constructor(output: Output) {
+  /** `output` receives the notice. `waitsForever` means that calls have no timeout. */
+  constructor(output: Output, { waitsForever = false }: { readonly waitsForever?: boolean } = {}) {
+    this.#waitsForever = waitsForever;
     this.#output = output;
   }
 
@@ -103,7 +105,7 @@ export class WaitingNotice {
       this.#output.control(`\r\x1b[K${palette(this.#output.colors).faint(notice)}`);
       this.#isShown = true;
     } else if (hasChanged) {
-      this.#output.note(cause.text);
+      this.#output.note(this.#waitsForever ? `${cause.text}; to limit the wait, use --timeout` : cause.text);
     }
   }
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { Command as Parser, ValidationError } from "jsr:@cliffy/command@^1.2.0";
-import { type Command, Flags, inputWord } from "../common/command.ts";
+import { type Command, Flags, inputWord, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { describeFailure, exitUsage, type Failure, UsageError } from "../common/failure.ts";
 
@@ -39,10 +39,10 @@ function parserOf<Context>(
   commands: readonly Command<Context>[],
   run: Parameters<typeof addCommands<Context>>[2],
 ): Parser {
-  const { name, description, details = [], options = [], sharedOptions = [], examples = [] } = command;
-  const parser = new Parser().description([description, "", ...details].join("\n").trimEnd());
-  for (const [flags, text, more = {}] of sharedOptions) parser.globalOption(flags, text, more);
-  for (const [flags, text, more = {}] of options) parser.option(flags, text, more);
+  const { name, description, inputHelp = [], details = [], options = [], sharedOptions = [], examples = [] } = command;
+  const parser = new Parser().description([description, ""].concat(inputHelp, details).join("\n").trimEnd());
+  for (const [flags, text, more = {}] of sharedOptions.map(withHint)) parser.globalOption(flags, text, more);
+  for (const [flags, text, more = {}] of options.map(withHint)) parser.option(flags, text, more);
   for (const [title, line] of examples) parser.example(title, line);
   if (command.arguments !== undefined) parser.arguments(command.arguments);
   if (command.run === undefined) {
@@ -64,6 +64,12 @@ function parserOf<Context>(
         .filter((word) => typeof word === "string"),
     )
   );
+}
+
+/** Adds "required" or the default to a description. Cliffy's own column for them gets so narrow that it splits words. */
+function withHint([flags, text, more = {}]: Option): Option {
+  if (more.required) return [flags, `${text} (required)`, more];
+  return [flags, more.default === undefined ? text : `${text} (Default: ${JSON.stringify(more.default)})`, more];
 }
 
 /** A command line, split into the command's name and the remaining words. */

@@ -42,3 +42,12 @@ Deno.test("help: the list of commands fits in 80 columns", async () => {
   const [list = ""] = (await helpOf("--help")).split("Examples:");
   assertEquals(list.split("\n").filter((line) => line.trimEnd().length > 80), []);
 });
+
+Deno.test("help: put describes standard input, and the unit of a plain TTL", async () => {
+  assertMatch(await helpOf("put --help"), /standard\s+input[^]*milliseconds/);
+});
+
+Deno.test("help: a default or a requirement is shown once, in whole words", async () => {
+  assertEquals((await helpOf("node --help")).match(/\(Default:\s+"balsa"\)/g)?.length, 1);
+  assertStringIncludes(await helpOf("snapshot restore --help"), "(required)");
+});

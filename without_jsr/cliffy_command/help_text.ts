@@ -32,7 +32,7 @@ function hints(option: OptionDefinition): string {
 /** Returns a command's help page. */
 export function helpText(command: CommandNode): string {
   const version = command.getVersion();
-  const { colors = true, width = 150 } = command.nearest((one) => one.help) ?? {};
+  const { colors = true, width = 150, hints: showsHints = true } = command.nearest((one) => one.help) ?? {};
   const bold = (text: string): string => colors && !Deno.noColor ? `\x1b[1m${text}\x1b[22m` : text;
   const section = (title: string, body: string): string => body === "" ? "" : `\n${bold(`${title}:`)}\n\n${body}\n`;
   const description = command.getDescription().trim().split("\n").flatMap((line) =>
@@ -41,7 +41,7 @@ export function helpText(command: CommandNode): string {
   const options = command.getOptions().map((option): Row => [
     option.flags.join(", "),
     withoutTypes(option.typeDefinition),
-    `${option.description} ${hints(option)}`.trimEnd(),
+    `${option.description} ${showsHints ? hints(option) : ""}`.trimEnd(),
   ]);
   const commands = command.commands.map((one): Row => [
     one.name,

@@ -12,6 +12,8 @@ export interface HelpOptions {
   colors?: boolean;
   /** The width at which descriptions are wrapped; 150 by default. */
   width?: number;
+  /** Whether options show "required" and their defaults; true by default. */
+  hints?: boolean;
 }
 
 /** A node of the command tree: a command's definition, and what it inherits. `Owner` is the public `Command` object. */

@@ -1,5 +1,6 @@
 /** Tests the file formats that import accepts, and the input that it rejects. */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { resolve } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 import { contentsOf, entriesOf, KvServer } from "../../../kv/mod.ts";
 import { openBackup, saveBackup } from "../../../raft/mod.ts";
@@ -353,4 +354,19 @@ Deno.test("import: writes nothing from a compressed file with a wrong checksum",
     assertEquals([code, keys.length], [1, 0]);
     assertStringIncludes(notes, "it is a damaged");
   }
+});
+
+Deno.test("import: a file that is refused at its start stores nothing, and reports only the reason", async () => {
+  for (const text of ["PORT=80\n", "port: 80\n", "My keys,\nExported,today\nkey,value\na,1\n"]) {
+    const { code, notes, keys } = await imported(text);
+    assertEquals([code, keys, notes.startsWith("Cannot import line")], [1, [], true], notes);
+  }
+  assertEquals((await imported("key,value\na,1\nkey,value\n")).keys, ["a=1"]);
+  assertEquals((await imported("key,value\n")).notes, "CSV: 0 keys imported");
+});
+
+Deno.test("import: a missing file is named with its full path", async () => {
+  const { context, output } = fakeContext();
+  await new LineRunner(context).run("import missing.csv");
+  assertStringIncludes(output.notes.join(), resolve("missing.csv"));
 });

@@ -517,3 +517,44 @@ Deno.test("lease grant warns about a time without a unit", async () => {
     assertStringIncludes((await run("lease grant 3600")).notes, "means 3600 ms");
   }, () => KvServer.inMemory());
 });
+
+Deno.test("a * that matches nothing is explained, and the suggested command works", async () => {
+  await withLines(false, async (run) => {
+    const commands = [
+      "scan --prefix",
+      "scan --count --prefix",
+      "ls",
+      "sizes --prefix",
+      "export --prefix",
+      "del --prefix",
+      "del",
+    ];
+    for (const command of commands) {
+      await run("put users/1 Ada");
+      const { code, notes } = await run(`${command} users/*`);
+      const [, advice = ""] = notes.split("to select by prefix: ");
+      assertMatch(advice, / "users\/"$/);
+      assertEquals([code, (await run(advice)).code], [0, 0]);
+      await run("put star* 1");
+      assertEquals([(await run(`${command} star*`)).notes, (await run(`${command} missing`)).notes], ["", ""]);
+    }
+    assertEquals((await run("scan --prefix users/")).results, []);
+    assertEquals((await run("del a*b")).notes, 'No key matches "a*b", and * is not a wildcard');
+  }, () => KvServer.inMemory());
+});
+
+Deno.test("incr names the line feed that echo adds", async () => {
+  await withLines(false, async (run) => {
+    await run('put n "5\\n"');
+    assertStringIncludes((await run("incr n")).notes, "line feed");
+  });
+});
+
+Deno.test("the prompt's help does not offer standard input", async () => {
+  await withLines(true, async (run) => {
+    for (const name of ["put", "append", "import"]) {
+      const { code, results } = await run(`help ${name}`);
+      assertEquals([code, /standard\s+input/.exec(results.join())], [0, null]);
+    }
+  });
+});

@@ -170,3 +170,9 @@ Deno.test("status --check: fails for a degraded store, also if only a follower o
     assertStringIncludes(output.notes.at(-1) ?? "", "n1: group 2 waits for shard 0 of group 1.");
   }
 });
+
+Deno.test("members: on a terminal, a transfer says who leads now", async () => {
+  const { context, output } = fakeContext({ isTerminal: true });
+  await new LineRunner(context).run("leader transfer n1");
+  assertEquals(output.results.at(-1), "n1 at 127.0.0.1:7001 leads now");
+});

@@ -29,12 +29,15 @@ const follower: ReachableServer = {
 
 Deno.test("renderStatus lays out one line for each server", () => {
   assertEquals(
-    renderStatus([...someReports, follower], plain).split("\n"),
+    renderStatus(
+      [...someReports, { ...follower, peers: [{ id: "n2", address: "127.0.0.1:7002", connected: false }] }],
+      plain,
+    ).split("\n"),
     [
       "address         node  version    role      term  leader  commitIndex  lastApplied      log  snapshot   store  fsync p50/p99/max ms",
       "127.0.0.1:7001  n1    3          leader       3  n1               12           11  4.0 KiB        @7  25.0 %        0.10/0.50/3.00",
       "127.0.0.1:7003  n3    4, uses 3  follower     3  none           1234         1234     10 B      none  25.0 %        0.10/0.50/3.00",
-      "127.0.0.1:7002  unreachable  connection refused",
+      "127.0.0.1:7002  n2               unreachable  connection refused",
     ],
   );
 });
@@ -87,7 +90,7 @@ Deno.test("renderStatus shows what a node is waiting for if it is not in a clust
     waiting: "n4 waits: run: balsa member add n4",
   };
   const lines = renderStatus([waiting], plain).split("\n");
-  assertStringIncludes(lines[1] ?? "", "n4    4, uses 3  waiting");
+  assertStringIncludes(lines[1] ?? "", "n4    4        waiting");
   assertEquals(lines.slice(2), ["n4 waits: run: balsa member add n4"]);
 });
 

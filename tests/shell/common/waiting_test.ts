@@ -105,3 +105,9 @@ Deno.test("if the nodes can reach the leader but the client cannot, the notice d
   );
   assertEquals(describeWaiting(far, [follower("a:1")]).kind, "minority");
 });
+
+Deno.test("in a pipe, a call without a timeout names the flag that sets one", () => {
+  const output = new RecordedOutput();
+  new WaitingNotice(output, { waitsForever: true }).show({ kind: "silence", text: "Waiting" }, 1000);
+  assertEquals(output.notes, ["Waiting; to limit the wait, use --timeout"]);
+});
