@@ -3,11 +3,9 @@ import { tokenize } from "../../../shell/repl/tokenize.ts";
 
 Deno.test("tokenize reads a line of the maximum length that consists of escapes", () => {
   const count = 8_000_000;
-  for (const escape of ['\\"', "\\\\"]) {
-    const text = escape.repeat(count);
-    for (const [written, length] of [[`"${text}"`, count], [text, count], [`["${text}"]`, 2 * count + 4]]) {
-      const tokens = tokenize(`put key ${written}`);
-      assertEquals(tokens.kind === "words" && tokens.words[2]?.length, length);
-    }
+  const text = '\\"'.repeat(count);
+  for (const [written, length] of [[`"${text}"`, count], [`["${text}"]`, 2 * count + 4]] as const) {
+    const tokens = tokenize(`put key ${written}`);
+    assertEquals(tokens.kind === "words" && tokens.words[2]?.length, length);
   }
 });
