@@ -100,6 +100,26 @@ export class Raft {
     return leader.changeConfiguration(this.#state, membership, clusterTimeMs, elapsedMs);
   }
 
+  /**
+   * Sends a follower the commit index now, instead of with the next heartbeat. Does nothing unless this node leads.
+   *
+   * @internal
+   */
+  sendHeartbeat(to: NodeId): void {
+    const progress = this.#state.leadership?.progress.get(to);
+    if (progress !== undefined) leader.sendHeartbeat(this.#state, progress);
+  }
+
+  /**
+   * Whether this node leads, and is transferring its leadership.
+   *
+   * @internal
+   */
+  get isTransferring(): boolean {
+    const { leadership } = this.#state;
+    return leadership !== null && leadership.transfer !== null;
+  }
+
   /** Whether {@link takeReady} would return any effect. */
   hasReady(): boolean {
     const state = this.#state;

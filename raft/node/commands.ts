@@ -1,9 +1,10 @@
 /**
- * Tracks commands from their submission until their outcome is known. A command in flight is in one of two places:
+ * Tracks commands from their submission until their outcome is known. A command in flight is in one of three places:
  *
  * | the command is | outcome if its node stops now |
  * |---|---|
- * | queued: waiting for the next batch, for an election to end, or for space in the log | certainly not done |
+ * | queued: waiting for the next batch, for an election to end, or for capacity | certainly not done |
+ * | in transit: sent to the leader, which has not answered yet (`forwarder.ts`) | unknown |
  * | in the log, in a slot identified by index *and* term | unknown: another node may have it and become leader |
  *
  * The entry applied at a slot's index decides the outcome. If that entry has the slot's term, the command was executed.
@@ -12,7 +13,7 @@
  *
  * Nothing else decides the outcome. Even if this node is deposed and truncates the entry, a later leader may still
  * commit that entry. So a caller keeps waiting until one of the two rules applies. If its timeout expires first, the
- * caller gets an unknown outcome, and never learns the real one. In two cases, a caller gets an unknown outcome without
+ * caller gets an unknown outcome, and never learns the real one. In two cases, a caller with a slot gets an unknown outcome without
  * waiting for its timeout:
  *
  * - This node loses its quorum, and the caller can retry on another node.
@@ -22,12 +23,12 @@
  */
 import { NumberedSlots } from "../common/collections/numbered_slots.ts";
 import { entryOverheadBytes } from "../core/log.ts";
-import type { ProposalOutcome, RefusalReason } from "../core/message.ts";
-import type { Raft } from "../core/raft.ts";
-import type { EntryId, LogIndex, NodeId, Term } from "../core/types.ts";
+import type { RefusalReason } from "../core/message.ts";
+import { type EntryId, type LogIndex, type NodeId, type Term, zeroEntryId } from "../core/types.ts";
 import type { Histogram } from "../common/monitoring/metrics.ts";
-import type { SubmitOutcome, UnknownReason } from "./errors.ts";
+import type { NotDoneReason, SubmitOutcome, UnknownReason } from "./errors.ts";
 import type { Clock, Timer } from "../common/ports/clock.ts";
+import type { Refusal } from "../wire/forward_messages.ts";
 
 /** Called exactly once with the outcome of a command. Must not throw, because an exception stops the node. */
 export type SubmitCallback<Result> = (outcome: SubmitOutcome<Result>) => void;
@@ -51,9 +52,6 @@ export type ProposeOutcome =
 /** Called exactly once with the outcome. Must not throw, because an exception stops the node. */
 export type ProposeCallback = (outcome: ProposeOutcome) => void;
 
-/** Why a command is not appended. */
-type Refusal = (ProposeOutcome & { readonly kind: "refused" })["reason"];
-
 /** A command and the callback for its result. */
 interface Submitted<Result, Command> {
   /** The command as stored in the log. */
@@ -72,7 +70,23 @@ interface Submitted<Result, Command> {
 /** A command whose caller needs only the id of its entry, not its result. */
 interface Proposed {
   readonly encoded: Uint8Array;
+  /** As in {@link Submitted}. Only a command that another member has forwarded has them. */
+  readonly startedMs?: number;
+  readonly deadlineMs?: number;
   readonly onProposed: ProposeCallback;
+}
+
+/** A submitted command, for code that can only fail it, and so needs neither its type nor its result's. */
+export type AnySubmitted = Submitted<never, unknown>;
+
+/** A command in the queue. */
+export type Queued = AnySubmitted | Proposed;
+
+/** The log to which commands are appended. */
+interface CommandLog {
+  propose(command: Uint8Array, clusterTimeMs: number): EntryId | Refusal;
+  /** Whether a command may be proposed now. If not, it stays in the queue, with all later ones. */
+  readonly admits?: ((command: Queued) => boolean) | undefined;
 }
 
 /** The node that appends the commands to its log. */
@@ -86,8 +100,7 @@ export interface CommandHost {
 }
 
 /** The methods of {@link Commands} that the node uses. They do not depend on the command and result types. */
-export interface NodeCommands
-  extends Pick<Commands<never>, "attach" | "hasWaiting" | "append" | "refuseOverdue" | "abandon"> {
+export interface NodeCommands extends Omit<Commands<never, unknown>, "add" | "commandIn" | "executed"> {
   /** See {@link Commands.add}. */
   add(command: Proposed): void;
 }
@@ -106,7 +119,12 @@ export class Commands<Result, Command = never> {
   #waiting: (Submitted<Result, Command> | Proposed)[] = [];
   /** How many commands at the front of #waiting were already queued at the last {@link refuseOverdue}. */
   #overdue = 0;
-  /** Commands in the log, grouped by the term in which this node proposed them; usually one term. No group is empty. */
+  #inTransit = 0;
+  /** The last slot that a forwarded command was given. */
+  #lastPlaced: EntryId = zeroEntryId;
+  /** The last index that was applied or skipped. The rules above hold only for slots that are recorded before that. */
+  #passedIndex: LogIndex = 0;
+  /** Commands in the log, grouped by the term of their entries; usually one term. No group is empty. */
   readonly #terms = new Map<Term, Slots<Result, Command>>();
   #sweep: Timer | null = null;
   /** When the node started to apply the current entry, in monotonic milliseconds. See {@link begin}. */
@@ -125,7 +143,7 @@ export class Commands<Result, Command = never> {
 
   /** Number of callers that are waiting for a result. */
   get size(): number {
-    let size = this.#waiting.length;
+    let size = this.#waiting.length + this.#inTransit;
     for (const slots of this.#terms.values()) size += slots.size;
     return size;
   }
@@ -149,29 +167,28 @@ export class Commands<Result, Command = never> {
    * Proposes queued commands in order. `quotaBytes` is how much the log may grow now; the last command may exceed it.
    * Returns an upper bound on the bytes that the proposed commands occupy in the log.
    */
-  append(core: Pick<Raft, "propose">, clusterTimeMs: number, quotaBytes: number): number {
-    const proposed: { readonly command: Submitted<Result, Command> | Proposed; readonly outcome: ProposalOutcome }[] =
+  append(log: CommandLog, clusterTimeMs: number, quotaBytes: number): number {
+    const proposed: { readonly command: Submitted<Result, Command> | Proposed; readonly outcome: EntryId | Refusal }[] =
       [];
     let usedBytes = 0;
     for (const command of this.#waiting) {
       if (usedBytes >= quotaBytes) break;
+      if (log.admits?.(command) === false) {
+        // These commands do not wait for the quota, so only their own timeouts apply.
+        this.#overdue = 0;
+        break;
+      }
       // If this throws, the node stops before it sends any of these entries. The commands are then still in the queue,
       // and are reported as not done.
-      proposed.push({ command, outcome: core.propose(command.encoded, clusterTimeMs) });
+      proposed.push({ command, outcome: log.propose(command.encoded, clusterTimeMs) });
       usedBytes += command.encoded.length + entryOverheadBytes;
     }
     this.#waiting.splice(0, proposed.length);
     this.#overdue = Math.max(0, this.#overdue - proposed.length);
     for (const { command, outcome } of proposed) {
       if (typeof outcome === "string" || "onProposed" in command) continue;
-      let slots = this.#terms.get(outcome.term);
-      if (slots === undefined) {
-        slots = new NumberedSlots();
-        this.#terms.set(outcome.term, slots);
-      }
-      slots.add(outcome.index, command);
+      this.#addSlot(command, outcome);
     }
-    if (this.#terms.size > 0) this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
     // Run the callbacks only after all slots are recorded, because a callback may stop the node.
     for (const { command, outcome } of proposed) {
       if (typeof outcome === "string") refuse(command, outcome, this.#leader);
@@ -190,7 +207,97 @@ export class Commands<Result, Command = never> {
     for (const command of overdue) refuse(command, "overloaded", this.#leader);
   }
 
+  /** Refuses the queued commands that match. `matches` sees each command once, in order. */
+  refuseWaiting(reason: Refusal, matches: (command: Queued) => boolean): void {
+    for (const command of this.#removeWaiting(matches)) refuse(command, reason, this.#leader);
+  }
+
+  /** Like {@link refuseWaiting}, but only for submitted commands, which can fail for further reasons. */
+  cancelWaiting(reason: NotDoneReason, matches: (command: AnySubmitted) => boolean): void {
+    const cancelled = this.#removeWaiting((command) => "callback" in command && matches(command)) as AnySubmitted[];
+    for (const { callback } of cancelled) callback({ kind: "notDone", reason, leader: this.#leader });
+  }
+
+  /** Removes the command with this callback from the queue, without calling it. Returns whether it was still queued. */
+  withdraw(callback: AnySubmitted["callback"]): boolean {
+    const position = this.#waiting.findIndex((command) => "callback" in command && command.callback === callback);
+    if (position < 0) return false;
+    this.#waiting.splice(position, 1);
+    if (position < this.#overdue) this.#overdue--;
+    return true;
+  }
+
+  #removeWaiting(matches: (command: Queued) => boolean): Queued[] {
+    const removed: Queued[] = [];
+    const overdue = this.#overdue;
+    this.#waiting = this.#waiting.filter((command, position) => {
+      if (!matches(command)) return true;
+      removed.push(command);
+      if (position < overdue) this.#overdue--;
+      return false;
+    });
+    return removed;
+  }
+
+  // Commands in transit. Each one that `forward` hands out comes back through `placed`, `failed` or `requeue`.
+
+  /** Number of commands in transit. */
+  get inTransit(): number {
+    return this.#inTransit;
+  }
+
+  /** Hands submitted commands from the front of the queue to `send`, until it declines one by returning false. */
+  forward(send: (command: AnySubmitted) => boolean): void {
+    let count = 0;
+    try {
+      for (const command of this.#waiting) {
+        if ("onProposed" in command || !send(command)) break;
+        count++;
+        this.#inTransit++;
+      }
+    } finally {
+      // A command that has left must not be reported as not done, even if the node stops now.
+      this.#waiting.splice(0, count);
+      this.#overdue = 0;
+    }
+  }
+
+  /** Records that the leader has appended a command as `entry`. An answer that was overtaken comes too late. */
+  placed(command: AnySubmitted, entry: EntryId): void {
+    const last = this.#lastPlaced;
+    const isInOrder = entry.term === last.term ? entry.index > last.index : entry.term > last.term;
+    if (!isInOrder || entry.index <= this.#passedIndex) {
+      return this.failed(command, { kind: "unknown", reason: "noQuorum" });
+    }
+    this.#inTransit--;
+    this.#lastPlaced = entry;
+    this.#addSlot(command as Submitted<Result, Command>, entry);
+  }
+
+  /** Reports the failure of a command in transit to its caller. */
+  failed(command: AnySubmitted, outcome: SubmitOutcome<never>): void {
+    this.#inTransit--;
+    command.callback(outcome);
+  }
+
+  /** Returns commands that were certainly not appended to the front of the queue. */
+  requeue(commands: readonly AnySubmitted[]): void {
+    this.#inTransit -= commands.length;
+    this.#waiting = [...commands as readonly Submitted<Result, Command>[], ...this.#waiting];
+    this.#overdue = 0;
+  }
+
   // Commands in the log.
+
+  #addSlot(command: Submitted<Result, Command>, { index, term }: EntryId): void {
+    let slots = this.#terms.get(term);
+    if (slots === undefined) {
+      slots = new NumberedSlots();
+      this.#terms.set(term, slots);
+    }
+    slots.add(index, command);
+    this.#sweep ??= this.#clock.after(timeoutScanMs, () => this.#expire());
+  }
 
   /** Returns the command that this node proposed in `term` at `index`, if its caller has decoded it. */
   commandIn(index: LogIndex, term: Term): Command | undefined {
@@ -204,6 +311,7 @@ export class Commands<Result, Command = never> {
 
   /** Records that the command at `index`, proposed in `term`, was executed. */
   executed(index: LogIndex, term: Term, result: Result): void {
+    this.#passedIndex = index;
     const startedMs = this.#terms.get(term)?.get(index)?.startedMs;
     if (startedMs !== undefined) this.#durations?.record(this.#executedMs - startedMs);
     for (const [proposedIn, slots] of this.#terms) {
@@ -221,6 +329,7 @@ export class Commands<Result, Command = never> {
    * committed as a result.
    */
   taken(index: LogIndex, term: Term): void {
+    this.#passedIndex = index;
     for (const [proposedIn, slots] of this.#terms) {
       if (proposedIn < term) this.#failSuperseded(proposedIn, slots);
       else this.#remove(proposedIn, slots, index)?.callback(this.#slotLost);
@@ -247,6 +356,7 @@ export class Commands<Result, Command = never> {
 
   /** Records that a snapshot has replaced all entries up to `index`. */
   skipped(index: LogIndex): void {
+    this.#passedIndex = index;
     this.#failAsUnknown("compacted", (slot) => slot <= index);
   }
 
@@ -298,11 +408,7 @@ export class Commands<Result, Command = never> {
 }
 
 /** Notifies a command's caller that the command was not appended and will not be. */
-function refuse<Result, Command>(
-  command: Submitted<Result, Command> | Proposed,
-  reason: Refusal,
-  leader: NodeId | null,
-): void {
+function refuse(command: Queued, reason: Refusal, leader: NodeId | null): void {
   if ("onProposed" in command) command.onProposed({ kind: "refused", reason, leader });
   else command.callback({ kind: "notDone", reason, leader });
 }

@@ -5,6 +5,9 @@
  */
 import type { PeerMessage, RaftEvent } from "../core/message.ts";
 import type { Raft } from "../core/raft.ts";
+import type { NodeId } from "../core/types.ts";
+import type { ForwardChannel } from "../wire/forward_messages.ts";
+import type { CommandHost, NodeCommands } from "./commands.ts";
 import type { RaftNodeOptions } from "./options.ts";
 import type { Timing } from "./timing.ts";
 
@@ -25,4 +28,13 @@ export interface NodeContext
   readonly wake: () => void;
   /** Stops the node permanently after a fatal error. */
   readonly fail: (error: unknown) => void;
+}
+
+/** The context of the two halves of forwarding. */
+export interface ForwardContext extends Pick<NodeContext, "id" | "clock" | "timing" | "raft"> {
+  readonly host: Pick<CommandHost, "activeLeader">;
+  readonly commands: NodeCommands;
+  readonly channel: ForwardChannel;
+  /** See {@link Raft.sendHeartbeat}. */
+  readonly sendHeartbeat: (to: NodeId) => void;
 }

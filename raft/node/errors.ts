@@ -38,7 +38,10 @@ export type NotDoneReason =
 export type UnknownReason =
   /** The caller's timeout expired before the node learned whether the command's entry was committed. */
   | "timeout"
-  /** The leader lost its quorum. It may never learn the outcome. */
+  /**
+   * Contact with the leader was lost while the command was being forwarded. Also reported by `submitDecoded` when the
+   * leader loses its quorum. `submit` and `propose` keep waiting then, because the next leader may reveal the outcome.
+   */
   | "noQuorum"
   /** The node stopped before it learned the outcome. */
   | "stopped"
@@ -67,7 +70,7 @@ export type ReadOutcome<Answer> =
 
 const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   notLeader: "this node is not the leader",
-  overloaded: "too many commands are waiting to be committed; try again later",
+  overloaded: "too many commands are waiting to be committed or applied; try again later",
   transferringLeadership: "leadership is being transferred; try again soon",
   configurationChangeInProgress: "another configuration change is in progress; try again later",
   notUnderstood: "not all members support the command; upgrade all members to the newest version",
@@ -82,7 +85,7 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
 
 const unknownMessages: Readonly<Record<UnknownReason, string>> = {
   timeout: "it was proposed, but the timeout expired before its outcome was known",
-  noQuorum: "the leader that proposed it lost its quorum",
+  noQuorum: "the leader that proposed it lost its quorum, or its answer did not reach this node",
   stopped: "this node stopped before the outcome was known",
   compacted: "a snapshot from the leader replaced that part of the log",
   aborted: "the signal was aborted after the command had been proposed",

@@ -25,6 +25,7 @@ const startCheck = new OptionsCheck<RaftServerOptions>(invalidNodeOption, {
   ...nodeKinds,
   apply: "function",
   restore: "function",
+  forward: "boolean",
   maxCommandBytes: "number",
   timeoutMs: "number",
   onStatus: "function",
@@ -113,8 +114,8 @@ export class RaftServer implements AsyncDisposable {
   }
 
   /**
-   * Appends a copy of `data` to the log, and resolves with its position once this node has applied it. Works only on
-   * the leader. If no leader is known, it first waits for an election.
+   * Appends a copy of `data` to the log, and resolves with its position once this node has applied it. Works on the
+   * leader, and with `forward` on every member. If no leader is known, it first waits for an election.
    *
    * Rejects with `NotDoneError` if the command was not committed and never will be, and with `UnknownOutcomeError` if
    * it may be.
@@ -124,7 +125,8 @@ export class RaftServer implements AsyncDisposable {
     if (!isBytes(data)) {
       throw new TypeError(`Cannot call propose(): data is ${describeType(data)}; give a Uint8Array`);
     }
-    return await this.#replica.submit(new Uint8Array(data), options);
+    // Do not copy a command that will be refused for its size.
+    return await this.#replica.submit(this.#replica.isTooLarge(data) ? data : new Uint8Array(data), options);
   }
 
   /**

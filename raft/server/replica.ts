@@ -9,7 +9,7 @@ import type { Commands, SubmitCallback } from "../node/commands.ts";
 import { NotDoneError, type ReadOutcome, UnknownOutcomeError } from "../node/errors.ts";
 import { isCutOff } from "../node/leader_contact.ts";
 import { RaftNode } from "../node/node.ts";
-import type { Applier, LogQuota, NodePorts, ReplicaOptions } from "../node/options.ts";
+import type { Applier, FlowOptions, LogQuota, NodePorts, ReplicaOptions } from "../node/options.ts";
 import type { ReadIndexOutcome } from "../node/reads.ts";
 import { type Clock, sleep } from "../common/ports/clock.ts";
 import { LeaderWatch } from "./leader_watch.ts";
@@ -20,7 +20,7 @@ import { statusService } from "./status_service.ts";
 export interface SubmitOptions {
   /** How long to wait for the outcome, in milliseconds. */
   readonly timeoutMs?: number;
-  /** Aborts the wait. A command that has already been proposed may still take effect. */
+  /** Aborts the wait. A command that has already been proposed or forwarded may still take effect. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -45,6 +45,8 @@ interface ReplicaParts<Result, Command> {
   readonly logQuota: LogQuota | undefined;
   /** Whether `maxCommandBytes` also holds for `node.propose`. Released programs with a state machine may exceed it. */
   readonly limitsProposals?: boolean;
+  /** See `MachineOptions.isService`. */
+  readonly isService?: boolean | undefined;
   /** Called when the node has stopped, before the program is notified. */
   readonly onStopped: () => void;
   /** The expected minimum size of the log between two snapshots; negative if there are none. */
@@ -88,6 +90,7 @@ export class Replica<Result, Command = never> {
   /** The default timeout of calls, in milliseconds. */
   readonly timeoutMs: number;
   readonly #maxCommandBytes: number;
+  readonly #forwards: boolean;
   readonly #clock: Clock;
   readonly #commands: Commands<Result, Command>;
   readonly #leaderWatch: LeaderWatch;
@@ -97,6 +100,8 @@ export class Replica<Result, Command = never> {
     const { timeoutMs, maxCommandBytes } = settingsOf(ports.id, options);
     this.timeoutMs = timeoutMs;
     this.#maxCommandBytes = maxCommandBytes;
+    const flow = parts.isService ? undefined : flowOf(ports, options, timeoutMs);
+    this.#forwards = flow !== undefined && flow.channel !== null;
     this.#clock = ports.clock;
     this.#commands = commands;
     this.#leaderWatch = new LeaderWatch(ports.clock);
@@ -109,7 +114,8 @@ export class Replica<Result, Command = never> {
       applier,
       commands,
       logQuota,
-      maxProposalBytes: parts.limitsProposals ? maxCommandBytes : undefined,
+      maxProposalBytes: parts.limitsProposals || this.#forwards ? maxCommandBytes : undefined,
+      flow,
       onStatus: (status) => {
         if (status.leader !== null) this.#leaderWatch.wake();
         if (isCutOff(status)) commands.cutOff();
@@ -124,20 +130,26 @@ export class Replica<Result, Command = never> {
     });
   }
 
-  /** Waits for a leader, proposes a command, and resolves with its result on this node. */
+  /** Waits for a leader, proposes or forwards a command, and resolves with its result on this node. */
   async submit(encoded: Uint8Array, { signal, timeoutMs = this.timeoutMs }: SubmitOptions): Promise<Result> {
     const deadlineMs = this.#clock.monotonicMs() + timeoutMs;
-    if (!this.isTooLarge(encoded)) await this.#waitForLeader(timeoutMs, signal);
+    // With forwarding, commands wait for a leader in the queue, which keeps their order.
+    if (!this.#forwards && !this.isTooLarge(encoded)) await this.#waitForLeader(timeoutMs, signal);
     this.#throwIfAborted(signal);
     return await new Promise((resolve, reject) => {
-      const onAbort = (): void => reject(new UnknownOutcomeError("aborted", { cause: signal?.reason }));
-      signal?.addEventListener("abort", onAbort);
-      this.submitWith(encoded, undefined, (outcome) => {
+      const settle: SubmitCallback<Result> = (outcome) => {
         signal?.removeEventListener("abort", onAbort);
         if (outcome.kind === "done") resolve(outcome.result);
         else if (outcome.kind === "notDone") reject(new NotDoneError(outcome.reason, outcome.leader, this.#cause));
         else reject(new UnknownOutcomeError(outcome.reason, this.#cause));
-      }, deadlineMs - this.#clock.monotonicMs());
+      };
+      const onAbort = (): void => {
+        const options: ErrorOptions = { cause: signal?.reason };
+        if (this.#commands.withdraw(settle)) reject(new NotDoneError("aborted", this.node.leader, options));
+        else reject(new UnknownOutcomeError("aborted", options));
+      };
+      signal?.addEventListener("abort", onAbort);
+      this.submitWith(encoded, undefined, settle, deadlineMs - this.#clock.monotonicMs());
     });
   }
 
@@ -153,9 +165,9 @@ export class Replica<Result, Command = never> {
     this.#commands.add({ encoded, command, startedMs, deadlineMs: startedMs + timeoutMs, callback });
   }
 
-  /** Whether a command exceeds `maxCommandBytes`. */
+  /** Whether a command is too large to be queued. With forwarding, `maxCommandBytes` is left to the leader. */
   isTooLarge(encoded: Uint8Array): boolean {
-    return encoded.length > this.#maxCommandBytes;
+    return encoded.length > (this.#forwards ? commandBytesLimit : this.#maxCommandBytes);
   }
 
   /** Runs a read, and repeats it if the leader changes. */
@@ -220,6 +232,14 @@ export class Replica<Result, Command = never> {
       }, timeoutMs);
     });
   }
+}
+
+function flowOf({ id, transport }: NodePorts, { forward }: ReplicaOptions, timeoutMs: number): FlowOptions {
+  if (!forward) return { timeoutMs, channel: null };
+  if (transport.forwarding !== undefined) return { timeoutMs, channel: transport.forwarding };
+  throw new TypeError(
+    `Cannot start node ${id}: a custom transport cannot forward commands; omit forward, or use start()`,
+  );
 }
 
 /** Fills in defaults. Throws a RangeError on invalid settings. */

@@ -22,10 +22,11 @@ import type { Tell } from "../common/monitoring/events.ts";
 import type { Clock, Random } from "../common/ports/clock.ts";
 import type { Network } from "../common/ports/network.ts";
 import type { Connection } from "./connection.ts";
+import type { ForwardChannel, ForwardMessage } from "./forward_messages.ts";
 import type { Hello, HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
 import type { AcceptedConnection } from "./listener.ts";
-import { decodeMessage, withOwnBytes } from "./message_codec.ts";
+import { decodeMessage, type WireMessage, withOwnBytes } from "./message_codec.ts";
 import { encodeNumberedPing, isPart, numberOfPing, PartAssembler } from "./frame.ts";
 import { PeerLink } from "./peer_link.ts";
 import type { Transport } from "./transport.ts";
@@ -72,6 +73,18 @@ interface Inbound {
 
 /** Carries messages between nodes over TCP. `message_codec.ts` describes the format. */
 export class TcpTransport implements Transport {
+  /**
+   * See {@link Transport.forwarding}.
+   *
+   * @internal
+   */
+  readonly forwarding: ForwardChannel = {
+    start: (deliver) => {
+      this.#deliverForwarded = deliver;
+    },
+    send: (message) => this.#send(message),
+    isConnected: (member) => this.reachedAt(member) !== null,
+  };
   readonly #options: TcpTransportOptions;
   readonly #limits: WireLimits;
   readonly #links = new Map<NodeId, { readonly link: PeerLink; readonly addresses: readonly string[] }>();
@@ -84,6 +97,7 @@ export class TcpTransport implements Transport {
   /** For each member, the {@link Hello.run} (a random process id) of the last process that was reported as dead. */
   readonly #dead = new Map<NodeId, number>();
   #deliver: ((message: PeerMessage) => void) | null = null;
+  #deliverForwarded: ((message: ForwardMessage) => void) | null = null;
   #onGone: ((peer: NodeId) => void) | null = null;
   #isOpen = true;
 
@@ -100,6 +114,10 @@ export class TcpTransport implements Transport {
   }
 
   send(message: PeerMessage): void {
+    this.#send(message);
+  }
+
+  #send(message: WireMessage): void {
     const link = this.#links.get(message.to)?.link ?? this.#makeLink(message.to);
     link?.send(message);
   }
@@ -160,6 +178,7 @@ export class TcpTransport implements Transport {
   async [Symbol.asyncDispose](): Promise<void> {
     this.#isOpen = false;
     this.#deliver = null;
+    this.#deliverForwarded = null;
     for (const { link } of this.#links.values()) link.stop();
     for (const { connection } of this.#inbound.values()) connection.close("the node is stopping");
   }
@@ -212,7 +231,9 @@ export class TcpTransport implements Transport {
       return;
     }
     this.#links.get(nodeId)?.link.noteHeard();
-    this.#deliver?.(isOwn ? message : withOwnBytes(message));
+    const own = isOwn ? message : withOwnBytes(message);
+    if (own.type === "Forward" || own.type === "ForwardReply") this.#deliverForwarded?.(own);
+    else this.#deliver?.(own);
   }
 
   #closed(inbound: Inbound, reason: string, isFinished = false): void {

@@ -5,6 +5,7 @@
  */
 import type { PeerMessage } from "../core/message.ts";
 import type { NodeId } from "../core/types.ts";
+import type { ForwardChannel } from "./forward_messages.ts";
 
 /** Carries messages between nodes. May lose, delay, duplicate and reorder them; never blocks the sender. */
 export interface Transport extends AsyncDisposable {
@@ -18,6 +19,12 @@ export interface Transport extends AsyncDisposable {
    * for that node is full.
    */
   send(message: PeerMessage): void;
+  /**
+   * Needed for `forward: true`. It is separate, so that a program's own transport never sees these messages.
+   *
+   * @internal
+   */
+  readonly forwarding?: ForwardChannel;
   /** Closes all connections. */
   [Symbol.asyncDispose](): Promise<void>;
 }

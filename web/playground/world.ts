@@ -350,7 +350,8 @@ function shorten(value: string): string {
 /** Decodes the message in a network frame. Returns null for a handshake or a ping. */
 function readMessage(item: Uint8Array): PeerMessage | null {
   try {
-    return decodeMessage(item);
+    const message = decodeMessage(item);
+    return message?.type === "Forward" || message?.type === "ForwardReply" ? null : message;
   } catch {
     return null;
   }

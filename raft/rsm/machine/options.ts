@@ -30,4 +30,11 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    * @internal
    */
   readonly featureDelayMs?: ((version: number) => number) | undefined;
+  /**
+   * Whether the machine belongs to a service, which authorizes, admits and routes requests by itself. The node then
+   * applies no backpressure from `apply`, and ignores `forward`.
+   *
+   * @internal
+   */
+  readonly isService?: boolean | undefined;
 }

@@ -83,6 +83,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     this.#replica = new Replica(ports, options, {
       commands: this.#commands,
       applier: this.#driver,
+      isService: options.isService,
       logQuota: this.#driver.logQuota,
       maxRaftStateBytes: policy.maxRaftStateBytes,
       onStopped: () => this.#driver.stop(),
@@ -156,8 +157,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   }
 
   /**
-   * Executes a command on every node, and resolves with its result on this node. Works only on the leader. If no leader
-   * is known, it first waits for an election.
+   * Executes a command on every node, and resolves with its result on this node. Works on the leader, and with
+   * `forward` on every member. If no leader is known, it first waits for an election.
    *
    * Rejects with {@link NotDoneError} if the command was not executed and never will be, and with
    * {@link UnknownOutcomeError} if the outcome is unknown.
@@ -168,7 +169,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 
   /**
    * A variant of {@link submit} for high throughput, on the order of 100,000 commands a second. It takes encoded bytes,
-   * creates no promise, and does not wait for a leader. The caller must not modify the bytes afterwards. The callback
+   * creates no promise, and waits for a leader only with `forward`. The caller must not modify the bytes afterwards. The callback
    * must not throw.
    */
   submitWith(

@@ -155,6 +155,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
       const replica = await ReplicatedStateMachine.attach(opened, {
         ...options,
         featureDelayMs,
+        isService: true,
         machine: machine(opened.clock, opened.tell),
         onStatus: (status) => {
           handler?.onStatus();

@@ -1,0 +1,98 @@
+/**
+ * Backpressure from the state machine. A command that times out in the log has an unknown outcome, and costs its work
+ * all the same. So the excess stays in the queue, where a refusal is certain and free. The *backlog* is the number of
+ * entries that this node must apply before a command that leaves the queue now.
+ *
+ * - **Hold.** A command leaves the queue only if the backlog takes at most half of its remaining time. Holding is
+ *   harmless, because the machine has work meanwhile. So this rule is cautious: it uses the mean pace, and does not
+ *   extrapolate far from a few entries.
+ * - **Refuse.** A held command is refused once it cannot be applied within nine tenths of its timeout. A refusal is
+ *   final, so this rule needs evidence: it uses the fastest of several samples, all taken since the queue was held. One
+ *   slow command, or a slow phase that has ended, refuses nothing early.
+ *
+ * The rules hold for a follower that forwards commands too, because its callers wait for its own machine.
+ *
+ * @module
+ */
+import { defineThresholds } from "../common/hooks/thresholds.ts";
+import type { ApplyPace } from "./apply_pace.ts";
+import type { NodeCommands, Queued } from "./commands.ts";
+
+const thresholds = defineThresholds("backpressure", {
+  /** The largest backlog of a machine whose pace is not known yet, in entries. */
+  coldBacklog: { normal: 32, tiny: 1 },
+  /** Beyond that, the backlog is at most this many times the number of measured entries. */
+  extrapolation: { normal: 16, tiny: 1 },
+});
+
+/** The share of a command's remaining time that the backlog may take. */
+const backlogShare = 1 / 2;
+
+/** The share of a timeout that a held command may use up. The rest is for replication, and for errors of the estimate. */
+const timeoutShare = 9 / 10;
+
+/** The bound on the queue, in bytes of commands. It is enforced at each tick. */
+const maxQueuedBytes = 64 * 1024 * 1024;
+
+/** Decides which queued commands may go on, and which are refused as `overloaded`. */
+export class Backpressure {
+  readonly #commands: NodeCommands;
+  readonly #pace: ApplyPace;
+  readonly #timeoutMs: number;
+  readonly #unapplied: () => number;
+  #isHolding = false;
+
+  /** `timeoutMs` is the default timeout of calls. `unapplied` counts the entries in the log that are not applied. */
+  constructor(commands: NodeCommands, pace: ApplyPace, timeoutMs: number, unapplied: () => number) {
+    this.#commands = commands;
+    this.#pace = pace;
+    this.#timeoutMs = timeoutMs;
+    this.#unapplied = unapplied;
+  }
+
+  /** Whether the first queued command may leave the queue. If not, the queue is held. */
+  admits({ deadlineMs }: Queued, nowMs: number): boolean {
+    this.#isHolding = deadlineMs !== undefined && this.#isBacklogTooLong(deadlineMs - nowMs);
+    return !this.#isHolding;
+  }
+
+  /** Records that the queue is held for another lack of capacity. */
+  hold(): void {
+    this.#isHolding = true;
+  }
+
+  /** Refuses the commands that cannot be applied in time, and those beyond the queue's bound. */
+  tick(nowMs: number): void {
+    if (this.#commands.hasWaiting) this.#shed(nowMs);
+    if (!this.#commands.hasWaiting) this.#isHolding = false;
+    if (!this.#isHolding) this.#pace.restartSustained();
+  }
+
+  get #backlog(): number {
+    return this.#unapplied() + this.#commands.inTransit;
+  }
+
+  #isBacklogTooLong(remainingMs: number): boolean {
+    const backlog = this.#backlog;
+    // An idle machine always gets a command. Otherwise, a wrong estimate would never be corrected.
+    if (backlog === 0) return false;
+    if (backlog >= Math.max(thresholds.coldBacklog, thresholds.extrapolation * this.#pace.entries)) return true;
+    // Reads wait for the backlog too, so a command with a long timeout must not lengthen it.
+    return backlog * this.#pace.meanMs > backlogShare * Math.min(remainingMs, this.#timeoutMs);
+  }
+
+  #shed(nowMs: number): void {
+    const { sustainedMs } = this.#pace;
+    let entries = this.#backlog;
+    let bytes = 0;
+    this.#commands.refuseWaiting("overloaded", ({ encoded, startedMs = 0, deadlineMs = Infinity }) => {
+      const appliedAtMs = nowMs + (entries + 1) * sustainedMs;
+      const isLate = appliedAtMs > startedMs + timeoutShare * (deadlineMs - startedMs);
+      if (this.#isHolding && isLate) return true;
+      if (bytes >= maxQueuedBytes) return true;
+      entries++;
+      bytes += encoded.length;
+      return false;
+    });
+  }
+}
