@@ -1,6 +1,9 @@
 /**
- * Log compaction (paper section 7), and which followers keep a leader from discarding what they need; see
- * `pinned_log.ts`.
+ * Log compaction (paper section 7), and which followers keep a leader from discarding what they need.
+ *
+ * The transfer of a large snapshot can outlast several newer snapshots. If the entries after it were gone by the time
+ * it ends, the follower would need another snapshot, forever. So a follower *pins* the entries that it still needs. They
+ * stay on disk, and the leader keeps their outline (`log_outline.ts`).
  *
  * @module
  */
@@ -33,7 +36,7 @@ export function neededAfter({ state, matchIndex, nextIndex }: Progress): LogInde
 
 /** Returns the index after which the leader can send entries, from memory or from disk. */
 export function availableAfter({ log, leadership }: RaftState): LogIndex {
-  return Math.min(log.firstIndex - 1, leadership?.pinned.baseIndex ?? Infinity);
+  return (leadership?.pinned ?? log).base.index;
 }
 
 /** Returns the pins of the followers that answer. */
@@ -56,19 +59,15 @@ function pinnedAfter(state: RaftState): LogIndex {
 /** Compacts the log after this node has saved a snapshot. Followers may pin up to `maxPinnedBytes` of commands. */
 export function compact(state: RaftState, snapshot: SnapshotMeta, maxPinnedBytes: number): void {
   const { log, leadership, config } = state;
-  const index = pinnedAfter(state);
-  const { base } = log;
-  const dropped = log.compactTo(snapshot, config.maxRetainedBytes);
+  const dropped = log.compactTo(snapshot, config);
   if (leadership === null) return;
-  leadership.pinned.release(index);
-  const unneeded = Math.max(0, index - base.index);
-  if (unneeded >= dropped.length) return;
-  leadership.pinned.append(dropped[unneeded - 1] ?? base, dropped.slice(unneeded), config);
-  leadership.pinned.release(index, maxPinnedBytes);
+  leadership.pinned.extend(dropped);
+  releasePinned(state);
+  leadership.pinned.shrinkBelow(maxPinnedBytes);
 }
 
 /** Releases the pinned entries that no follower needs any more. */
 export function releasePinned(state: RaftState): void {
   const pinned = state.leadership?.pinned;
-  if (pinned !== undefined && pinned.baseIndex !== Infinity) pinned.release(pinnedAfter(state));
+  if (pinned !== undefined && pinned.runs.length > 0) pinned.dropThrough(pinnedAfter(state));
 }

@@ -65,7 +65,7 @@ export interface RaftConfig {
   readonly maxUncommittedBytes: number;
   /**
    * Maximum total size of the commands in one batch of entries to apply (Ready.committedEntries), in bytes. A larger
-   * command is returned alone. Must be at least 1.
+   * command is returned alone, and entries from disk come in batches of {@link maxAppendBytes}. Must be at least 1.
    */
   readonly maxApplyBytes: number;
   /**
@@ -73,6 +73,11 @@ export interface RaftConfig {
    * these entries to catch up a slightly lagging follower without sending the snapshot. The limit may be 0.
    */
   readonly maxRetainedBytes: number;
+  /**
+   * The memory for committed entries, in bytes. Older ones are read from disk when they are needed. Must be positive.
+   * By default there is no limit.
+   */
+  readonly maxCachedBytes?: number;
   /** Returns a random number for election timeouts: uniform in [0, 1). */
   readonly random: () => number;
 }

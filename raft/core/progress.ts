@@ -61,9 +61,9 @@ export class Progress {
   probeSent = false;
   /** The snapshot being sent. Null unless the state is "snapshot". */
   pendingSnapshot: PendingSnapshot | null = null;
-  /** Set when the follower stores a snapshot chunk or needs pinned entries, until it has all committed entries. */
+  /** Set when the follower stores a snapshot chunk or needs entries from disk, until it has all committed entries. */
   isCatchingUp = false;
-  /** Whether the driver is loading pinned entries for this follower; see `pinned_log.ts`. */
+  /** Whether the driver is loading entries from disk for this follower. */
   isLoading = false;
   /**
    * Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state.

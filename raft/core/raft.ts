@@ -65,6 +65,7 @@ export class Raft {
         if (state.role === "candidate") countDurableOwnVote(state);
         return state.role === "leader" ? leader.advanceCommitIndex(state) : undefined;
       case "applied":
+        state.eviction.applied(event.index);
         return state.log.applied(event.index);
       case "resumed":
         return state.log.resumed(event.index);
@@ -72,6 +73,7 @@ export class Raft {
         compact(state, event.snapshot, event.maxPinnedBytes ?? 0);
         return leader.restartUselessTransfers(state);
       case "entriesLoaded":
+        if (event.to === state.config.id) return state.eviction.loaded(event.entries);
         return leader.entriesLoaded(state, event.to, event.from, event.entries);
       case "snapshotChunkStored":
         return follower.snapshotChunkStored(state, event.from, event.snapshot, event.nextOffset);
@@ -123,7 +125,8 @@ export class Raft {
   /** Whether {@link takeReady} would return any effect. */
   hasReady(): boolean {
     const state = this.#state;
-    return state.effects.hasAny(state.hardState, state.log) || leader.hasToReplicate(state);
+    return state.effects.hasAny(state.hardState, state.log) || state.eviction.hasCommitted ||
+      leader.hasToReplicate(state);
   }
 
   /**
@@ -132,7 +135,9 @@ export class Raft {
   takeReady(): Ready {
     const state = this.#state;
     if (state.role === "leader") leader.replicate(state);
-    return state.effects.take(state.hardState, state.log, state.config.maxApplyBytes);
+    const committedEntries = state.eviction.takeCommitted(state.effects);
+    state.eviction.evict();
+    return state.effects.take(state.hardState, state.log, committedEntries);
   }
 
   /**

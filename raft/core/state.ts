@@ -5,10 +5,11 @@
  */
 import type { RaftConfig } from "./config.ts";
 import { isVoter, membersOf } from "./configuration.ts";
+import { Eviction } from "./eviction.ts";
 import { invariant } from "./invariant.ts";
 import { RaftLog } from "./log.ts";
+import { type EvictedEntries, LogOutline } from "./log_outline.ts";
 import type { MessageHeader, PreVote } from "./message.ts";
-import { PinnedLog } from "./pinned_log.ts";
 import { Progress } from "./progress.ts";
 import { ReadIndexQueue, RoundTimes } from "./reads.ts";
 import { Effects } from "./ready.ts";
@@ -29,7 +30,9 @@ export interface InitialState {
   readonly hardState: HardState;
   /** The newest snapshot. If there is no snapshot yet, this is a placeholder at index 0. */
   readonly snapshot: SnapshotMeta;
-  /** The entries that follow the snapshot. */
+  /** The entries between the snapshot and `entries`, if there are any. */
+  readonly evicted?: EvictedEntries | undefined;
+  /** The rest of the log. */
   readonly entries: readonly Entry[];
 }
 
@@ -53,8 +56,8 @@ export interface LeaderState {
   readonly firstIndex: LogIndex;
   /** One record for each other member. */
   readonly progress: Map<NodeId, Progress>;
-  /** Compacted entries that storage keeps for followers. */
-  readonly pinned: PinnedLog;
+  /** Compacted entries that storage keeps for followers. They end with the base of the log. */
+  readonly pinned: LogOutline;
   /** Linearizable reads that are not confirmed yet. */
   readonly reads: ReadIndexQueue;
   /** Start times of the latest heartbeat rounds, for the lease (thesis section 6.4.1). */
@@ -92,6 +95,8 @@ export class RaftState {
   readonly config: RaftConfig;
   /** The log. */
   readonly log: RaftLog;
+  /** Limits the memory of the log. */
+  readonly eviction: Eviction;
   /** Effects since the last Ready. */
   readonly effects: Effects;
   /** Latest term seen; only grows. */
@@ -152,7 +157,8 @@ export class RaftState {
   /** Starts as a follower. */
   constructor(config: RaftConfig, initial: InitialState) {
     this.config = config;
-    this.log = new RaftLog(initial.snapshot, initial.entries);
+    this.log = new RaftLog(initial.snapshot, initial.entries, initial.evicted);
+    this.eviction = new Eviction(config, this.log);
     this.effects = new Effects(initial.hardState);
     // A crash can occur after a received snapshot is durable but before the leader's term is persisted. The log then
     // ends in a higher term than the stored one, so adopt the log's term. This node cannot have voted in that term,
@@ -265,7 +271,7 @@ export class RaftState {
     this.leadership = {
       firstIndex,
       progress: new Map(this.others.map((member) => [member, new Progress(member, firstIndex)])),
-      pinned: new PinnedLog(),
+      pinned: new LogOutline(log.base),
       reads: new ReadIndexQueue(),
       roundTimes: new RoundTimes(this.config.electionTimeoutTicks),
       heartbeatElapsedTicks: 0,

@@ -44,7 +44,8 @@ import { anonymousHello } from "../wire/hello.ts";
 import { WireListener } from "../wire/listener.ts";
 
 /** Options for opening and repairing a data directory. */
-export interface OpenStorageOptions extends Pick<OpenOptions, "machineKind" | "checkKind" | "checkMembers"> {
+export interface OpenStorageOptions
+  extends Pick<OpenOptions, "machineKind" | "checkKind" | "checkMembers" | "eviction"> {
   /** The node's name. */
   readonly name: string;
   /** The cluster's name. */

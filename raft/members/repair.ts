@@ -30,7 +30,8 @@
  *
  * @module
  */
-import type { Entry, EntryId, LogIndex, Term } from "../core/types.ts";
+import { bisect } from "../core/bisect.ts";
+import type { Entry, EntryId, LogIndex } from "../core/types.ts";
 import {
   type LogReport,
   type MemberReply,
@@ -38,8 +39,8 @@ import {
   NodeClient,
   type NodeClientOptions,
 } from "./protocol.ts";
-import type { ReadableState } from "../node/members_port.ts";
-import { agreement, KnownLog, propagateTerms, runsOf, type TermRun } from "../storage/known_log.ts";
+import type { ManagedNode, ReadableState } from "../node/members_port.ts";
+import { agreement, KnownLog, propagateTerms, type TermRun } from "../storage/known_log.ts";
 import { type DamagedLog, missingEntries } from "../storage/damaged_log.ts";
 
 /** The result of one round of requests to all members. */
@@ -245,8 +246,8 @@ const maxReplyBytes = 1024 * 1024;
 interface LogSource {
   /** Returns what is currently known of the log. */
   report(): LogReport;
-  /** Returns the entry with this index and term; undefined if it is missing. */
-  find(id: EntryId): Entry | undefined;
+  /** Returns some consecutive entries that start with `first`; none if it is missing. */
+  read(first: EntryId): Iterable<Entry> | Promise<Iterable<Entry>>;
 }
 
 /** Returns the source for a damaged log. */
@@ -254,43 +255,52 @@ export function sourceOf({ hardState, log, former, entries }: DamagedLog): LogSo
   const { currentTerm } = hardState;
   return {
     report: () => ({ currentTerm, logs: [log, ...former].map(({ runs }) => runs), held: entries.runs }),
-    find: (id) => entries.find(id),
-  };
-}
-
-/** Returns the source for a running node's log. */
-export function sourceOfRunning(state: ReadableState): LogSource {
-  const { log } = state;
-  const terms = (from: LogIndex): Map<LogIndex, Term> => {
-    const known = new Map<LogIndex, Term>();
-    for (let index = Math.max(1, from); index <= log.last.index; index++) {
-      const term = log.termAt(index);
-      if (term !== undefined) known.set(index, term);
-    }
-    return known;
-  };
-  return {
-    // The term of the last compacted entry is known, but the entry itself is gone.
-    report: () => ({
-      currentTerm: state.currentTerm,
-      logs: [runsOf(terms(log.firstIndex - 1))],
-      held: runsOf(terms(log.firstIndex)),
-    }),
-    find: ({ index, term }) => {
-      if (index < log.firstIndex || log.termAt(index) !== term) return undefined;
-      return log.slice(index, 1, Infinity)[0];
+    *read(first) {
+      for (let entry = entries.find(first); entry; entry = entries.find({ index: entry.index + 1, term: first.term })) {
+        yield entry;
+      }
     },
   };
 }
 
+/** Returns the source for a running node's log. */
+export function sourceOfRunning(node: Pick<ManagedNode, "readableState" | "readEvicted">): LogSource {
+  const { log, currentTerm } = node.readableState;
+  return {
+    report() {
+      // The term of the last compacted entry is known, but the entry itself is gone.
+      const base = bisect(log.last.index, (index) => log.termAt(index) !== undefined);
+      return { currentTerm, logs: [termsFrom(log, Math.max(1, base))], held: termsFrom(log, base + 1) };
+    },
+    read({ index }) {
+      if (index < log.firstIndex) return node.readEvicted?.(index) ?? [];
+      return log.slice(index, maxReplyEntries, maxReplyBytes);
+    },
+  };
+}
+
+/** Returns the terms of a running node's log from index `from` on. */
+function termsFrom(log: ReadableState["log"], from: LogIndex): TermRun[] {
+  const runs: TermRun[] = [];
+  for (let first = from; first <= log.last.index;) {
+    const term = log.termAt(first) ?? 0;
+    const next = bisect(log.last.index + 1, (index) => (log.termAt(index) ?? 0) > term);
+    runs.push({ term, first, last: next - 1 });
+    first = next;
+  }
+  return runs;
+}
+
 /** Answers a request about a log. */
-export function replyFrom(source: LogSource, request: MemberRequest & { kind: "report" | "entries" }): MemberReply {
+export async function replyFrom(
+  source: LogSource,
+  request: MemberRequest & { kind: "report" | "entries" },
+): Promise<MemberReply> {
   if (request.kind === "report") return { kind: "report", report: source.report() };
   const entries: Entry[] = [];
   let bytes = 0;
-  for (let index = request.first; index <= request.last && entries.length < maxReplyEntries; index++) {
-    const entry = source.find({ index, term: request.term });
-    if (entry === undefined) break;
+  for (const entry of await source.read({ index: request.first, term: request.term })) {
+    if (entry.index > request.last || entry.term !== request.term || entries.length === maxReplyEntries) break;
     bytes += entry.kind === "command" ? entry.data.length : 0;
     if (bytes > maxReplyBytes && entries.length > 0) break;
     entries.push(entry);

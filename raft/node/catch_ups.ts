@@ -2,7 +2,7 @@
  * A leader's side of *catch-ups*. A catch-up begins when a follower needs a snapshot, and ends when it has the snapshot
  * and the entries that were committed meanwhile.
  *
- * Storage keeps the snapshot and those entries for the follower (`core/pinned_log.ts`). Let S be the size of the newest
+ * Storage keeps the snapshot and those entries for the follower (`core/compaction.ts`). Let S be the size of the newest
  * snapshot, and T the snapshot threshold. A transfer starts up to T behind the end of the log, and while the link is
  * faster than the writes, less than S is written before it ends. Followers may pin S + 2 T of commands, so such a
  * catch-up converges. Beyond that the newest snapshot is the shorter way: the transfer restarts with it, and the leader
@@ -11,7 +11,6 @@
  * @module
  */
 import type { Pin } from "../core/compaction.ts";
-import type { EntryLoad } from "../core/ready.ts";
 import { type EntryId, isSameEntry, type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 import type { CatchUpStatus } from "./status.ts";
@@ -31,7 +30,7 @@ interface CatchUp {
   goal: { readonly index: LogIndex; readonly atMs: number };
 }
 
-/** Pins what followers need in storage, loads it for them, and reports their progress. */
+/** Pins what followers need in storage, and reports their progress. */
 export class CatchUps {
   readonly #node: NodeContext;
   readonly #isDiskFull: () => boolean;
@@ -39,7 +38,7 @@ export class CatchUps {
   /** The storage calls in flight. */
   readonly #calls = new Set<Promise<unknown>>();
 
-  /** Nothing is pinned while the disk is full, because the leader's own log comes first. */
+  /** Followers pin nothing while the disk is full, because the leader's own log comes first. */
   constructor(node: NodeContext, isDiskFull: () => boolean) {
     this.#node = node;
     this.#isDiskFull = isDiskFull;
@@ -50,26 +49,20 @@ export class CatchUps {
     return [...this.#active.values()].map(({ status }) => status);
   }
 
-  /** Call it before a snapshot is saved, when a chunk is sent, and once per election timeout. */
+  /** Call it before a snapshot is saved, when a chunk is sent or received, and once per election timeout. */
   update(): void {
     const { raft, storage } = this.#node;
     const pins = raft.pins();
     const kept = this.#isDiskFull() ? [] : pins;
     const snapshots = kept.flatMap(({ snapshot }) => snapshot ?? []);
-    this.#track(storage.pin?.(snapshots, Math.min(...kept.map(({ index }) => index))));
+    // Storage may have received snapshots that the core had no use for. The evicted entries must outlast those.
+    this.#track(storage.pin?.(snapshots, Math.min(raft.log.snapshot.last.index, ...kept.map(({ index }) => index))));
     for (const id of this.#active.keys()) {
       if (pins.some((pin) => pin.id === id)) continue;
       const reason = raft.role === "leader" ? "it does not answer, or is no member" : "this node no longer leads";
       this.#end(id, `The catch-up of ${nameOf(id)} was interrupted: ${reason}`);
     }
     for (const pin of pins) this.#observe(pin);
-  }
-
-  /** Reads pinned entries from disk, and passes them to the core. */
-  load({ to, from, last }: EntryLoad): void {
-    const { storage, enqueue } = this.#node;
-    const reading = storage.readEntries?.(from, last) ?? Promise.resolve(null);
-    this.#track(reading.then((entries) => enqueue({ type: "entriesLoaded", to, from, entries })));
   }
 
   /** Resolves when the storage is no longer in use. */

@@ -23,6 +23,12 @@ export interface ManagedNode {
   readonly id: NodeId;
   /** The part of the node's log that other nodes may read. */
   readonly readableState: ReadableState;
+  /**
+   * Reads some entries of one term from disk, starting at `from`; none if that entry is in memory or compacted.
+   *
+   * @internal
+   */
+  readEvicted?(from: LogIndex): Promise<readonly Entry[]>;
   /** Returns the node's status. */
   status(): NodeStatus;
   /** See `RaftNode.hasCaughtUp`. */
@@ -49,13 +55,13 @@ export interface ReadableState {
   readonly currentTerm: Term;
   /** The node's log. */
   readonly log: {
-    /** Index of the first entry that has not been compacted. */
+    /** Index of the first entry in memory. Earlier entries are compacted, or only on disk. */
     readonly firstIndex: LogIndex;
     /** The last entry. */
     readonly last: EntryId;
     /** Term of the entry at `index`; undefined if the entry has been compacted or does not exist yet. */
     termAt(index: LogIndex): Term | undefined;
-    /** Returns entries starting at index `from`. */
+    /** Returns entries starting at index `from`, which must be at least `firstIndex`. */
     slice(from: LogIndex, maxEntries: number, maxBytes: number): readonly Entry[];
   };
 }

@@ -79,7 +79,7 @@ export async function kindsOf(
 ): Promise<readonly MachineKind[]> {
   if (snapshot !== undefined) return await kindsOfSnapshot(snapshot.chunks());
   let hasPut = false;
-  for (const { entry } of state.suffix) {
+  for (const entry of state.suffix) {
     const kinds = kindsOfEntry(entry);
     if (kinds.length === 1) return kinds;
     hasPut ||= kinds.length > 1;

@@ -32,6 +32,7 @@ import { freeDescriptors } from "../common/platform/descriptors.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import { RealFileSystem } from "../common/platform/real_file_system.ts";
 import { networkWith, tlsFilesOf } from "../common/platform/tls_network.ts";
+import { limitsOf } from "../node/log_reader.ts";
 import { latestConfiguration } from "../storage/directory.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import type { Caller } from "../wire/hello.ts";
@@ -168,7 +169,14 @@ async function openMonitored<Request>(
   const timeoutMs = electionTimeoutMs({ ...defaultTiming, ...options.timing });
   const fileSystem = platform.fileSystem(dataDir);
   const shared = { contacts: contactsOf(options), network, clock, tell, metrics, electionTimeoutMs: timeoutMs };
-  const storage = await openStorage({ ...shared, ...ownerOf(options, fileSystem, random), listen, walLimits });
+  const eviction = limitsOf({ limits: options.limits });
+  const storage = await openStorage({
+    ...shared,
+    ...ownerOf(options, fileSystem, random),
+    listen,
+    walLimits,
+    eviction,
+  });
   const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);
   let address = listen;

@@ -25,24 +25,20 @@
  * @module
  */
 import { emptyConfiguration } from "../core/configuration.ts";
+import type { EvictedEntries, EvictionLimits } from "../core/log_outline.ts";
 import { type Configuration, type Entry, nameOf, type NodeId, type SnapshotMeta, zeroEntryId } from "../core/types.ts";
 import type { NodeMetrics } from "../common/monitoring/metrics.ts";
 import type { Clock } from "../common/ports/clock.ts";
 import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import { LogImage } from "./log_image.ts";
+import { LogSizes } from "./log_sizes.ts";
 import { type Meta, MetaFile, metaName, readMeta, writeMeta } from "./meta.ts";
 import { snapshotName } from "./snapshot_file.ts";
 import { type FoundSnapshots, openSnapshots, snapshotNames, SnapshotStore } from "./snapshot_store.ts";
 import type { StoredState } from "./storage.ts";
 import { readSyncMarker, SyncMarker } from "./sync_marker.ts";
 import { readSegment, segmentName, segmentNumbers, Wal, type WalLimits } from "./wal.ts";
-import {
-  type RecoveredLog,
-  recoverLog,
-  repairTail,
-  scanSegment,
-  type SizedEntry,
-  type TornTail,
-} from "./wal_recovery.ts";
+import { type RecoveredLog, recoverLog, repairTail, scanSegment, type TornTail } from "./wal_recovery.ts";
 
 /** The directory to open, and its expected owner. */
 export interface OpenOptions {
@@ -81,6 +77,8 @@ export interface OpenOptions {
    * is called. The files of an earlier, interrupted restore are deleted.
    */
   readonly isRestoring?: boolean;
+  /** If set, a long log is not loaded; see `StoredState.evicted`. */
+  readonly eviction?: EvictionLimits;
   /** Segment sizes of the log. Only tests need to change the defaults. */
   readonly walLimits?: Partial<WalLimits>;
 }
@@ -102,8 +100,8 @@ export interface Recovery {
 export interface OpenedDirectory {
   /** The recovered state. */
   readonly initial: StoredState;
-  /** The entries of `initial`, with their encoded sizes. */
-  readonly sized: readonly SizedEntry[];
+  /** The encoded sizes of the entries after the snapshot. */
+  readonly sizes: LogSizes;
   /** The log, ready for the next batch. */
   readonly wal: Wal;
   /** The sync marker, which records the log's last batch. */
@@ -144,11 +142,12 @@ export async function openDirectory(
   const { machineKind = foundMeta.meta.machineKind } = options;
   const changesKind = foundMeta.meta.clusterId === "" && machineKind !== foundMeta.meta.machineKind;
   const meta = changesKind ? { ...foundMeta.meta, machineKind } : foundMeta.meta;
-  const content = await readDirectory(fileSystem, meta);
+  const content = await readDirectory(fileSystem, meta, options);
   const { names: present, found, log, state } = content;
   const opened: { close(): void }[] = [...found.intact];
   try {
-    if (checksKindLater) await options.checkKind?.(meta, content);
+    const showsKind = found.intact.length > 0 || state.evicted === undefined;
+    if (checksKindLater) await options.checkKind?.(meta, showsKind ? content : undefined);
     options.checkMembers?.(fileSystem.directory, meta, configurationOf(content));
     if (options.refusesUncertainTail === true) checkTail(fileSystem.directory, log);
     await cleanUpAfterCrash(fileSystem, present, found, log);
@@ -169,10 +168,10 @@ export async function openDirectory(
     // If the directory is a copy (see `acceptsCopy`), rewrite the meta file, so that the directory counts as the
     // original from now on. Also rewrite the file if one of its two redundant halves is damaged.
     if (foundMeta.isCopy || !foundMeta.isWhole || changesKind) await writeMeta(fileSystem, meta);
-    const entries: readonly Entry[] = state.suffix.map(({ entry }) => entry);
+    const { snapshot, suffix, evicted } = state;
     return {
-      initial: { hardState: log.hardState, snapshot: state.snapshot, entries },
-      sized: state.suffix,
+      initial: { hardState: log.hardState, snapshot, entries: suffix, ...(evicted && { evicted }) },
+      sizes: state.replaced ? new LogSizes(snapshot.last.index) : log.image.sizes,
       wal,
       syncMarker,
       snapshots,
@@ -247,14 +246,14 @@ export interface ReadDirectory {
 export async function readDirectory(
   fileSystem: FileSystem,
   meta: Meta,
-  { keepsPast = false } = {},
+  { keepsPast = false, eviction }: Pick<OpenOptions, "eviction"> & { readonly keepsPast?: boolean } = {},
 ): Promise<ReadDirectory> {
   const names = await fileSystem.list();
   const note = await readSyncMarker(fileSystem, names, meta.memberId);
   const found = await openSnapshots(fileSystem, names, meta.memberId);
   try {
-    const keptFrom = keepsPast ? 0 : found.intact[0]?.snapshot.last.index ?? 0;
-    const log = await recoverLog(fileSystem, names, meta.memberId, note, keptFrom);
+    const keptAfter = keepsPast ? 0 : found.intact[0]?.snapshot.last.index ?? 0;
+    const log = await recoverLog(fileSystem, names, meta.memberId, note, new LogImage(keptAfter, eviction));
     return { names, found, log, state: stateOf(fileSystem.directory, found, log) };
   } catch (error) {
     for (const file of found.intact) file.close();
@@ -309,14 +308,14 @@ function copyError(directory: string, { memberId }: Meta): StorageError {
 }
 
 /** Returns the latest configuration in the entries, or the snapshot's configuration if the entries contain none. */
-export function latestConfiguration({ snapshot, entries }: Pick<StoredState, "snapshot" | "entries">): Configuration {
-  const entry = entries.findLast((entry) => entry.kind === "configuration");
-  return entry?.kind === "configuration" ? entry.configuration : snapshot.configuration;
+export function latestConfiguration({ snapshot, evicted, entries }: Omit<StoredState, "hardState">): Configuration {
+  const entry = entries.findLast((entry) => entry.kind === "configuration") ?? evicted?.configurations.at(-1);
+  return (entry ?? snapshot).configuration;
 }
 
 /** Returns the latest configuration in a directory's content. */
 export function configurationOf({ state }: ReadDirectory): Configuration {
-  return latestConfiguration({ snapshot: state.snapshot, entries: state.suffix.map(({ entry }) => entry) });
+  return latestConfiguration({ ...state, entries: state.suffix });
 }
 
 /** Creates the files of a new directory. `meta.ts` describes the order of the steps and the effect of a crash. */
@@ -367,8 +366,10 @@ async function checkNothingLost(fileSystem: FileSystem, names: readonly string[]
 interface DirectoryState {
   /** The newest snapshot, or an empty snapshot at index 0 if there is none. */
   readonly snapshot: SnapshotMeta;
-  /** The entries after the snapshot. */
-  readonly suffix: readonly SizedEntry[];
+  /** The entries after the snapshot, unless they are evicted. */
+  readonly suffix: readonly Entry[];
+  /** See `StoredState.evicted`. */
+  readonly evicted?: EvictedEntries | undefined;
   /** Whether the log must be reset to start after the snapshot. */
   readonly replaced: boolean;
 }
@@ -382,7 +383,7 @@ function stateOf(directory: string, found: FoundSnapshots, log: RecoveredLog): D
   if (damaged !== undefined && continuation.kind !== "continues") throw damaged.error;
   switch (continuation.kind) {
     case "continues":
-      return { snapshot, suffix: continuation.suffix, replaced: false };
+      return { snapshot, suffix: continuation.suffix, evicted: continuation.evicted, replaced: false };
     case "replaced":
       return { snapshot, suffix: [], replaced: true };
     case "gap": {

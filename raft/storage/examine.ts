@@ -269,10 +269,10 @@ class Examination {
     return this.#attempt("the log", async () => {
       const { found, log, state } = await readDirectory(this.#fileSystem, meta);
       for (const file of found.intact) file.close();
-      const last = state.suffix.at(-1)?.entry ?? state.snapshot.last;
+      const last = state.suffix.at(-1) ?? state.snapshot.last;
       const configuration = latestConfiguration({
         snapshot: state.snapshot,
-        entries: state.suffix.map(({ entry }) => entry),
+        entries: state.suffix,
       });
       return {
         state: {
@@ -282,7 +282,7 @@ class Examination {
           configuration,
           terms: runsOf(
             new Map(
-              [state.snapshot.last, ...state.suffix.map(({ entry }) => entry)].map(({ index, term }) => [index, term]),
+              [state.snapshot.last, ...state.suffix].map(({ index, term }) => [index, term]),
             ),
           ),
         },

@@ -8,6 +8,7 @@
  *
  * @module
  */
+import type { EvictedEntries } from "../core/log_outline.ts";
 import type { Entry, EntryId, HardState, LogIndex, SnapshotMeta } from "../core/types.ts";
 import type { LatencyFigures } from "../common/monitoring/metrics.ts";
 import { shareAcrossCopies } from "../common/ports/errors.ts";
@@ -35,6 +36,12 @@ export interface StoredState {
   readonly snapshot: SnapshotMeta;
   /** The consecutive entries that follow the snapshot. */
   readonly entries: readonly Entry[];
+  /**
+   * Stands in for `entries` if Balsa's own storage has left a long log on disk.
+   *
+   * @internal
+   */
+  readonly evicted?: EvictedEntries | undefined;
 }
 
 /** The content of one write: those fields of the Raft core's `PersistBatch` that must be durable. */
@@ -113,7 +120,8 @@ export interface Storage extends AsyncDisposable {
   /**
    * Keeps these snapshots and the log entries after `index`, however old they become, until the next call or the next
    * start. Resolves when the files that are no longer pinned have been deleted. Without this method and
-   * {@link readEntries}, a follower catches up only if a transfer is shorter than the interval between snapshots.
+   * {@link readEntries}, a follower catches up only if a transfer is shorter than the interval between snapshots, and
+   * the node keeps all entries since the last snapshot in memory.
    */
   pin?(snapshots: readonly EntryId[], index: LogIndex): Promise<void>;
 

@@ -1,5 +1,5 @@
 /**
- * Reads entries back from the open log (`wal.ts`), for a follower that needs entries which are no longer in memory.
+ * Reads entries back from the open log (`wal.ts`) once they are no longer in memory.
  *
  * The segments may hold several entries with one index, because a truncation only appends the replacements. The caller
  * names the term that it wants, and entries with the same index and term are identical (paper section 5.3).
@@ -24,7 +24,7 @@ import { segmentName, type Wal } from "./wal.ts";
 
 /** Bytes read at a time, unless a record is larger. Each such read is asynchronous, so it ends the turn. */
 const blockBytes = 256 * 1024;
-/** Number of positions remembered. A follower that catches up needs one. */
+/** Number of positions remembered. The state machine and each follower that catches up need one. */
 const maxPositions = 16;
 
 /** The position of a record. */
@@ -63,12 +63,18 @@ export class WalReader {
         if (entry.index !== from + entries.length || entry.term !== last.term) continue;
         entries.push(entry);
         if (entry.index < last.index) continue;
-        if (this.#positions.size >= maxPositions) this.#positions.clear();
-        this.#positions.set(last.index + 1, position);
+        this.#positions.delete(from);
+        this.#remember(last.index + 1, position);
         return entries;
       }
     }
     return null;
+  }
+
+  #remember(index: LogIndex, position: Position): void {
+    this.#positions.set(index, position);
+    const [oldest = 0] = this.#positions.keys();
+    if (this.#positions.size > maxPositions) this.#positions.delete(oldest);
   }
 
   /** Yields the intact records from `start` on. Ends with the log, or at a segment that has been deleted. */
@@ -101,7 +107,8 @@ async function* recordsOf(file: StorageFile, offset: number): AsyncGenerator<Sto
     const payloadBytes = new DataView(block.buffer, block.byteOffset).getUint32(4);
     if (payloadBytes > maxPayloadBytes) return;
     const bytes = recordBytes(payloadBytes);
-    if (block.length < bytes) block = await file.read(offset, Math.max(bytes, blockBytes));
+    // With the next header in the block, a series of large records is read only once.
+    if (block.length < bytes) block = await file.read(offset, Math.max(bytes + recordHeaderBytes, blockBytes));
     const reading = readRecord(block, 0, offset, fileId);
     if (reading.kind === "bad") return;
     yield reading.record;

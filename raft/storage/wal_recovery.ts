@@ -9,19 +9,10 @@
  *
  * @module
  */
-import {
-  type Entry,
-  type EntryId,
-  type HardState,
-  type LogIndex,
-  type SnapshotMeta,
-  type Term,
-  zeroEntryId,
-} from "../core/types.ts";
-import { CborReader } from "../common/encoding/cbor_reader.ts";
+import type { EntryId, HardState } from "../core/types.ts";
 import { CborError } from "../common/encoding/cbor_value.ts";
-import { readEntry } from "../common/encoding/entry_codec.ts";
 import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import type { LogImage } from "./log_image.ts";
 import {
   equalsAt,
   hasPreamble,
@@ -81,14 +72,14 @@ export interface RecoveredLog {
 
 /**
  * Reads the log without modifying it. `syncMarker` is the newest record in the sync marker, or null if there is none.
- * The entries before `snapshotIndex` are verified but not kept, because a log that was pinned may not fit into memory.
+ * The entries are replayed into `image`.
  */
 export async function recoverLog(
   fileSystem: FileSystem,
   names: readonly string[],
   directoryId: string,
   syncMarker: SyncNote | null,
-  snapshotIndex: LogIndex,
+  image: LogImage,
 ): Promise<RecoveredLog> {
   const numbers = segmentNumbers(names);
   let runStart = Math.max(0, numbers.length - 1);
@@ -98,7 +89,7 @@ export async function recoverLog(
     throw corruptError(fileSystem.directory, "the log", 0, "no segment (wal-….log) is left");
   }
 
-  const replay = new Replay(fileSystem.directory, directoryId, syncMarker);
+  const replay = new Replay(fileSystem.directory, directoryId, syncMarker, image);
   let torn: TornTail | null = null;
   let lastBatch = { offset: 0, bytes: new Uint8Array(0) };
   for (const number of numbers.slice(runStart)) {
@@ -106,7 +97,6 @@ export async function recoverLog(
     const bytes = await readSegment(fileSystem, number);
     const scanned = scanSegment(bytes, fileSystem.directory, name);
     replay.segment(scanned, number);
-    replay.image.dropBefore(snapshotIndex);
     const end = replay.tail.offset;
     if (scanned.tornReason !== null) {
       // Only the newest segment can have a torn tail, because a segment is started only after the previous one is
@@ -121,8 +111,8 @@ export async function recoverLog(
   return {
     segments: replay.segments,
     leftovers: numbers.slice(0, runStart).map(segmentName),
-    image: replay.image,
-    last: replay.image.last ?? zeroEntryId,
+    image,
+    last: image.last,
     hardState: replay.hardState,
     tail: replay.tail,
     unproven: syncMarker !== null && syncMarker.batch === replay.tail.batch ? null : lastBatch,
@@ -171,14 +161,15 @@ export async function repairTail(fileSystem: FileSystem, log: RecoveredLog): Pro
 /** Replays segments in order. */
 class Replay {
   readonly segments: SegmentInfo[] = [];
-  image = new LogImage(zeroEntryId);
+  readonly image: LogImage;
   hardState: HardState = { currentTerm: 0, votedFor: null };
   tail: LogTail = { fileId: new Uint8Array(8), offset: 0, checksum: 0, batch: 0 };
   readonly #directory: string;
   readonly #directoryId: string;
   readonly #syncMarker: SyncNote | null;
 
-  constructor(directory: string, directoryId: string, syncMarker: SyncNote | null) {
+  constructor(directory: string, directoryId: string, syncMarker: SyncNote | null, image: LogImage) {
+    this.image = image;
     this.#directory = directory;
     this.#directoryId = directoryId;
     this.#syncMarker = syncMarker;
@@ -227,7 +218,7 @@ class Replay {
             this.hardState = readHardState(record.payload);
             return null;
           case recordTypes.entries:
-            return this.image.append(record.payload);
+            return this.image.append(record.payload, batch.commit.last.index);
           default:
             return `a record of type ${record.type}, which does not belong in a log`;
         }
@@ -235,7 +226,7 @@ class Replay {
       if (broken !== null) throw corruptError(this.#directory, file, batch.start, broken);
     }
     const last = this.image.last;
-    if (last === null || last.index !== batch.commit.last.index || last.term !== batch.commit.last.term) {
+    if (last.index !== batch.commit.last.index || last.term !== batch.commit.last.term) {
       throw corruptError(
         this.#directory,
         file,
@@ -277,102 +268,6 @@ class Replay {
 
 function sameHardState(one: HardState, other: HardState): boolean {
   return one.currentTerm === other.currentTerm && one.votedFor === other.votedFor;
-}
-
-/** An entry with its encoded size. */
-export interface SizedEntry {
-  /** The entry. */
-  readonly entry: Entry;
-  /** Size of the encoded entry, in bytes. */
-  readonly bytes: number;
-}
-
-/** How the log relates to a snapshot. */
-type Continuation =
-  /** The log contains the snapshot's last entry. `suffix` holds the entries after that entry. */
-  | { readonly kind: "continues"; readonly suffix: readonly SizedEntry[] }
-  /** The log ends before the snapshot or conflicts with it, so the snapshot replaces the log. */
-  | { readonly kind: "replaced" }
-  /** The log begins after the snapshot, so entries are missing. */
-  | { readonly kind: "gap" };
-
-/** The replayed log: the consecutive entries that follow the *base*, which is the entry just before the log's start. */
-class LogImage {
-  /** The entry just before the start of the log. Its term is null if no retained segment records that term. */
-  #base: { readonly index: LogIndex; readonly term: Term | null };
-  #entries: SizedEntry[] = [];
-
-  /** Starts an empty log after `base`. */
-  constructor(base: EntryId) {
-    this.#base = base;
-  }
-
-  /** Index of the last entry before the log. */
-  get baseIndex(): LogIndex {
-    return this.#base.index;
-  }
-
-  /**
-   * The last entry, or the base if the log is empty. Null if the log is empty and the term of the base is unknown. In
-   * an intact log, this never happens at the end of a batch.
-   */
-  get last(): EntryId | null {
-    const last = this.#entries[this.#entries.length - 1];
-    if (last !== undefined) return { index: last.entry.index, term: last.entry.term };
-    return this.#base.term === null ? null : { index: this.#base.index, term: this.#base.term };
-  }
-
-  /** Drops the entries before `index`. */
-  dropBefore(index: LogIndex): void {
-    const last = this.#entries.splice(0, index - 1 - this.#base.index).at(-1)?.entry;
-    if (last !== undefined) this.#base = { index: last.index, term: last.term };
-  }
-
-  /** Drops all entries; the log starts over after `base`. */
-  restart(base: EntryId): void {
-    this.#base = base;
-    this.#entries = [];
-  }
-
-  /**
-   * Appends the entries of one record, replacing any existing entries from the record's first index on. Returns a
-   * validation error, or null if the entries are valid.
-   */
-  append(payload: Uint8Array): string | null {
-    // Copy the payload once for all entries of the record, so that the entries do not keep the whole segment in memory.
-    const bytes = payload.slice();
-    const reader = new CborReader(bytes);
-    while (reader.offset < bytes.length) {
-      const start = reader.offset;
-      const entry = readEntry(reader);
-      const slot = entry.index - this.#base.index - 1;
-      if (slot > this.#entries.length) return `entry ${entry.index} follows entry ${this.last?.index ?? 0}`;
-      // A negative slot means that this entry overwrites an entry from a deleted segment. The log now starts with this
-      // entry, so the base moves back to the index before it. The entry at that index was also in a deleted segment, so
-      // the term of the new base is unknown.
-      if (slot < 0) this.#base = { index: entry.index - 1, term: null };
-      this.#entries.length = Math.max(0, slot);
-      this.#entries.push({ entry, bytes: reader.offset - start });
-    }
-    return null;
-  }
-
-  /**
-   * Returns how the log relates to a snapshot. If the log contains the snapshot's last entry, the later entries are
-   * kept (section 7 of the Raft paper).
-   */
-  continuationOf(snapshot: SnapshotMeta): Continuation {
-    const { index, term } = snapshot.last;
-    if (index < this.#base.index) return { kind: "gap" };
-    // The base's term is unknown only if `append` moved the base back to an entry of a deleted segment. That segment
-    // was deleted because some snapshot covered all of its entries. A snapshot that ends at the base is older than that
-    // snapshot, and cannot be used with this log.
-    if (index === this.#base.index && this.#base.term === null) return { kind: "gap" };
-    const slot = index - this.#base.index - 1;
-    const termThere = slot < 0 ? this.#base.term : this.#entries[slot]?.entry.term;
-    if (termThere !== term) return { kind: "replaced" };
-    return { kind: "continues", suffix: this.#entries.slice(slot + 1) };
-  }
 }
 
 /** A batch that ends in a valid commit record. */

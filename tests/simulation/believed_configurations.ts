@@ -15,10 +15,10 @@ export function believedConfigurations(
   { cluster, monitor }: { readonly cluster: SwarmCluster; readonly monitor: Monitor },
 ): Configuration[] {
   return cluster.ids.flatMap((name) => {
-    const log = cluster.memberOf(name) === null ? undefined : monitor.viewOf(name)?.state.log;
-    if (log === undefined) return [];
-    const undecided = log.slice(log.commitIndex + 1, Infinity, Infinity)
-      .flatMap((entry) => entry.kind === "configuration" ? [entry.configuration] : []);
+    const view = cluster.memberOf(name) === null ? null : monitor.viewOf(name);
+    if (!view) return [];
+    const { log } = view.state;
+    const undecided = view.configurationsAfter(log.commitIndex).map(({ configuration }) => configuration);
     return [log.configurationAt(log.commitIndex), ...undecided].filter(({ voters }) => voters.length > 0);
   });
 }

@@ -18,8 +18,8 @@ export interface StateCapture {
   /** commitIndex, with the term of that entry. */
   readonly committed: EntryId;
   readonly lastApplied: LogIndex;
-  /** The first index of the log. */
-  readonly firstIndex: LogIndex;
+  /** Index of the last compacted entry. */
+  readonly baseIndex: LogIndex;
 }
 
 /** Captures the current state for {@link checkDelta}. */
@@ -32,7 +32,7 @@ export function capture(state: RaftState): StateCapture {
     last: { index: log.last.index, term: log.last.term },
     committed: { index: log.commitIndex, term: log.termAt(log.commitIndex) ?? 0 },
     lastApplied: log.lastApplied,
-    firstIndex: log.firstIndex,
+    baseIndex: log.base.index,
   };
 }
 
@@ -107,7 +107,7 @@ export function checkDelta(before: StateCapture, state: RaftState): string[] {
   );
   expect(log.commitIndex >= before.committed.index, `commitIndex fell from ${before.committed.index}`);
   expect(log.lastApplied >= before.lastApplied, `lastApplied fell from ${before.lastApplied}`);
-  expect(log.firstIndex >= before.firstIndex, `the log's first index fell from ${before.firstIndex}`);
+  expect(log.base.index >= before.baseIndex, `the log's base fell from ${before.baseIndex}`);
   expect(log.contains(before.committed), `committed entry ${before.committed.index} was replaced`);
   // Leader Append-Only (paper, Figure 3): a leader never overwrites or deletes entries of its log.
   const staysLeader = isSameTerm && before.role === "leader" && state.role === "leader";

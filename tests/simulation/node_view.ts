@@ -5,7 +5,14 @@
  * @module
  */
 import type { RaftState } from "../../raft/core/state.ts";
-import { type Entry, type EntryId, nameOf, type NodeId, type Term } from "../../raft/core/types.ts";
+import {
+  type ConfigurationEntry,
+  type Entry,
+  type EntryId,
+  nameOf,
+  type NodeId,
+  type Term,
+} from "../../raft/core/types.ts";
 import type { Storage } from "../../raft/storage/storage.ts";
 import { capture, type StateCapture } from "./core_invariants.ts";
 import { DurableRecord } from "./durable_record.ts";
@@ -29,6 +36,8 @@ export interface LogChange {
   /** Entries appended after the truncation. */
   readonly added: readonly Entry[];
 }
+
+type Configured = Pick<ConfigurationEntry, "index" | "configuration">;
 
 /** One incarnation of a node, as an observer sees it. */
 export class NodeView {
@@ -57,6 +66,8 @@ export class NodeView {
   /** The terms of all entries seen in this incarnation, by index. Entries stay here after log compaction. */
   readonly #terms = new Map<number, Term>();
   #last: EntryId;
+  /** The configurations seen in the log, which may since have left memory. */
+  #configurations: Configured[] = [];
 
   constructor(id: NodeId, label: string, state: RaftState, promises: NodePromises) {
     this.id = id;
@@ -66,14 +77,31 @@ export class NodeView {
     this.promises = promises;
     this.before = capture(state);
     const { log } = state;
-    this.disk = new DurableRecord(log.snapshot.last.index, log.slice(log.firstIndex, Infinity, Infinity));
-    this.#last = log.snapshot.last;
-    this.#terms.set(this.#last.index, this.#last.term);
+    const evicted: EntryId[] = [];
+    for (let index = log.snapshot.last.index + 1; index < log.firstIndex; index++) {
+      evicted.push({ index, term: log.termAt(index) ?? 0 });
+      const configuration = log.configurationAt(index);
+      if (configuration !== log.configurationAt(index - 1)) this.#configurations.push({ index, configuration });
+    }
+    this.disk = new DurableRecord(log.snapshot.last.index, [
+      ...evicted,
+      ...log.slice(log.firstIndex, Infinity, Infinity),
+    ]);
+    this.#last = evicted.at(-1) ?? log.snapshot.last;
+    for (const { index, term } of [log.snapshot.last, ...evicted]) this.#terms.set(index, term);
+  }
+
+  /** Returns the configurations of the entries after `index`, oldest first. */
+  configurationsAfter(index: number): Configured[] {
+    const { log } = this.state;
+    const evicted = this.#configurations.filter((entry) => entry.index < log.firstIndex);
+    const inMemory = log.slice(log.firstIndex, Infinity, Infinity).filter((entry) => entry.kind === "configuration");
+    return [...evicted, ...inMemory].filter((entry) => entry.index > index);
   }
 
   /**
-   * Returns the log's changes since the last call, or null if there are none. The first call reports all entries as
-   * added.
+   * Returns the log's changes since the last call, or null if there are none. The first call reports all entries in
+   * memory as added.
    */
   takeLogChange(): LogChange | null {
     const { log } = this.state;
@@ -81,7 +109,7 @@ export class NodeView {
     const seen = this.#last;
     if (last.index === seen.index && last.term === seen.term) return null;
     let common = Math.min(seen.index, last.index);
-    while (common >= log.firstIndex && this.#terms.get(common) !== log.termAt(common)) common--;
+    while (common > log.base.index && this.#terms.get(common) !== log.termAt(common)) common--;
     const removed: EntryId[] = [];
     for (let index = common + 1; index <= seen.index; index++) {
       const term = this.#terms.get(index);
@@ -91,6 +119,8 @@ export class NodeView {
     this.wasShortened = removed.length > 0 && common === last.index && this.#terms.get(common) === last.term;
     const added = log.slice(Math.max(common + 1, log.firstIndex), Infinity, Infinity);
     for (const { index, term } of added) this.#terms.set(index, term);
+    this.#configurations = this.#configurations.filter(({ index }) => index <= common)
+      .concat(added.filter((entry) => entry.kind === "configuration"));
     this.#terms.set(last.index, last.term);
     this.#last = { index: last.index, term: last.term };
     return { removed, added };

@@ -187,7 +187,7 @@ export async function findForeignCommands(
   const content = await readDirectory(fileSystem, meta);
   const [owner] = await kindsOf(content).finally(() => content.found.intact.forEach((file) => file.close()));
   if (owner === undefined) return null;
-  const commands = content.state.suffix.map(({ entry }) => entry).filter(({ kind }) => kind === "command");
+  const commands = content.state.suffix.filter(({ kind }) => kind === "command");
   // The entries of a term are from one leader, so they are all foreign or none is.
   const foreign = [...Map.groupBy(commands, ({ term }) => term).values()].filter((entries) => {
     const kinds = entries.map(kindsOfEntry).filter(({ length }) => length === 1).flat();

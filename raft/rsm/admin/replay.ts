@@ -58,7 +58,7 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
       const continuation = log.image.continuationOf(snapshot);
       // The newest snapshot is a valid state even if it came from the leader and has replaced the log.
       if (continuation.kind !== "continues" && starts.length > 0) break;
-      const entries = (continuation.kind === "continues" ? continuation.suffix : []).map(({ entry }) => entry);
+      const entries = continuation.kind === "continues" ? continuation.suffix : [];
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
     const latest = starts[0] ?? emptyStart;

@@ -6,9 +6,11 @@
  */
 import type { RaftConfig } from "../../../raft/core/config.ts";
 import { type Membership, simpleConfiguration } from "../../../raft/core/configuration.ts";
+import { entryBytes } from "../../../raft/core/log.ts";
+import { LogOutline } from "../../../raft/core/log_outline.ts";
 import type { Message, RaftEvent } from "../../../raft/core/message.ts";
 import { Raft } from "../../../raft/core/raft.ts";
-import type { PersistBatch, ReadState, Ready } from "../../../raft/core/ready.ts";
+import type { EntryLoad, PersistBatch, ReadState, Ready } from "../../../raft/core/ready.ts";
 import type { InitialState } from "../../../raft/core/state.ts";
 import type { Configuration, Entry, HardState, NodeId, SnapshotMeta } from "../../../raft/core/types.ts";
 import { capture, checkBasic, checkDelta } from "../../simulation/core_invariants.ts";
@@ -48,6 +50,8 @@ export class TestNode {
   readStates: ReadState[] = [];
   /** The write in flight. */
   writing: PersistBatch | null = null;
+  /** The loads in flight. */
+  loads: EntryLoad[] = [];
 
   constructor(config: RaftConfig, initial: InitialState) {
     this.config = config;
@@ -83,12 +87,21 @@ export class TestNode {
   takeReady(): Ready {
     const ready = this.raft.takeReady();
     this.readStates.push(...ready.readStates);
+    this.loads.push(...ready.entryLoads);
     if (ready.persist !== null) this.writing = ready.persist;
     if (ready.restoreSnapshot !== null) this.applied = [];
     this.applied.push(...ready.committedEntries);
     const last = ready.committedEntries.at(-1)?.index ?? ready.restoreSnapshot?.last.index;
     if (last !== undefined) this.step({ type: "applied", index: last });
     return ready;
+  }
+
+  /** Answers the loads in flight. */
+  finishLoads(): void {
+    for (const { to, from, last } of this.loads.splice(0)) {
+      const found = this.stored.filter(({ index, term }) => index >= from && index <= last.index && term === last.term);
+      this.step({ type: "entriesLoaded", to, from, entries: found.length === last.index + 1 - from ? found : null });
+    }
   }
 
   /** Finishes the write in flight; returns the messages that waited for it. */
@@ -116,7 +129,7 @@ export class TestNode {
 
   /**
    * Simulates a crash and a restart, which loses all volatile state. If the stored log does not continue from the
-   * newest snapshot, the log is discarded.
+   * newest snapshot, the log is discarded. With `maxCachedBytes`, the whole log starts out evicted.
    */
   restart(): void {
     this.writing = null;
@@ -126,7 +139,15 @@ export class TestNode {
     const isConnected = index < (this.stored[0]?.index ?? 0) ||
       this.stored.some((entry) => entry.index === index && entry.term === term);
     this.stored = isConnected ? this.stored.filter((entry) => entry.index > index) : [];
-    this.raft = this.#start({ hardState, snapshot, entries: this.stored });
+    this.loads = [];
+    const outline = new LogOutline(snapshot.last);
+    for (const entry of this.stored) outline.append(entry, entryBytes(entry), this.config);
+    const evicted = {
+      runs: outline.runs,
+      configurations: this.stored.filter((entry) => entry.kind === "configuration"),
+    };
+    const log = this.config.maxCachedBytes === undefined ? { entries: this.stored } : { entries: [], evicted };
+    this.raft = this.#start({ hardState, snapshot, ...log });
   }
 
   /**
@@ -206,10 +227,10 @@ export class TestCluster {
     }
   }
 
-  /** Processes a node's Readys until none is left. Its writes complete immediately unless `finishWrites` is false. */
+  /** Processes a node's Readys until none is left. Its I/O completes immediately unless `finishWrites` is false. */
   drain(id: NodeId, finishWrites = true): void {
     const node = this.node(id);
-    while (node.raft.hasReady() || (finishWrites && node.writing !== null)) {
+    while (node.raft.hasReady() || (finishWrites && (node.writing !== null || node.loads.length > 0))) {
       const ready = node.takeReady();
       this.send(ready.messages);
       for (const { to, snapshot, offset, term } of ready.snapshotSends) {
@@ -219,6 +240,7 @@ export class TestCluster {
       for (const chunk of ready.snapshotChunks) {
         node.receiveSnapshot(chunk.from, chunk.snapshot);
       }
+      if (finishWrites) node.finishLoads();
       if (finishWrites) this.send(node.finishWrite());
       else if (!node.raft.hasReady()) break;
     }

@@ -1,6 +1,6 @@
 /**
  * Runs random sequences of events directly on Raft cores (the Raft algorithm without any I/O). Messages are lost,
- * duplicated and reordered, writes are delayed, nodes restart, logs are compacted, and the membership changes. After
+ * duplicated and reordered, writes are delayed, nodes restart, logs are compacted or evicted, and the membership changes. After
  * every step, the invariants of each node and of the whole cluster must hold.
  *
  * @module
@@ -87,6 +87,7 @@ slow.test("random schedules preserve every safety property, and the cluster reco
         maxAppendEntries: 1 + Math.floor(random() * 5),
         maxInflightAppends: 1 + Math.floor(random() * 4),
         maxRetainedBytes: random() < 0.5 ? 0 : Math.floor(random() * 2000),
+        ...(seed % 2 === 0 && { maxCachedBytes: 10 * seed }),
       },
     });
     const history = new History();
@@ -106,6 +107,7 @@ slow.test("random schedules preserve every safety property, and the cluster reco
       assertEquals(leader.commitIndex, leader.last.index, "everything is committed after healing");
       for (const { id } of leader.progress) {
         assertEquals(cluster.node(id).raft.status().commitIndex, leader.commitIndex, `${id} has caught up`);
+        assertEquals(cluster.node(id).raft.status().lastApplied, leader.commitIndex, `${id} has applied the log`);
       }
       committed += history.committed.size;
     } catch (error) {

@@ -4,7 +4,6 @@
 import { assertEquals } from "@std/assert";
 import type { RaftConfig } from "../../../raft/core/config.ts";
 import type { Message } from "../../../raft/core/message.ts";
-import { PinnedLog } from "../../../raft/core/pinned_log.ts";
 import { Progress } from "../../../raft/core/progress.ts";
 import { testConfig, type TestNode } from "./cluster.ts";
 import { acknowledge, answer, collect, entryOf, makeLeader, startNode } from "./single.ts";
@@ -89,7 +88,7 @@ Deno.test("a follower in a catch-up keeps its pin for 32 election timeouts of si
     node.step({ type: "tick", nowMs: 0 });
     commit(node, 0);
   }
-  assertEquals([pinOfC(node), node.raft.state.leadership?.pinned.baseIndex], [undefined, Infinity]);
+  assertEquals([pinOfC(node), node.raft.state.leadership?.pinned.runs], [undefined, []]);
 });
 
 Deno.test("at most half of maxUncommittedBytes is in flight to a follower", () => {
@@ -126,11 +125,4 @@ Deno.test("loaded entries are dropped if the follower has advanced meanwhile", (
   node.raft.step({ type: "entriesLoaded", to: "c", from: 5, entries: [5, 6, 7].map((index) => entryOf(index, 2)) });
   const { messages, entryLoads } = node.raft.takeReady();
   assertEquals([messages, entryLoads], [[], [{ to: "c", from: 7, last: { index: 7, term: 2 } }]]);
-});
-
-Deno.test("pinned entries keep their own terms, and one load has entries of one term", () => {
-  const pinned = new PinnedLog();
-  pinned.append({ index: 1, term: 1 }, [entryOf(2, 1), entryOf(3, 2), entryOf(4, 2), entryOf(5, 4)], testConfig("a"));
-  assertEquals([0, 1, 2, 3, 4, 5, 6].map((index) => pinned.termAt(index)), [undefined, 1, 1, 2, 2, 4, undefined]);
-  assertEquals([2, 3, 5].map((index) => pinned.lastToLoad(index)?.index), [2, 4, 5]);
 });

@@ -4,7 +4,7 @@
  * @module
  */
 import { assertEquals, assertThrows } from "@std/assert";
-import { LogSizes } from "../../../raft/storage/file_storage.ts";
+import { LogSizes } from "../../../raft/storage/log_sizes.ts";
 
 Deno.test("log sizes track appends, replaced suffixes, snapshots and restarts", () => {
   const sizes = new LogSizes(0);

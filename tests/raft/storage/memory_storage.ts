@@ -19,7 +19,7 @@ import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { writeEntry } from "../../../raft/common/encoding/entry_codec.ts";
 import type { LatencyFigures } from "../../../raft/common/monitoring/metrics.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
-import { LogSizes } from "../../../raft/storage/file_storage.ts";
+import { LogSizes } from "../../../raft/storage/log_sizes.ts";
 import type {
   ChunkOutcome,
   SnapshotChunk,

@@ -44,7 +44,7 @@ Deno.test("after a crash, pinned entries are not loaded into memory, and the pin
   await using _crashed = await pinnedStorage(original);
   const fileSystem = CrashFileSystem.of(original.snapshot());
   const { log } = await readDirectory(fileSystem, (await readMeta(fileSystem)).meta);
-  assertEquals([log.segments[0]?.base.index, log.image.baseIndex], [20, 99]);
+  assertEquals(log.image.continuationOf(snapshotAt(20, 1)), { kind: "continues", suffix: [] });
   await using storage = await FileStorage.open({ ...owner, fileSystem, walLimits, acceptsCopy: true });
   assertEquals([storage.initial.snapshot.last.index, snapshotNames(await fileSystem.list()).length], [100, 2]);
 });

@@ -7,7 +7,6 @@
  *
  * @module
  */
-import type { RaftState } from "../../../raft/core/state.ts";
 import type { Configuration, LogIndex, Term } from "../../../raft/core/types.ts";
 import type { CommittedLog } from "../committed_log.ts";
 import type { NodeView } from "../node_view.ts";
@@ -65,10 +64,11 @@ export function configurationMatchesLog(committed: CommittedLog): Invariant {
 export function candidateIsVoter(): Invariant {
   return {
     name: "candidate-is-voter",
-    stepped({ id, label, state }, before) {
+    stepped(view, before) {
+      const { id, label, state } = view;
       const { role, log } = state;
       if (role === before.role || (role !== "candidate" && role !== "leader")) return null;
-      const possible = configurationsOf(state, log.commitIndex);
+      const possible = configurationsOf(view, log.commitIndex);
       if (possible.some(({ voters, outgoing }) => voters.includes(id) || outgoing.includes(id))) return null;
       return `${label} is ${role} of term ${state.currentTerm}, but is not a voter in ${textOf(possible.at(-1))}`;
     },
@@ -76,19 +76,20 @@ export function candidateIsVoter(): Invariant {
 }
 
 /** Returns the configuration in effect at `index` and all later configurations, oldest first. */
-function configurationsOf({ log }: RaftState, index: LogIndex): Configuration[] {
-  let configurations = [log.snapshot.configuration];
-  for (const entry of log.slice(log.firstIndex, Infinity, Infinity)) {
-    if (entry.kind !== "configuration" || entry.index <= log.snapshot.last.index) continue;
+function configurationsOf(view: NodeView, index: LogIndex): Configuration[] {
+  const { snapshot } = view.state.log;
+  let configurations = [snapshot.configuration];
+  for (const entry of view.configurationsAfter(snapshot.last.index)) {
     if (entry.index <= index) configurations = [entry.configuration];
     else configurations.push(entry.configuration);
   }
   return configurations;
 }
 
-function activeProblem({ label, state }: NodeView): string | null {
+function activeProblem(view: NodeView): string | null {
+  const { label, state } = view;
   const active = textOf(state.log.configuration);
-  const expected = textOf(configurationsOf(state, state.log.last.index).at(-1));
+  const expected = textOf(configurationsOf(view, state.log.last.index).at(-1));
   return active === expected
     ? null
     : `${label} uses members ${active}, but the latest members in its log are ${expected}`;

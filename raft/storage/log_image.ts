@@ -1,0 +1,132 @@
+/**
+ * The log that results from replaying the segments on open (`wal_recovery.ts`).
+ *
+ * @module
+ */
+import { entryHeapBytes, type EvictedEntries, type EvictionLimits, LogOutline } from "../core/log_outline.ts";
+import {
+  type ConfigurationEntry,
+  type Entry,
+  type EntryId,
+  type LogIndex,
+  type SnapshotMeta,
+  zeroEntryId,
+} from "../core/types.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { readEntry } from "../common/encoding/entry_codec.ts";
+import { LogSizes } from "./log_sizes.ts";
+
+const noEviction: EvictionLimits = { maxCachedBytes: Infinity, maxAppendBytes: Infinity, maxAppendEntries: Infinity };
+
+/** The term of a base that no retained segment records. */
+const unknownTerm = -1;
+
+/** How the log relates to a snapshot. */
+type Continuation =
+  /** The log contains the snapshot's last entry. The later entries are either in `suffix`, or all evicted. */
+  | { readonly kind: "continues"; readonly suffix: readonly Entry[]; readonly evicted?: EvictedEntries }
+  /** The log ends before the snapshot or conflicts with it, so the snapshot replaces the log. */
+  | { readonly kind: "replaced" }
+  /** The log begins after the snapshot, so entries are missing. */
+  | { readonly kind: "gap" };
+
+/** The replayed log: the consecutive entries that follow the *base*, which is the entry just before the log's start. */
+export class LogImage {
+  /** The encoded sizes of the entries. */
+  readonly sizes: LogSizes = new LogSizes(0);
+  readonly #keptAfter: LogIndex;
+  readonly #limits: EvictionLimits;
+  #outline = new LogOutline(zeroEntryId);
+  #configurations: ConfigurationEntry[] = [];
+  /** The entries after `#keptAfter`; null once they have exceeded the limit. */
+  #entries: Entry[] | null = [];
+  #memoryBytes = 0;
+
+  /** Starts an empty log. The entries up to `keptAfter` will be verified but not kept. */
+  constructor(keptAfter: LogIndex, limits: EvictionLimits = noEviction) {
+    this.#keptAfter = keptAfter;
+    this.#limits = limits;
+  }
+
+  /** Index of the last entry before the log. */
+  get baseIndex(): LogIndex {
+    return this.#outline.base.index;
+  }
+
+  /** The last entry, or the base if the log is empty. */
+  get last(): EntryId {
+    return this.#outline.last;
+  }
+
+  /** Drops all entries; the log starts over after `base`. */
+  restart(base: EntryId): void {
+    this.sizes.restart(Math.max(base.index, this.#keptAfter));
+    this.#outline = new LogOutline(base);
+    this.#configurations = [];
+    this.#entries = [];
+    this.#memoryBytes = 0;
+  }
+
+  /**
+   * Appends the entries of one record, replacing any existing entries from the record's first index on. Returns a
+   * validation error, or null if the entries are valid. `batchEnd` is the last index of the record's batch. The caller
+   * may reuse the payload's buffer.
+   */
+  append(payload: Uint8Array, batchEnd: LogIndex): string | null {
+    const reader = new CborReader(this.#entries !== null && batchEnd > this.#keptAfter ? payload.slice() : payload);
+    let lastIndex = this.last.index;
+    while (reader.offset < payload.length) {
+      const start = reader.offset;
+      const entry = readEntry(reader);
+      if (entry.index > lastIndex + 1) return `entry ${entry.index} follows entry ${lastIndex}`;
+      if (entry.index <= lastIndex) this.#truncateFrom(entry.index);
+      const bytes = reader.offset - start;
+      this.#outline.append(entry, bytes, this.#limits);
+      if (entry.index > this.#keptAfter) this.#keep(entry, bytes);
+      lastIndex = entry.index;
+    }
+    return null;
+  }
+
+  /**
+   * Returns how the log relates to a snapshot. If the log contains the snapshot's last entry, the later entries are
+   * kept (section 7 of the Raft paper).
+   */
+  continuationOf({ last }: SnapshotMeta): Continuation {
+    const term = this.#outline.termAt(last.index);
+    // An entry of unknown term was in a deleted segment. That segment was deleted because some snapshot covered all of
+    // its entries. A snapshot that ends at this entry is older than that snapshot, and cannot be used with this log.
+    if (last.index < this.baseIndex || term === unknownTerm) return { kind: "gap" };
+    if (term !== last.term) return { kind: "replaced" };
+    if (this.#entries !== null) {
+      return { kind: "continues", suffix: this.#entries.filter(({ index }) => index > last.index) };
+    }
+    this.#outline.dropThrough(last.index);
+    const evicted = { runs: this.#outline.runs, configurations: this.#configurations };
+    return { kind: "continues", suffix: [], evicted };
+  }
+
+  #keep(entry: Entry, encodedBytes: number): void {
+    this.sizes.append(entry.index, encodedBytes);
+    if (entry.kind === "configuration") this.#configurations.push(entry);
+    this.#entries?.push(entry);
+    this.#memoryBytes += entryHeapBytes + encodedBytes;
+    if (this.#memoryBytes > this.#limits.maxCachedBytes) this.#entries = null;
+  }
+
+  #truncateFrom(index: LogIndex): void {
+    if (index <= this.baseIndex) {
+      // An entry of a deleted segment is overwritten, so the base moves back to another entry of a deleted segment.
+      this.sizes.restart(Math.max(index - 1, this.#keptAfter));
+      this.#outline = new LogOutline({ index: index - 1, term: unknownTerm });
+    }
+    if (index <= this.#keptAfter) this.sizes.restart(this.#keptAfter);
+    this.#outline.truncateFrom(index);
+    dropFrom(this.#configurations, index);
+    dropFrom(this.#entries ?? [], index);
+  }
+}
+
+function dropFrom(entries: Entry[], index: LogIndex): void {
+  entries.length = entries.findLastIndex((entry) => entry.index < index) + 1;
+}
