@@ -9,6 +9,7 @@
 import type { Entry, EntryId, LogIndex } from "../core/types.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { readEntry } from "../common/encoding/entry_codec.ts";
+import { type Clock, sleep } from "../common/ports/clock.ts";
 import type { FileSystem, StorageFile } from "../common/ports/file_system.ts";
 import { countWork } from "../common/hooks/work.ts";
 import {
@@ -24,6 +25,8 @@ import { segmentName, type Wal } from "./wal.ts";
 
 /** Bytes read at a time, unless a record is larger. Each such read is asynchronous, so it ends the turn. */
 const blockBytes = 256 * 1024;
+/** Time after which a read yields to the event loop within a block, in milliseconds. */
+const sliceMs = 2;
 /** Number of positions remembered. The state machine and each follower that catches up need one. */
 const maxPositions = 16;
 
@@ -37,12 +40,14 @@ interface Position {
 export class WalReader {
   readonly #fileSystem: FileSystem;
   readonly #wal: Wal;
+  readonly #clock: Clock;
   /** Where recent reads ended, by the index that follows them. A read that continues one need not scan its segment. */
   readonly #positions = new Map<LogIndex, Position>();
 
-  constructor(fileSystem: FileSystem, wal: Wal) {
+  constructor(fileSystem: FileSystem, wal: Wal, clock: Clock) {
     this.#fileSystem = fileSystem;
     this.#wal = wal;
+    this.#clock = clock;
   }
 
   /** See `Storage.readEntries`. */
@@ -84,7 +89,7 @@ export class WalReader {
       let file: StorageFile | undefined;
       try {
         file = await this.#fileSystem.open(segmentName(segment));
-        for await (const record of recordsOf(file, offset)) {
+        for await (const record of recordsOf(file, offset, this.#clock)) {
           yield [{ segment, offset }, record];
           offset += record.bytes;
         }
@@ -98,17 +103,26 @@ export class WalReader {
 }
 
 /** Yields the records of a segment from `offset` on, up to its end, its filler, a write in flight or damage. */
-async function* recordsOf(file: StorageFile, offset: number): AsyncGenerator<StoredRecord> {
+async function* recordsOf(file: StorageFile, offset: number, clock: Clock): AsyncGenerator<StoredRecord> {
   // The id is part of the first record's header. It exposes a record that was written for another file.
   const fileId = await file.read(preambleBytes + 8, 8);
+  let sliceEndMs = 0;
+  const afterPause = async <T>(pause: Promise<T>): Promise<T> => {
+    const result = await pause;
+    sliceEndMs = clock.monotonicMs() + sliceMs;
+    return result;
+  };
   for (let block: Uint8Array = new Uint8Array(0);;) {
-    if (block.length < recordHeaderBytes) block = await file.read(offset, blockBytes);
+    if (block.length < recordHeaderBytes) block = await afterPause(file.read(offset, blockBytes));
     if (block.length < recordHeaderBytes) return;
     const payloadBytes = new DataView(block.buffer, block.byteOffset).getUint32(4);
     if (payloadBytes > maxPayloadBytes) return;
     const bytes = recordBytes(payloadBytes);
     // With the next header in the block, a series of large records is read only once.
-    if (block.length < bytes) block = await file.read(offset, Math.max(bytes + recordHeaderBytes, blockBytes));
+    if (block.length < bytes) {
+      block = await afterPause(file.read(offset, Math.max(bytes + recordHeaderBytes, blockBytes)));
+    }
+    if (clock.monotonicMs() >= sliceEndMs) await afterPause(sleep(clock, 0));
     const reading = readRecord(block, 0, offset, fileId);
     if (reading.kind === "bad") return;
     yield reading.record;

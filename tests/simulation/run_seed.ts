@@ -39,6 +39,9 @@ import { Workload } from "./workload.ts";
 
 type PlannedOptions = Omit<RunOptions, "focus"> & { readonly focus?: PlannedFocus };
 
+/** With these thresholds, a node keeps about 3 or 60 committed entries in memory. */
+const tinyCaches = [1_024, 20_000].map((bytes) => ({ "log.cachedBytes": bytes }));
+
 /** Default mean duration of the fault phase, in milliseconds of virtual time. */
 export const defaultChaosMs = 166_000;
 
@@ -189,7 +192,8 @@ async function runUnderFaults(seed: number, options: PlannedOptions): Promise<Se
   {
     using _observation = observe(monitor);
     using _operations = run.newestCalls === null ? null : withNewestOperations();
-    using _thresholds = setThresholds(run.plan.thresholds ?? {});
+    const eviction = simulation.random.stream("eviction").pick([{}, {}, ...tinyCaches]);
+    using _thresholds = setThresholds({ ...eviction, ...run.plan.thresholds });
     using _world = simulation;
     using _watch = options.watch?.(simulation, run.cluster.ids);
     try {

@@ -1,11 +1,14 @@
 /** The decisions that a repair takes from the other members' reports. */
 import { assertEquals } from "@std/assert";
 import { emptyConfiguration } from "../../../raft/core/configuration.ts";
+import { RaftLog } from "../../../raft/core/log.ts";
 import { zeroEntryId } from "../../../raft/core/types.ts";
 import type { LogReport } from "../../../raft/members/protocol.ts";
-import { isMissingCompacted, settleUncertainTail } from "../../../raft/members/repair.ts";
+import { isMissingCompacted, replyFrom, settleUncertainTail, sourceOfRunning } from "../../../raft/members/repair.ts";
 import type { DamagedLog } from "../../../raft/storage/damaged_log.ts";
 import { EntryPool, KnownLog, type TermRun } from "../../../raft/storage/known_log.ts";
+import { testConfig } from "../core/cluster.ts";
+import { logOf } from "../core/single.ts";
 
 const run = (term: number, first: number, last: number): TermRun => ({ term, first, last });
 
@@ -55,4 +58,20 @@ Deno.test("missing entries count as compacted only if the member's log is intact
   assertEquals(isCompacted(reportOf([run(1, 10, 20)], [run(1, 11, 20)])), true);
   assertEquals(isCompacted(reportOf([run(1, 9, 20)], [run(1, 10, 20)])), false);
   assertEquals(isCompacted(reportOf([run(1, 10, 20)], [run(1, 11, 14), run(1, 16, 20)])), false);
+});
+
+Deno.test("a running node reports and provides its evicted entries, like those in memory", async () => {
+  const entries = logOf(1, 1, 2, 2, 2, 4, 4, 5);
+  const log = new RaftLog({ last: { index: 2, term: 1 }, configuration: emptyConfiguration }, entries.slice(2));
+  log.evictThrough(5, testConfig("a"));
+  const source = sourceOfRunning({
+    readableState: { currentTerm: 6, log },
+    readEvicted: (from) => Promise.resolve(entries.slice(from - 1, 5)),
+  });
+  const held = [run(2, 3, 5), run(4, 6, 7), run(5, 8, 8)];
+  assertEquals(source.report(), { currentTerm: 6, logs: [[run(1, 2, 2), ...held]], held });
+  for (const [wanted, count] of [[run(2, 3, 4), 2], [run(4, 6, 8), 2], [run(3, 3, 4), 0], [run(5, 9, 9), 0]] as const) {
+    const expected = entries.slice(wanted.first - 1).slice(0, count);
+    assertEquals(await replyFrom(source, { kind: "entries", ...wanted }), { kind: "entries", entries: expected });
+  }
 });

@@ -33,3 +33,14 @@ Deno.test("log sizes track appends, replaced suffixes, snapshots and restarts", 
   sizes.restart(4);
   assertEquals([sizes.bytes, sizes.lastIndex], [0, 4]);
 });
+
+Deno.test("the sizes of a long log stay exact in total and for its newest entries, and close for the others", () => {
+  const sizes = new LogSizes(0);
+  for (let index = 1; index <= 200_000; index++) sizes.append(index, 1024);
+  const kibThrough = (...indexes: number[]): number[] => indexes.map((index) => sizes.bytesThrough(index) / 1024);
+  assertEquals(kibThrough(255, 256, 1_000, 140_001, Infinity), [0, 256, 768, 140_001, 200_000]);
+  sizes.dropThrough(512);
+  assertEquals(kibThrough(300, 1_024, Infinity), [0, 512, 199_488]);
+  for (let index = 1_025; index <= 150_000; index++) sizes.append(index, 2048);
+  assertEquals(kibThrough(1_024, 2_048, Infinity), [512, 512 + 2 * 1_024, 512 + 2 * (150_000 - 1_024)]);
+});
