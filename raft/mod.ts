@@ -45,6 +45,7 @@
 
 export { RaftServer, type RaftServerOptions } from "./server/raft_server.ts";
 export type { CommittedCommand, LogConsumer } from "./node/log_applier.ts";
+export type { DurableState } from "./node/durable_state.ts";
 export type { SnapshotData } from "./node/requested_snapshots.ts";
 
 export {
@@ -66,7 +67,13 @@ export {
   UnknownOutcomeError,
   type UnknownReason,
 } from "./node/errors.ts";
-export type { ApplyContext, CommandCodec, SnapshotSource, StateMachine } from "./rsm/machine/state_machine.ts";
+export type {
+  ApplyContext,
+  AsyncStateMachine,
+  CommandCodec,
+  SnapshotSource,
+  StateMachine,
+} from "./rsm/machine/state_machine.ts";
 export type { StateFigures } from "./common/monitoring/state_metrics.ts";
 
 export {

@@ -20,7 +20,7 @@ import type { NodeId } from "../core/types.ts";
 import type { ClusterView } from "../node/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { NodeClient } from "./protocol.ts";
-import type { Clock, Timer } from "../common/ports/clock.ts";
+import { type Clock, type Timer, yieldToEvents } from "../common/ports/clock.ts";
 
 /** Accepted difference between a clock and the majority's time, in milliseconds. */
 const toleranceMs = 1_000;
@@ -73,6 +73,11 @@ export class ClusterClock implements Clock {
   aheadMs(): number {
     this.wallMs();
     return this.#aheadMs;
+  }
+
+  /** See {@link Clock.afterEvents}. */
+  afterEvents(callback: () => void): void {
+    yieldToEvents(this.#clock, callback);
   }
 
   /** See {@link Clock.follow}. */

@@ -3,6 +3,14 @@
  * each entry, the queue checks the clock and pauses if its time is up, because one entry can take far longer than those
  * before it. A long backlog therefore does not delay heartbeats.
  *
+ * A state machine may wait, by returning a promise from `apply` or from the commit of its state on disk:
+ *
+ * - Until the promise settles, no other call of the machine starts. Ticks, heartbeats and log writes go on.
+ * - The entry counts as applied in the first turn after that. A rejection is a throw.
+ * - Reads run between two calls, also in a backlog. A state on disk is committed first.
+ * - Once the node has stopped, nothing is applied, and a late settlement does nothing.
+ * - A machine that never waits costs no promise and no timer.
+ *
  * @module
  */
 import { invariant } from "../core/invariant.ts";
@@ -15,7 +23,14 @@ import {
   zeroEntryId,
 } from "../core/types.ts";
 import { countWork } from "../common/hooks/work.ts";
+import { ApplySlice, applySliceMs } from "./apply_slice.ts";
 import type { NodeContext } from "./context.ts";
+import { isThenable, MachineWait } from "./machine_wait.ts";
+import { Resumption } from "./resumption.ts";
+import { chunksToRestore } from "./snapshot_chunks.ts";
+
+/** How long a stopped node waits for a running call of the state machine, in milliseconds. */
+const graceMs = 1_000;
 
 /** Committed entries and snapshots that are not applied yet. */
 export class ApplyQueue {
@@ -31,23 +46,43 @@ export class ApplyQueue {
   #last: EntryId;
   #configuration: Configuration;
   /**
-   * Whether the queue has stopped, because an entry or a snapshot needs a newer cluster version than this node
+   * Whether the queue takes no more, because an entry or a snapshot needs a newer cluster version than this node
    * supports. The remaining entries stay in the log, and are applied once the node runs a newer release.
    */
-  #isStopped: boolean;
+  #isOutdated: boolean;
+  #isStopped = false;
+  #wait: MachineWait | null = null;
+  #hasWaited = false;
+  #startedIndex: LogIndex = 0;
+  readonly #slice: ApplySlice;
+  /** Null unless the state is on disk. */
+  readonly #resumption: Resumption | null;
+  /** When a backlog must pause for a commit, in monotonic milliseconds; null if nothing was applied since the last. */
+  #commitDueMs: number | null = null;
 
   /** Creates an empty queue. It assumes that the state machine starts from the newest stored snapshot. */
   constructor(node: NodeContext) {
     this.#node = node;
     const { last, configuration } = node.storage.initial.snapshot;
-    this.#isStopped = configuration.version > node.version;
-    this.#last = this.#isStopped ? zeroEntryId : last;
+    this.#isOutdated = configuration.version > node.version;
+    this.#last = this.#isOutdated ? zeroEntryId : last;
     this.#configuration = configuration;
+    this.#slice = new ApplySlice(node.clock, node.wake);
+    const { resumable } = node.applier;
+    this.#resumption = resumable === undefined || this.#isOutdated ? null : new Resumption(node, resumable);
+  }
+
+  /** Resumes the state on disk, or else restores the stored snapshot. Resolves to whether it has resumed. */
+  async start(): Promise<boolean> {
+    const resumed = await this.#resumption?.start() ?? null;
+    if (resumed !== null) this.#moveTo(resumed);
+    else if (this.#last.index > 0) await this.#restore(this.applied);
+    return resumed !== null;
   }
 
   /**
    * The last applied entry and the configuration in effect at that entry. An entry counts as applied
-   * as soon as its application begins.
+   * during the call that applies it, but not while that call waits.
    */
   get applied(): SnapshotMeta {
     return { last: this.#last, configuration: this.#configuration };
@@ -71,6 +106,16 @@ export class ApplyQueue {
     return this.#last.index;
   }
 
+  /** Like {@link appliedIndex}, but includes an entry whose application waits. */
+  get startedIndex(): LogIndex {
+    return Math.max(this.#startedIndex, this.#last.index);
+  }
+
+  /** The call that the queue is waiting for, if any. */
+  get wait(): Pick<MachineWait, "elapsedMs" | "isStuck" | "report"> | null {
+    return this.#wait;
+  }
+
   /**
    * The last entry that a read will see. Reads wait for a restore, so during a restore this is the snapshot's last
    * entry.
@@ -84,73 +129,168 @@ export class ApplyQueue {
     return this.#restoring !== null || this.#snapshot !== null;
   }
 
-  /** Whether {@link run} has something to do. */
+  /** Whether the state machine may be queried, or a snapshot of it taken. */
+  get isReadable(): boolean {
+    return this.#isIdle && this.#snapshot === null && !this.#needsCommit;
+  }
+
+  /** Whether {@link run} can do something now. */
   get hasWork(): boolean {
-    return this.#restoring === null && (this.#snapshot !== null || this.#batches.length > 0);
+    if (!this.#isIdle || this.#slice.isOver) return false;
+    return this.#batches.length > 0 || this.#snapshot !== null || this.#needsCommit;
   }
 
   /** Queues a snapshot and committed entries. A snapshot replaces everything queued before it. */
   add(snapshot: SnapshotMeta | null, entries: readonly Entry[]): void {
-    if (snapshot !== null && this.#isTooNew(snapshot.configuration)) this.#isStopped = true;
-    if (this.#isStopped) return;
+    if (snapshot !== null && this.#isTooNew(snapshot.configuration)) this.#isOutdated = true;
+    if (this.#isOutdated) return;
     if (snapshot !== null) {
       this.#snapshot = snapshot;
       this.#batches = [];
       this.#offset = 0;
     }
     const end = entries.findIndex((entry) => entry.kind === "configuration" && this.#isTooNew(entry.configuration));
-    if (end >= 0) this.#isStopped = true;
+    if (end >= 0) this.#isOutdated = true;
     const known = end < 0 ? entries : entries.slice(0, end);
     if (known.length > 0) this.#batches.push(known);
   }
 
-  /** Applies at least one entry. Continues until the queue is empty, a restore starts or `deadlineMs` has passed. */
+  /** Applies at least one entry. Continues until the queue is empty, the machine waits or `deadlineMs` has passed. */
   run(deadlineMs: number): void {
-    while (this.#restoring === null) {
-      if (this.#snapshot !== null) return this.#startRestore(this.#snapshot);
-      const batch = this.#batches[0];
-      const entry = batch?.[this.#offset];
-      if (entry === undefined) return;
-      this.#apply(entry);
-      if (++this.#offset === batch?.length) {
-        this.#batches.shift();
-        this.#offset = 0;
-      }
-      const nowMs = this.#node.clock.monotonicMs();
-      if (nowMs >= deadlineMs) return;
+    while (this.hasWork) {
+      if (this.#isCommitDue) this.commit();
+      else if (this.#snapshot !== null) this.#startRestore(this.#snapshot);
+      else this.#apply(this.#takeEntry());
+      if (this.#node.clock.monotonicMs() >= deadlineMs) return this.commit();
     }
   }
 
-  /** Resolves when no restore is running. */
+  /** Completes the call that the queue was waiting for, if it has resolved. Returns whether it had. */
+  finishWait(): boolean {
+    const wait = this.#wait;
+    if (wait === null || !wait.isResolved || this.#isStopped) return false;
+    this.#wait = null;
+    wait.finish();
+    return true;
+  }
+
+  /** Commits the state on disk, if it has changed and the machine is idle. */
+  commit(): void {
+    if (!this.#needsCommit || !this.#isIdle) return;
+    this.#commitDueMs = null;
+    const call = this.#resumption?.commit(this.#last) ?? null;
+    if (call !== null) this.#waitFor("durable.commit", this.#last.index, call);
+  }
+
+  /** Lets the code that awaits a read run before the next command, which might leave the state half changed. */
+  yieldToReaders(): void {
+    if (this.#hasWaited) this.#slice.end();
+  }
+
+  /** Applies nothing more, and makes a running restore fail at its next chunk. */
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Keeps a restart from resuming the state on disk, once the queue has stopped. Returns null if there is none. */
+  markDiverged(): Promise<void> | null {
+    const resumption = this.#resumption;
+    if (resumption === null) return null;
+    return this.#withinGrace(Promise.resolve(this.#running).then(() => resumption.markDiverged(this.#last)));
+  }
+
+  /** Resolves when no call of the state machine is running, or after {@link graceMs}. */
   async idle(): Promise<void> {
-    await this.#restoring;
+    if (this.#running !== null) await this.#withinGrace(this.#running);
+  }
+
+  get #running(): Promise<void> | null {
+    return this.#wait?.settled ?? this.#restoring;
+  }
+
+  /** Whether a call of the state machine may start. */
+  get #isIdle(): boolean {
+    return this.#running === null && !this.#isStopped;
+  }
+
+  get #needsCommit(): boolean {
+    return this.#resumption !== null && !this.#resumption.isCommitted(this.#last.index);
+  }
+
+  get #isCommitDue(): boolean {
+    if (!this.#needsCommit) return false;
+    if (this.#snapshot !== null || this.#batches.length === 0) return true;
+    return this.#commitDueMs === null || this.#node.clock.monotonicMs() >= this.#commitDueMs;
+  }
+
+  #withinGrace(work: Promise<void>): Promise<void> {
+    return new Promise((resolve) => {
+      const timer = this.#node.clock.after(graceMs, resolve);
+      work.then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
   }
 
   #isTooNew({ version }: Configuration): boolean {
     return version > this.#node.version;
   }
 
+  #takeEntry(): Entry {
+    const batch = this.#batches[0];
+    const entry = batch?.[this.#offset];
+    invariant(entry !== undefined, "no committed entry is queued");
+    this.#offset++;
+    if (this.#offset === batch?.length) {
+      this.#batches.shift();
+      this.#offset = 0;
+    }
+    return entry;
+  }
+
   #apply(entry: Entry): void {
     const { index, term } = entry;
-    const previous = this.#last.index;
-    invariant(index === previous + 1, () => `committed entries must be consecutive: found ${index} after ${previous}`);
+    const previous = this.#last;
+    invariant(
+      index === previous.index + 1,
+      () => `committed entries must be consecutive: found ${index} after ${previous.index}`,
+    );
     if (entry.kind === "configuration") this.#configuration = entry.configuration;
+    if (this.#resumption !== null) this.#commitDueMs ??= this.#node.clock.monotonicMs() + applySliceMs;
     // Copy the id, because a reference to the entry would keep its command in memory.
     this.#last = { index, term };
     countWork();
-    this.#node.applier.apply([entry]);
+    const result: unknown = this.#node.applier.apply([entry]);
+    if (isThenable(result)) this.#waitForEntry(result, previous);
+  }
+
+  #waitForEntry(result: PromiseLike<unknown>, previous: EntryId): void {
+    const entry = this.#last;
+    this.#last = previous;
+    this.#startedIndex = entry.index;
+    const finish = (rest: unknown): void => {
+      this.#last = entry;
+      if (typeof rest === "function") rest();
+    };
+    this.#waitFor("apply", entry.index, Promise.resolve(result).then((rest) => () => finish(rest)));
+  }
+
+  #waitFor(name: string, index: LogIndex, call: Promise<() => void>): void {
+    this.#hasWaited = true;
+    this.#wait = new MachineWait(this.#node, name, index, call);
+    this.#slice.begin();
   }
 
   #startRestore(snapshot: SnapshotMeta): void {
     this.#snapshot = null;
     this.#target = snapshot.last;
-    const { applier, storage, wake, fail } = this.#node;
-    this.#restoring = applier.restore(snapshot, storage.readSnapshot()).then(
+    const { wake, fail } = this.#node;
+    this.#restoring = this.#restore(snapshot).then(
       () => {
         this.#restoring = null;
         this.#target = null;
-        this.#last = snapshot.last;
-        this.#configuration = snapshot.configuration;
+        this.#moveTo(snapshot);
         wake();
       },
       (error) => {
@@ -158,5 +298,21 @@ export class ApplyQueue {
         fail(error);
       },
     );
+  }
+
+  async #restore(snapshot: SnapshotMeta): Promise<void> {
+    const { applier, storage } = this.#node;
+    const chunks = chunksToRestore(storage.readSnapshot(), () => this.#isStopped);
+    try {
+      await applier.restore(snapshot, chunks);
+    } finally {
+      // A snapshot's file is kept for as long as it has a reader.
+      await chunks.return(null);
+    }
+  }
+
+  #moveTo({ last, configuration }: SnapshotMeta): void {
+    this.#last = last;
+    this.#configuration = configuration;
   }
 }

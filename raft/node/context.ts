@@ -13,7 +13,7 @@ import type { Timing } from "./timing.ts";
 
 /** The context shared by the components of a {@link RaftNode}. */
 export interface NodeContext
-  extends Pick<RaftNodeOptions, "id" | "storage" | "clock" | "applier" | "tell" | "metrics" | "logQuota"> {
+  extends Pick<RaftNodeOptions, "id" | "storage" | "clock" | "applier" | "tell" | "metrics" | "logQuota" | "members"> {
   /** The highest cluster version that the node supports. */
   readonly version: number;
   /** The node's timing. */

@@ -83,6 +83,12 @@ export interface MembersPort {
   readonly isContinued?: boolean;
   /** Whether a leader has confirmed that this node is no longer a member. The node's own log may never say so. */
   readonly isRemoved?: boolean;
+  /**
+   * The id of the node's cluster; empty until it has joined one.
+   *
+   * @internal
+   */
+  readonly clusterId?: string;
   /** False until this node has compared its wall clock with those of the other members; see `members/clocks.ts`. */
   readonly isClockChecked?: boolean;
   /** Called once with the node, before it runs. */

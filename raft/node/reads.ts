@@ -57,6 +57,8 @@ export class Reads {
   /** The unanswered rounds, in ascending order of context. There are only a few at a time. */
   #rounds: Round[] = [];
   #confirmed: Confirmed[] = [];
+  /** Stale reads, which wait only until the state machine can be read. */
+  #stale: Reader[] = [];
   #nextContext: number;
   /** When the latest round began, in monotonic milliseconds. */
   #startedMs = 0;
@@ -76,6 +78,11 @@ export class Reads {
   /** Adds a read to the next round. */
   add(callback: ReadIndexCallback, requestedMs: number, timeoutMs: number): void {
     this.#waiting.push({ callback, requestedMs, deadlineMs: requestedMs + timeoutMs });
+  }
+
+  /** Adds a read that needs no round. */
+  addStale(callback: ReadIndexCallback, requestedMs: number, timeoutMs: number): void {
+    this.#stale.push({ callback, requestedMs, deadlineMs: requestedMs + timeoutMs });
   }
 
   /** Starts one round for all waiting reads. */
@@ -100,9 +107,14 @@ export class Reads {
     }
   }
 
+  /** Whether {@link serve} would serve a read. */
+  isDue(appliedIndex: LogIndex): boolean {
+    return this.#stale.length > 0 || this.#confirmed.some(({ index }) => index <= appliedIndex);
+  }
+
   /** Serves all reads whose index is at most `appliedIndex`. */
   serve(appliedIndex: LogIndex): void {
-    if (this.#confirmed.length === 0) return;
+    for (const reader of this.#stale.splice(0)) reader.callback({ kind: "ready", index: appliedIndex });
     const confirmed = this.#confirmed;
     this.#confirmed = confirmed.filter((one) => one.index > appliedIndex);
     for (const { index, readers } of confirmed) {
@@ -123,9 +135,9 @@ export class Reads {
     this.#rounds = this.#rounds.map(({ context, readers }) => ({ context, readers: readers.filter(inTime) }))
       .filter(({ readers }) => readers.length > 0);
     this.#isRetryDue = this.#rounds.length > 0 && nowMs - this.#startedMs >= this.#retryMs;
-    if (this.#confirmed.length > 0) {
-      this.#confirmed = this.#confirmed.map(({ index, readers }) => ({ index, readers: readers.filter(inTime) }));
-    }
+    this.#confirmed = this.#confirmed.map(({ index, readers }) => ({ index, readers: readers.filter(inTime) }))
+      .filter(({ readers }) => readers.length > 0);
+    this.#stale = this.#stale.filter(inTime);
     for (const reader of late) reader.callback({ kind: "timeout" });
   }
 
@@ -139,7 +151,7 @@ export class Reads {
 
   /** Whether any read is unfinished. */
   get isBusy(): boolean {
-    return this.#waiting.length > 0 || this.#rounds.length > 0 || this.#confirmed.length > 0;
+    return this.#waiting.length > 0 || this.#rounds.length > 0 || this.#confirmed.length > 0 || this.#stale.length > 0;
   }
 
   /** Whether a read or a retry is waiting for {@link stepAll}. */
@@ -149,7 +161,9 @@ export class Reads {
 
   /** Called when the node stops. */
   abandon(): void {
-    const readers = [...this.#waiting, ...[...this.#rounds, ...this.#confirmed].flatMap((one) => one.readers)];
+    const inRounds = [...this.#rounds, ...this.#confirmed].flatMap((one) => one.readers);
+    const readers = [...this.#waiting, ...inRounds, ...this.#stale];
+    this.#stale = [];
     this.#waiting = [];
     this.#rounds = [];
     this.#confirmed = [];

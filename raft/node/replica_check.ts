@@ -24,74 +24,12 @@
  */
 import { hasQuorum, isVoter, membersOf } from "../core/configuration.ts";
 import type { StateDigest } from "../core/message.ts";
-import type { Configuration, Entry, LogIndex, NodeId } from "../core/types.ts";
-import { crc32, mixWord } from "../common/encoding/checksums.ts";
+import type { Configuration, LogIndex, NodeId } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 import { shareAcrossCopies } from "../common/ports/errors.ts";
 
 /** Checkpoint interval, in entries. Digests are compared at indexes that are multiples of this number. */
 export const checkpointEntries = 256;
-
-/** The digest of a replica that has applied nothing. */
-const emptyDigest = 0x62616c73;
-
-const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2, configuration: 3 };
-
-/**
- * A 32-bit digest of everything that a replica has applied. It covers the position and kind of each entry and the
- * result of each command. If the state machine has a `digest()` method, it also covers the state at every checkpoint.
- *
- * Replicas that have applied the same entries have the same digest. Once a replica has diverged, its digest stays
- * different, because two different digests remain different when the same value is mixed into both. If a comparison is
- * missed, the next comparison therefore still finds the difference. Every snapshot contains the digest (see
- * `snapshot_header.ts`), so the computation continues from that value after a restore.
- *
- * The following faults are detected:
- *
- * - If one node gets a different result for a command, or repeats or skips a command, that is always detected.
- * - A diverged state is detected at the next checkpoint if the machine's `digest()` covers the difference. Otherwise it
- *   is detected as soon as it affects a result.
- * - If replicas apply different commands at the same index, that is detected once their results or states differ. If
- *   the machine has no `digest()`, the commands' bytes are also hashed, so the next comparison detects the difference.
- * - If the machine has `digest()`, a node immediately detects a snapshot that does not restore to the original state.
- *
- * A comparison does not detect a bug that affects all replicas equally, or wrong answers to queries. It also misses
- * memory corruption if the machine updates its digest incrementally, because such a digest never rereads the stored
- * data. For that reason, each call of `KvStateMachine.digest` checks some values against their stored hashes.
- *
- * Detection of a divergence is delayed by up to {@link checkpointEntries} entries plus one message delay.
- *
- * The digest costs a few multiplications per entry and a few more per result. This class never hashes the state itself;
- * it only mixes in the digest that the machine reports.
- */
-export class ReplicaDigest {
-  /** The digest, as a signed 32-bit integer. */
-  #state: number;
-  readonly #hashesCommands: boolean;
-
-  /** Creates a digest with the initial value `word`. Set `hashesCommands` if the machine has no `digest()` method. */
-  constructor(hashesCommands: boolean, word: number = emptyDigest) {
-    this.#hashesCommands = hashesCommands;
-    this.#state = word | 0;
-  }
-
-  /** The digest, as an integer in [0, 2^32). */
-  get word(): number {
-    return this.#state >>> 0;
-  }
-
-  /** Mixes in an applied entry. */
-  entry(entry: Entry): void {
-    const position = mixWord(this.#state, entry.index * 4 + kindWords[entry.kind]);
-    this.#state = mixWord(position, entry.term);
-    if (this.#hashesCommands && entry.kind === "command") this.#state = mixWord(this.#state, crc32(entry.data));
-  }
-
-  /** Mixes in the digest of a result, or of the state at a checkpoint. */
-  mix(digest: number): void {
-    this.#state = mixWord(this.#state, digest);
-  }
-}
 
 /** Which replica is wrong. */
 export type DivergenceVerdict =
@@ -132,8 +70,11 @@ export class DivergenceError extends Error {
   }
 }
 
-/** Version of the digest algorithm. Increment it when the computation changes. */
-const digestVersion = 1;
+/**
+ * The digest algorithms, which `rsm/machine/replica_digest.ts` describes. A changed computation needs a new number. A
+ * digest of another algorithm counts as missing.
+ */
+export const digestVersions = { history: 1, interval: 2 } as const;
 
 /**
  * Number of checkpoints for which this node keeps its own and the other members' digests. A node that lags further
@@ -144,8 +85,9 @@ const maxCheckpoints = 1024;
 /** How long a disagreement may stay undecided, in election timeouts. */
 const maxUndecidedTimeouts = 10;
 
-interface OwnDigest {
-  readonly digest: number;
+type Digest = Pick<StateDigest, "digest" | "version">;
+
+interface OwnDigest extends Digest {
   readonly configuration: Configuration;
   /** Members that have been sent this digest as a reply. */
   readonly answered: Set<NodeId>;
@@ -157,7 +99,7 @@ export class ReplicaCheck {
   /** This node's digests by log index, in ascending order. */
   readonly #ownDigests = new Map<LogIndex, OwnDigest>();
   /** The other members' digests by log index. The indexes are in the order in which their first digest arrived. */
-  readonly #received = new Map<LogIndex, Map<NodeId, number>>();
+  readonly #received = new Map<LogIndex, Map<NodeId, Digest>>();
   /**
    * The indexes at which digests differ and no digest has a majority yet. The value is the number of election timeouts
    * for which the index has been undecided.
@@ -180,29 +122,29 @@ export class ReplicaCheck {
    * Records that this node's state has `digest` at `index`. Indexes ascend, but a restarted node replays its log and so
    * reports earlier indexes again.
    */
-  reached(index: LogIndex, digest: number): void {
+  reached(index: LogIndex, digest: number, version: number = digestVersions.history): void {
     const configuration = this.#node.raft.log.configurationAt(index);
-    this.#ownDigests.set(index, { digest, configuration, answered: new Set() });
+    const own = { digest, version, configuration, answered: new Set<NodeId>() };
+    this.#ownDigests.set(index, own);
     dropOldest(this.#ownDigests);
-    this.#broadcast(index, { digest, configuration }, false);
+    this.#broadcast(index, own, false);
     this.#evaluate(index);
   }
 
   /** Handles another member's digest. */
   receive({ from, version, index, digest, isQuestion }: StateDigest): void {
-    if (version !== digestVersion) return;
     let received = this.#received.get(index);
     if (received === undefined) {
       received = new Map();
       this.#received.set(index, received);
       dropOldest(this.#received);
     }
-    received.set(from, digest);
+    received.set(from, { digest, version });
     const own = this.#ownDigests.get(index);
-    if (own === undefined) return;
+    if (own?.version !== version) return;
     if (isQuestion || (own.digest !== digest && !own.answered.has(from))) {
       own.answered.add(from);
-      this.#send(from, index, own.digest, false);
+      this.#send(from, index, own, false);
     }
     this.#evaluate(index);
   }
@@ -239,8 +181,9 @@ export class ReplicaCheck {
 
   #evaluate(index: LogIndex): void {
     const own = this.#ownDigests.get(index);
-    const received = this.#received.get(index);
-    if (own === undefined || received === undefined) return;
+    if (own === undefined) return;
+    const received = this.#comparable(index);
+    if (received.size === 0) return;
     const { configuration, digest } = own;
     const digestOf = (member: NodeId): number | undefined => member === this.#node.id ? digest : received.get(member);
     const hasMajority = (value: number): boolean => hasQuorum(configuration, (member) => digestOf(member) === value);
@@ -254,6 +197,16 @@ export class ReplicaCheck {
     if (this.#undecided.has(index)) return;
     this.#undecided.set(index, 0);
     this.#broadcast(index, own, true);
+  }
+
+  /** Returns the other members' digests at `index` that have the algorithm of this node's digest. */
+  #comparable(index: LogIndex): Map<NodeId, number> {
+    const own = this.#ownDigests.get(index);
+    const digests = new Map<NodeId, number>();
+    for (const [member, { digest, version }] of this.#received.get(index) ?? []) {
+      if (version === own?.version) digests.set(member, digest);
+    }
+    return digests;
   }
 
   /** Called when a majority has the same digest as this node. */
@@ -278,21 +231,21 @@ export class ReplicaCheck {
 
   #describe(index: LogIndex): string {
     const { id } = this.#node;
-    const digests = new Map(this.#received.get(index));
+    const digests = this.#comparable(index);
     const own = this.#ownDigests.get(index);
     if (own !== undefined) digests.set(id, own.digest);
     return [...digests].sort().map(([member, digest]) => `${member} has ${hex(digest)}`).join(", ");
   }
 
-  #broadcast(index: LogIndex, own: Pick<OwnDigest, "digest" | "configuration">, isQuestion: boolean): void {
+  #broadcast(index: LogIndex, own: OwnDigest, isQuestion: boolean): void {
     for (const member of membersOf(own.configuration)) {
-      if (member !== this.#node.id) this.#send(member, index, own.digest, isQuestion);
+      if (member !== this.#node.id) this.#send(member, index, own, isQuestion);
     }
   }
 
-  #send(to: NodeId, index: LogIndex, digest: number, isQuestion: boolean): void {
+  #send(to: NodeId, index: LogIndex, { digest, version }: Digest, isQuestion: boolean): void {
     const { id, raft, send } = this.#node;
-    const statement = { version: digestVersion, index, digest, isQuestion };
+    const statement = { version, index, digest, isQuestion };
     send({ type: "StateDigest", from: id, to, term: raft.currentTerm, ...statement });
   }
 }

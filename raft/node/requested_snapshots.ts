@@ -8,16 +8,13 @@
  */
 import { isBytes } from "../common/arguments.ts";
 import type { LogIndex } from "../core/types.ts";
-import { messageOf } from "../common/ports/file_system.ts";
 import { DiskFullError } from "../storage/storage.ts";
 import { NotDoneError } from "./errors.ts";
 import type { RaftNode } from "./node.ts";
-import { AbandonedSnapshotError } from "./snapshot_exchange.ts";
+import { type Chunks, chunksToSave } from "./snapshot_chunks.ts";
 
 /** The bytes of a snapshot, whole or in chunks. */
 export type SnapshotData = Uint8Array | Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
-
-type Chunks = Exclude<SnapshotData, Uint8Array>;
 
 interface Request {
   readonly index: LogIndex;
@@ -37,8 +34,7 @@ export class RequestedSnapshots {
   /** Resolves when all requests so far have ended. */
   #idle: Promise<void> = Promise.resolve();
   #waiting: { request: Request; readonly saved: Promise<void> } | null = null;
-  /** Ends the wait for the program's next chunk. */
-  #interrupt: (() => void) | null = null;
+  readonly #stopped = new AbortController();
 
   constructor(node: () => RaftNode) {
     this.#node = node;
@@ -59,7 +55,7 @@ export class RequestedSnapshots {
 
   /** Called when the node has stopped, so that a stalled stream does not keep it from closing. */
   stop(): void {
-    this.#interrupt?.();
+    this.#stopped.abort();
   }
 
   #enqueue(request: Request): Promise<void> {
@@ -77,47 +73,16 @@ export class RequestedSnapshots {
     const node = this.#node();
     const snapshot = node.earlierSnapshotMeta(request.index);
     if (snapshot === null) return;
-    if (await node.saveSnapshot(snapshot, this.#read(request))) return;
+    if (await node.saveSnapshot(snapshot, chunksToSave(request.index, request.chunks, this.#stopped.signal))) return;
     if (node.state !== "running") throw new NotDoneError("stopped", null, node.failure ? { cause: node.failure } : {});
     throw new DiskFullError(`Cannot save the snapshot at index ${request.index}: the disk is full; free some space`);
-  }
-
-  /** Yields the program's chunks until the node stops. */
-  async *#read(request: Request): AsyncGenerator<Uint8Array> {
-    const chunks = checkedChunks(request);
-    try {
-      while (this.#node().state === "running") {
-        const next = await new Promise<IteratorResult<Uint8Array> | null>((resolve, reject) => {
-          this.#interrupt = () => resolve(null);
-          chunks.next().then(resolve, reject);
-        });
-        if (next?.done === true) return;
-        if (next !== null) yield next.value;
-      }
-      throw new Error("Cannot finish the snapshot: the node has stopped");
-    } finally {
-      this.#interrupt = null;
-      chunks.return(null).catch(() => {});
-    }
-  }
-}
-
-/** Yields the program's chunks. A fault in them fails only this snapshot. */
-async function* checkedChunks({ index, chunks }: Request): AsyncGenerator<Uint8Array> {
-  try {
-    for await (const chunk of chunks) {
-      if (!isBytes(chunk)) throw new TypeError("a chunk is not a Uint8Array");
-      yield chunk;
-    }
-  } catch (cause) {
-    const message = `Cannot save the snapshot at index ${index}: ${messageOf(cause)}. The log is unchanged`;
-    throw new AbandonedSnapshotError(message, { cause });
   }
 }
 
 /** Takes ownership of the program's data. */
 function requestOf(index: LogIndex, data: SnapshotData): Request {
   if (isBytes(data)) return { index, chunks: [new Uint8Array(data)] };
+  if (Array.isArray(data) && data.every(isBytes)) return { index, chunks: data.map((chunk) => new Uint8Array(chunk)) };
   if (data instanceof ReadableStream) {
     // Unlike the stream's iterator, a reader can cancel it while a read is pending.
     const reader = data.getReader();

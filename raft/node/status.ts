@@ -10,7 +10,7 @@ import type { StorageStatus } from "../storage/storage.ts";
 /**
  * The lifecycle state of a node. A failed node has hit a broken invariant or a disk failure. A diverged node's state
  * differs, or may differ, from that of the other replicas. A failed or diverged node sends no messages until it is
- * restarted.
+ * restarted. A node that is not running reports the role "follower" and no leader.
  */
 export type NodeState = "running" | "stopped" | "failed" | "diverged";
 
@@ -49,6 +49,8 @@ export interface NodeStatus extends RaftStatus {
    * @internal
    */
   readonly isRestoring?: boolean;
+  /** How long the node has been waiting for the promise of `apply` or `durable.commit`, in milliseconds; else 0. */
+  readonly applyingMs?: number;
   /** How far the node's state lags behind the leader's log, in milliseconds. */
   readonly lagMs?: number;
   /** The followers that this node is bringing up to date with a snapshot. */

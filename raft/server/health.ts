@@ -24,13 +24,14 @@ export const stalledMs = 5_000;
 export function whyNotReady(node: ManagedNode | null, serviceProblem: string | null = null): string | null {
   if (node === null) return "the node is opening its data directory";
   const status = node.status();
-  const { leader, role, waiting, commitIndex, lastApplied, isDiskFull, lagMs = 0, storage } = status;
+  const { leader, role, waiting, commitIndex, lastApplied, isDiskFull, lagMs = 0, applyingMs = 0, storage } = status;
   const problem = whyNotAlive(node) ?? (waiting === "" ? null : waiting);
   if (problem !== null) return problem;
   const { inFlightMs = 0 } = storage;
   if (inFlightMs >= stalledMs) {
     return `the disk hangs: a write to the log has not finished after ${seconds(inFlightMs)}`;
   }
+  if (applyingMs >= stalledMs) return `the state machine hangs: a call has not settled after ${seconds(applyingMs)}`;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
   if (!node.hasCaughtUp) return `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;

@@ -7,6 +7,7 @@ import { isBytes, OptionsCheck } from "../common/arguments.ts";
 import type { EntryId, LogIndex, NodeId } from "../core/types.ts";
 import { describeType } from "../common/encoding/fields.ts";
 import { Commands } from "../node/commands.ts";
+import { durableMethods, missingMethods } from "../node/durable_state.ts";
 import { LogApplier, type LogConsumer } from "../node/log_applier.ts";
 import { unpacedLog } from "../node/pinned_log.ts";
 import { snapshotPolicyOf } from "../node/snapshot_threshold.ts";
@@ -26,6 +27,7 @@ const startCheck = new OptionsCheck<RaftServerOptions>(invalidNodeOption, {
   apply: "function",
   restore: "function",
   forward: "boolean",
+  durable: "object",
   maxCommandBytes: "number",
   timeoutMs: "number",
   onStatus: "function",
@@ -91,6 +93,10 @@ export class RaftServer implements AsyncDisposable {
    */
   static async start(options: StartOptions<RaftServerOptions>): Promise<RaftServer> {
     startCheck.assert("RaftServer.start()", options);
+    const [missing] = options.durable ? missingMethods(options.durable, durableMethods) : [];
+    if (missing !== undefined) {
+      throw invalidNodeOption(`Cannot call RaftServer.start(): \`durable\` has no method \`${missing}\`; add it`);
+    }
     return await startReplica({ ...withNodeDefaults(options), machineKind: "log" }, async (opened) => {
       const server = new RaftServer(opened, options);
       await server.node.run();
@@ -133,6 +139,8 @@ export class RaftServer implements AsyncDisposable {
    * Waits until this node has applied every command that was committed before the call, so that a read of the program's
    * state is linearizable (ReadIndex, thesis section 6.4). Works on every node, and writes nothing to the log. Rejects
    * with `NotDoneError` if no leader confirms it in time.
+   *
+   * The code after the `await` runs between two commands. If it waits for I/O, later commands may be applied meanwhile.
    */
   async readBarrier(options: SubmitOptions = {}): Promise<void> {
     callCheck.assert("readBarrier()", options);
@@ -147,20 +155,20 @@ export class RaftServer implements AsyncDisposable {
    * Stores the program's state as of `index`, which may be any applied index, and drops the log up to there. Resolves
    * when this snapshot or a later one is durable. It may be called in `apply`, and while another snapshot is being saved.
    *
-   * A `Uint8Array` is copied. Chunks are read later, while further commands are applied, so they must not reflect those.
-   * Rejects, and keeps the log, if the chunks throw, the disk is full or the node stops.
+   * A `Uint8Array`, or an array of them, is copied. Other chunks are read later, while further commands are applied, so
+   * they must not reflect those. Rejects, and keeps the log, if the chunks throw, the disk is full or the node stops.
    */
   async snapshot(index: LogIndex, data: SnapshotData): Promise<void> {
     const attempt = "Cannot call snapshot()";
-    const { appliedIndex } = this.node;
+    const { startedIndex } = this.node;
     if (!this.#canRestore) {
       throw new TypeError(
         `${attempt}: the option \`restore\` is missing, so no node could load it; add it on every node`,
       );
     }
-    if (!Number.isInteger(index) || index < 0 || index > appliedIndex) {
+    if (!Number.isInteger(index) || index < 0 || index > startedIndex) {
       const found = typeof index === "number" ? index : describeType(index);
-      throw new RangeError(`${attempt}: index is ${found}; give an applied index, at most ${appliedIndex}`);
+      throw new RangeError(`${attempt}: index is ${found}; give an applied index, at most ${startedIndex}`);
     }
     if (!isIterableObject(data)) {
       throw new TypeError(`${attempt}: data is ${describeType(data)}; give a Uint8Array, or an iterable of them`);

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { MembersClient, RaftServer, ReplicatedStateMachine } from "../../mod.ts";
+import { type DurableState, MembersClient, RaftServer, ReplicatedStateMachine } from "../../mod.ts";
 import type { RaftNode } from "../../raft/node/node.ts";
 import type { ReplicaOptions } from "../../raft/node/options.ts";
 import type { NodeStatus } from "../../raft/node/status.ts";
@@ -19,6 +19,8 @@ export interface ProgramOptions extends ReplicaOptions {
   readonly beforeApply?: ((line: string, program: Program) => void | Promise<void>) | undefined;
   /** Runs in `restore`, after each chunk. */
   readonly afterChunk?: ((program: Program) => void | Promise<void>) | undefined;
+  /** Returns the state on disk. */
+  readonly durableOf?: ((program: Program) => DurableState) | undefined;
 }
 
 type StartOptions = NodeOptions & ProgramOptions & { readonly platform: Platform };
@@ -90,9 +92,10 @@ class LogProgram extends Program {
   server!: RaftServer;
 
   async start(): Promise<Program> {
-    const { beforeApply: _, afterChunk: __, ...options } = this.options;
+    const { beforeApply: _, afterChunk: __, durableOf, ...options } = this.options;
     this.server = await RaftServer.start({
       ...options,
+      durable: durableOf?.(this),
       apply: ({ index, data }) =>
         this.apply(decode(data), () => {
           if (decode(data) === snapshotLine) this.server.snapshot(index, this.snapshot()).catch(() => {});
@@ -116,15 +119,16 @@ class MachineProgram extends Program {
   server!: ReplicatedStateMachine<string, number, null, string[]>;
 
   async start(): Promise<Program> {
-    const { beforeApply: _, afterChunk: __, ...options } = this.options;
+    const { beforeApply: _, afterChunk: __, durableOf, ...options } = this.options;
     const machine = {
       commandCodec: { encode, decode },
+      durable: durableOf?.(this),
       snapshotDue: 0,
       apply: (line: string, { index }: { readonly index: number }) =>
         this.apply(line, () => {
           if (line === snapshotLine) machine.snapshotDue = index;
           return index;
-        }) as number,
+        }),
       query: () => [...this.lines],
       snapshot: () => sourceOf([this.snapshot()]),
       restore: (chunks: AsyncIterable<Uint8Array>) => this.restore(chunks),

@@ -6,13 +6,13 @@
  *            9   f64   index of the last entry applied
  *           17   f64   term of that entry
  *           25   u8    flags: 1 = the replica's digest is known, 2 = the machine's digest is known
- *           26   u32   the replica's digest (`replica_check.ts`), 0 if it is not known
+ *           26   u32   the replica's digest (`replica_digest.ts`), 0 if it is not known
  *           30   u32   the machine's digest, 0 if it is not known
  *           34         the machine's bytes
  *
  * The machine's digest covers its current state. The replica's digest covers all entries applied so far and their
  * results. The machine's digest is absent if the machine has no `digest()` method. The replica's digest is absent if
- * the state descends from a snapshot in format version 1.
+ * the state descends from a snapshot in format version 1, or from an `apply` that returned a promise.
  *
  * Format version 1 can still be read. It has no digests, so the machine's bytes begin at offset 25.
  *

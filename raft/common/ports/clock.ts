@@ -58,6 +58,12 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
   });
 }
 
+/** Calls `callback` as soon as the event loop has run. */
+export function yieldToEvents(clock: Clock, callback: () => void): void {
+  if (clock.afterEvents === undefined) clock.after(0, callback);
+  else clock.afterEvents(callback);
+}
+
 /** The maximum delay of `setTimeout`, in milliseconds. A timer with a longer delay fires immediately. */
 const longestTimerMs = 2 ** 31 - 1;
 

@@ -4,14 +4,15 @@
  * @module
  */
 import type { ReplicaOptions } from "../../node/options.ts";
-import type { StateMachine } from "./state_machine.ts";
+import type { AsyncStateMachine } from "./state_machine.ts";
 
 /** The options of a replicated state machine, excluding the options of its node. */
 export interface MachineOptions<Command, Result, Query = never, Answer = never> extends ReplicaOptions {
   /**
-   * The machine, in its initial state. At startup, the node restores the machine's state from the snapshot and the log.
+   * The machine, in its initial state. At startup, the node restores the machine's state from the snapshot and the log,
+   * unless it resumes a `durable` state.
    */
-  readonly machine: StateMachine<Command, Result, Query, Answer>;
+  readonly machine: AsyncStateMachine<Command, Result, Query, Answer>;
   /**
    * Snapshot threshold, in bytes. A snapshot is taken when the *log tail* (the entries on disk after the newest
    * snapshot) exceeds this size, and -1 disables snapshots. By default, the threshold is a quarter of the newest
@@ -37,4 +38,10 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    * @internal
    */
   readonly isService?: boolean | undefined;
+  /**
+   * Whether the machine and the callers use the log's own bytes instead of copies. They must then never change them.
+   *
+   * @internal
+   */
+  readonly sharesBytes?: boolean | undefined;
 }

@@ -6,10 +6,13 @@
  */
 import type { LogIndex, NodeId } from "../../core/types.ts";
 import { setStateGauges } from "../../common/monitoring/state_metrics.ts";
+import { copyOfCommand } from "../../node/command_copy.ts";
 import { Commands, type SubmitCallback } from "../../node/commands.ts";
 import type { ReadOutcome } from "../../node/errors.ts";
 import type { RaftNode } from "../../node/node.ts";
 import type { MembersPort, VersionObstacle } from "../../node/members_port.ts";
+import { copyingCodec } from "./copying_codec.ts";
+import { checkMachine } from "./machine_check.ts";
 import type { MachineOptions } from "./options.ts";
 import type { NodePorts } from "../../node/options.ts";
 import type { NodeStatus } from "../../node/status.ts";
@@ -58,6 +61,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   readonly node: RaftNode;
   readonly #replica: Replica<Result, Command>;
   readonly #codec: CommandCodec<Command>;
+  /** Returns the bytes that the log may keep of a caller's encoded command. */
+  readonly #bytesToKeep: (encoded: Uint8Array) => Uint8Array;
   readonly #commands: Commands<Result, Command>;
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
   readonly #raiseVersion: MembersPort["raiseVersion"];
@@ -67,7 +72,9 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 
   private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
     const policy = checkedPolicyOf(ports.id, options);
-    this.#codec = options.machine.commandCodec ?? cborCodec();
+    const codec = options.machine.commandCodec ?? cborCodec<Command>();
+    this.#codec = options.sharesBytes ? codec : copyingCodec(codec);
+    this.#bytesToKeep = options.sharesBytes ? (encoded) => encoded : copyOfCommand;
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
     this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
     this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
@@ -100,6 +107,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   ): Promise<ReplicatedStateMachine<Command, Result, Query, Answer>> {
     const node = withNodeDefaults(options);
     checkedPolicyOf(node.id, options);
+    checkMachine(node.id, options.machine, options.maxRaftState !== -1);
     return await startReplica(node, async (opened) => {
       const machine = await ReplicatedStateMachine.attach(opened, options);
       machine.#opened = opened;
@@ -169,15 +177,14 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 
   /**
    * A variant of {@link submit} for high throughput, on the order of 100,000 commands a second. It takes encoded bytes,
-   * creates no promise, and waits for a leader only with `forward`. The caller must not modify the bytes afterwards. The callback
-   * must not throw.
+   * creates no promise, and waits for a leader only with `forward`. The bytes are copied. The callback must not throw.
    */
   submitWith(
     command: Uint8Array,
     callback: SubmitCallback<Result>,
     timeoutMs: number = this.#replica.timeoutMs,
   ): void {
-    this.#replica.submitWith(command, undefined, callback, timeoutMs);
+    this.#replica.submitWith(this.#bytesToKeep(command), undefined, callback, timeoutMs);
   }
 
   /**
@@ -187,15 +194,16 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
    * grows with the command's size, because a premature timeout would make the client resend the whole command.
    */
   submitDecoded(command: Command, encoded: Uint8Array, callback: SubmitCallback<Result>): void {
+    const bytes = this.#bytesToKeep(encoded);
     const since = this.#codec.sinceOf?.(command) ?? 0;
     // A command that will be refused must not raise the version.
     if (since > this.node.clusterVersion && !this.#replica.isTooLarge(encoded)) {
       return void this.raiseVersionForCommand(since).then((reason) => {
-        if (reason === null) this.submitDecoded(command, encoded, callback);
+        if (reason === null) this.submitDecoded(command, bytes, callback);
         else callback({ kind: "notDone", reason, leader: this.node.leader });
       });
     }
-    this.#replica.submitWith(encoded, command, callback, this.#replica.timeoutMs + encoded.length / slowestBytesPerMs);
+    this.#replica.submitWith(bytes, command, callback, this.#replica.timeoutMs + encoded.length / slowestBytesPerMs);
   }
 
   /**
@@ -250,11 +258,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     timeoutMs: number = this.#replica.timeoutMs,
   ): void {
     if (consistency === "stale") {
-      return this.#driver.whenReadable(() => {
-        if (this.node.state !== "running") callback({ kind: "notDone", reason: "stopped", leader: null });
-        else if (this.node.hasCaughtUp) callback(this.#query(query));
-        else callback({ kind: "notDone", reason: "notCaughtUp", leader: this.node.leader });
-      });
+      return this.node.readStale((outcome) => callback(this.#staleOutcome(query, outcome)), timeoutMs);
     }
     const onIndex = (outcome: ReadIndexOutcome): void => {
       callback(outcome.kind === "ready" ? this.#query(query) : this.#replica.failedRead(outcome));
@@ -294,6 +298,13 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   /** Same as {@link close}. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  #staleOutcome(query: Query, outcome: ReadIndexOutcome): ReadOutcome<Answer> {
+    if (outcome.kind !== "refused" && !this.node.hasCaughtUp) {
+      return { kind: "notDone", reason: "notCaughtUp", leader: this.node.leader };
+    }
+    return outcome.kind === "ready" ? this.#query(query) : this.#replica.failedRead(outcome);
   }
 
   #query(query: Query): ReadOutcome<Answer> {

@@ -7,6 +7,8 @@ import type { LogIndex, SnapshotMeta } from "../../core/types.ts";
 import { Backoff, sleep, type Timer } from "../../common/ports/clock.ts";
 import type { MachineContext } from "./context.ts";
 import { urgentLogBytes } from "./log_pace.ts";
+import { chunksToSave } from "../../node/snapshot_chunks.ts";
+import { AbandonedSnapshotError } from "../../node/snapshot_exchange.ts";
 import { thresholdBytes } from "../../node/snapshot_threshold.ts";
 import type { SnapshotSource } from "./state_machine.ts";
 
@@ -24,6 +26,8 @@ export interface SnapshotView {
 interface SnapshottedState {
   /** Takes a consistent view of the current state. */
   view(): SnapshotView;
+  /** Whether a view cannot be taken now. `check` is called again when that has ended. */
+  readonly isBusy: boolean;
   /**
    * Index of the last entry that must not be replayed after a restart, or 0 if there is no such entry. A snapshot is
    * due as long as no saved snapshot covers this entry.
@@ -83,7 +87,7 @@ export class Snapshotter {
   #running: Promise<void> | null = null;
   /** Prevents snapshots from starting. Set while the state is being replaced, and after the node has stopped. */
   #isHeld = false;
-  #isStopped = false;
+  readonly #stopped = new AbortController();
   #pauseUntilMs = -Infinity;
   /** Start time of the current or most recent snapshot. */
   #startedMs = -Infinity;
@@ -128,7 +132,7 @@ export class Snapshotter {
   /** Cancels the current snapshot and prevents new snapshots. */
   stop(): void {
     this.#isHeld = true;
-    this.#isStopped = true;
+    this.#stopped.abort();
     this.#pause?.cancel();
     this.#retry?.cancel();
   }
@@ -136,6 +140,7 @@ export class Snapshotter {
   /** Takes a snapshot if one is due, now or at the end of the pause. Call it after applying entries. */
   check(): void {
     if (this.#running !== null || this.#isHeld || this.#retry !== null || !this.#isDue()) return;
+    if (this.#state.isBusy) return;
     const { maxRaftStateBytes, clock, node } = this.#machine;
     const { logBytes, snapshotBytes } = node().storageSizes();
     const pauseMs = this.#pauseUntilMs - clock.monotonicMs();
@@ -172,7 +177,7 @@ export class Snapshotter {
 
   #start(): void {
     const { clock, node } = this.#machine;
-    const onFailed = (error: unknown): void => node().fail(error);
+    const onFailed = (error: unknown): void => node().fail(machineErrorOf(error));
     this.#startedMs = clock.monotonicMs();
     let view: SnapshotView;
     try {
@@ -201,7 +206,7 @@ export class Snapshotter {
    * would trigger check().
    */
   #retryLater(): void {
-    if (this.#isStopped) return;
+    if (this.#stopped.signal.aborted) return;
     if (this.#isLogLong()) this.#retryPauses.reset();
     this.#retry = this.#machine.clock.after(this.#retryPauses.next(), () => {
       this.#retry = null;
@@ -209,16 +214,20 @@ export class Snapshotter {
     });
   }
 
-  async *#stream({ header, source }: SnapshotView): AsyncGenerator<Uint8Array> {
+  async *#stream({ snapshot, header, source }: SnapshotView): AsyncGenerator<Uint8Array> {
     const { clock } = this.#machine;
     yield header;
     let sliceEndMs = clock.monotonicMs() + sliceMs;
-    for await (const chunk of source.chunks()) {
+    for await (const chunk of chunksToSave(snapshot.last.index, source.chunks(), this.#stopped.signal)) {
       yield chunk;
-      if (this.#isStopped) throw new Error("Cannot finish the snapshot: the node has stopped");
       if (clock.monotonicMs() < sliceEndMs) continue;
       await sleep(clock, 0);
       sliceEndMs = clock.monotonicMs() + sliceMs;
     }
   }
+}
+
+/** Returns what the machine's chunks have thrown, if that is why a snapshot failed. */
+function machineErrorOf(error: unknown): unknown {
+  return error instanceof AbandonedSnapshotError ? error.cause ?? error : error;
 }

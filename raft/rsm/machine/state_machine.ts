@@ -6,6 +6,7 @@
 import type { LogIndex, Term } from "../../core/types.ts";
 import { type CborValue, decodeCbor, encodeCbor } from "../../common/encoding/cbor.ts";
 import type { StateFigures } from "../../common/monitoring/state_metrics.ts";
+import type { DurableState } from "../../node/durable_state.ts";
 
 // Re-exported so that users of a node can compare these constants with the node's cluster version.
 export { currentVersion, timeStepsSince } from "../../core/version.ts";
@@ -51,7 +52,7 @@ export function sourceOf(slices: Iterable<Uint8Array>): SnapshotSource {
 export interface CommandCodec<Command> {
   /** Encodes a command. */
   encode(command: Command): Uint8Array;
-  /** Decodes a command. Throws on invalid bytes. It may keep a reference to `bytes`, but must not modify them. */
+  /** Decodes a command. Throws on invalid bytes. `bytes` is a copy, which the machine may keep and change. */
   decode(bytes: Uint8Array): Command;
   /**
    * Returns the first cluster version that supports a command (see `core/version.ts`). If this method is omitted, every
@@ -62,7 +63,7 @@ export interface CommandCodec<Command> {
 
 /**
  * A deterministic state machine: the same commands in the same order give the same state and results. So it must not
- * use clocks, randomness or I/O, and its results must not depend on the order of an unordered collection.
+ * depend on clocks, randomness, data outside its own state, or the order of an unordered collection.
  *
  * A call that blocks the event loop also blocks heartbeats. One that exceeds the election timeout (0.3 s by default)
  * can cause an election: split such work into several commands, or raise `timing.electionTimeoutTicks`.
@@ -76,9 +77,12 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    */
   readonly commandCodec?: CommandCodec<Command>;
   /**
-   * Executes a command synchronously. If this method throws, the node stops. The same command then fails on every node.
+   * Executes a command. If this method throws, the node stops. The same command then fails on every node. To wait in it,
+   * see {@link AsyncStateMachine}.
    */
   apply(command: Command, context: ApplyContext): Result;
+  /** For a state on disk: a restart resumes it, without `restore` and without repeating a command. */
+  readonly durable?: DurableState | undefined;
   /**
    * Called on every node when it applies the entry that marks a disaster recovery. A recovery creates a new cluster
    * from a surviving log. Commands that the old cluster executed beyond the end of that log are lost. Clients may have
@@ -106,7 +110,10 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * @internal
    */
   usesVersion?(clusterVersion: number): void;
-  /** Answers a query without changing the state. */
+  /**
+   * Answers a query without changing the state. It starts between two commands. If it returns a promise, later commands
+   * do not wait for it, so it must read from a consistent view, such as a transaction on a connection of its own.
+   */
   query?(query: Query): Answer;
   /**
    * Returns a 32-bit digest of the whole state. Replicas with equal states must return equal digests. This method is
@@ -165,6 +172,17 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
    * they were written.
    */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
+}
+
+/** A {@link StateMachine} whose `apply` may wait, for example for its database. */
+export interface AsyncStateMachine<Command, Result, Query = never, Answer = never>
+  extends Omit<StateMachine<Command, Result, Query, Answer>, "apply"> {
+  /**
+   * Executes a command. If it returns a promise, no later command, query, digest or snapshot starts until that settles,
+   * so it must not await a command or a read. A rejection stops the node, as a throw does; return an expected failure as
+   * a result. `close()` waits up to a second for it.
+   */
+  apply(command: Command, context: ApplyContext): Result | PromiseLike<Result>;
 }
 
 /**

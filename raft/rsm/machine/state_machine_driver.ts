@@ -4,28 +4,32 @@
  *
  * @module
  */
-import type { CommandEntry, Entry, LogIndex, SnapshotMeta } from "../../core/types.ts";
+import type { CommandEntry, Entry, EntryId, LogIndex, SnapshotMeta } from "../../core/types.ts";
 import type { Commands } from "../../node/commands.ts";
 import { LogPace } from "./log_pace.ts";
 import { Snapshotter, type SnapshotView } from "./snapshots.ts";
 import type { RaftNode } from "../../node/node.ts";
 import type { MachineContext } from "./context.ts";
 import type { Applier, LogQuota } from "../../node/options.ts";
-import { checkpointEntries, ReplicaDigest } from "../../node/replica_check.ts";
+import type { ApplierProgress, Resumable } from "../../node/durable_state.ts";
+import { isThenable } from "../../node/machine_wait.ts";
+import { checkpointEntries } from "../../node/replica_check.ts";
 import {
   encodeSnapshotHeader,
   openSnapshot,
   SnapshotFormatError,
   type SnapshotHeader,
 } from "../../common/encoding/snapshot_header.ts";
-import type { CommandCodec, StateMachine } from "./state_machine.ts";
+import { durableStateOf, takeSource } from "./machine_check.ts";
+import { ReplicaDigest } from "./replica_digest.ts";
+import type { AsyncStateMachine, CommandCodec } from "./state_machine.ts";
 import { Timeline } from "./timeline.ts";
 import { digestOf } from "./value_digest.ts";
 
 /** The state machine and the components that its driver needs. */
 interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
   /** The state machine. */
-  readonly machine: StateMachine<Command, Result, Query, Answer>;
+  readonly machine: AsyncStateMachine<Command, Result, Query, Answer>;
   /** Encodes and decodes the machine's commands. */
   readonly codec: CommandCodec<Command>;
   /** The commands in flight. */
@@ -38,17 +42,13 @@ interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
 export class StateMachineDriver<Command, Result, Query, Answer> implements Applier {
   /** Limits the growth of the log; undefined if snapshots are disabled, because then nothing compacts the log. */
   readonly logQuota: LogQuota | undefined;
+  /** See {@link Applier.resumable}. */
+  readonly resumable: Resumable | undefined;
   readonly #options: DrivenMachine<Command, Result, Query, Answer>;
   readonly #snapshotter: Snapshotter;
   readonly #timeline: Timeline;
   #appliedIndex: LogIndex = 0;
-  /**
-   * The running digest of everything applied, which replicas compare to detect divergence. It is null after restoring a
-   * snapshot that has no digest.
-   */
-  #digest: ReplicaDigest | null;
-  #isRestoring = false;
-  #waitingReads: (() => void)[] = [];
+  readonly #digest: ReplicaDigest;
 
   /** Drives a machine that is in its initial state. */
   constructor(options: DrivenMachine<Command, Result, Query, Answer>) {
@@ -57,6 +57,13 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.#digest = new ReplicaDigest(options.machine.digest === undefined);
     this.#snapshotter = new Snapshotter(options, this);
     this.logQuota = options.maxRaftStateBytes < 0 ? undefined : new LogPace(options, this.#snapshotter);
+    const state = durableStateOf(options.machine);
+    this.resumable = state && {
+      state,
+      progress: () => [this.clusterTimeMs, ...this.#digest.progress],
+      resume: (applied, progress) => this.#resume(applied, progress),
+      committed: () => this.#snapshotter.check(),
+    };
   }
 
   /**
@@ -66,25 +73,22 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#timeline.clusterTimeMs;
   }
 
-  /**
-   * Whether this replica has a digest to compare with the other replicas' digests. It is false after restoring an
-   * old-format snapshot that has no digest.
-   */
+  /** Whether this replica has a digest to compare with the other replicas' digests. */
   get isComparable(): boolean {
-    return this.#digest !== null;
+    return this.#digest.word !== null;
   }
 
-  /** See {@link StateMachine.snapshotDue}. */
+  /** See {@link AsyncStateMachine.snapshotDue}. */
   get snapshotDue(): LogIndex {
     return this.#options.machine.snapshotDue ?? 0;
   }
 
-  /** See {@link StateMachine.shrunkAt}. */
+  /** See {@link AsyncStateMachine.shrunkAt}. */
   get shrunkAt(): LogIndex {
     return this.#options.machine.shrunkAt ?? 0;
   }
 
-  /** See {@link StateMachine.stateBytes}. */
+  /** See {@link AsyncStateMachine.stateBytes}. */
   get stateBytes(): number {
     return this.#options.machine.stateBytes ?? Infinity;
   }
@@ -99,23 +103,25 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     return this.#snapshotter.isRunning;
   }
 
-  /** Applies committed entries and answers the callers that wait for them. */
-  apply(entries: readonly Entry[]): void {
-    const { commands, clock, machine } = this.#options;
+  /** Whether a view of the machine cannot be taken now. */
+  get isBusy(): boolean {
+    return !this.#options.node().isReadable;
+  }
+
+  /** Applies a committed entry, and answers the caller that waits for it. See {@link Applier.apply}. */
+  apply([entry]: readonly Entry[]): Promise<() => void> | void {
+    if (entry === undefined) return;
+    const { commands } = this.#options;
     commands.begin();
-    for (const entry of entries) {
-      this.#timeline.enter(entry);
-      this.#appliedIndex = entry.index;
-      this.#digest?.entry(entry);
-      if (entry.kind === "command") {
-        commands.executed(entry.index, entry.term, this.#execute(entry));
-      } else {
-        commands.taken(entry.index, entry.term);
-      }
-      if (entry.index % checkpointEntries === 0 || machine.compareAt === entry.index) this.#checkpoint(entry.index);
+    this.#timeline.enter(entry);
+    this.#appliedIndex = entry.index;
+    this.#digest.entry(entry);
+    if (entry.kind === "command") {
+      const result = this.#execute(entry);
+      return isThenable(result) ? this.#waitFor(entry, result) : this.#finishCommand(entry, result);
     }
-    clock.follow?.(this.clusterTimeMs);
-    this.#snapshotter.check();
+    commands.taken(entry.index, entry.term);
+    this.#finishEntry(entry.index);
   }
 
   /**
@@ -123,7 +129,6 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
    * covers. That entry is never applied here, so the caller is notified that the outcome is unknown.
    */
   async restore(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void> {
-    this.#isRestoring = true;
     await this.#snapshotter.hold();
     this.#options.commands.skipped(snapshot.last.index);
     const { header, chunks: machineChunks } = await openSnapshot(chunks);
@@ -137,20 +142,8 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     this.#options.machine.discard?.();
     await this.#options.machine.restore(machineChunks);
     this.#restoreDigest(header);
-    this.#timeline.restored(header.clusterTimeMs, snapshot.configuration.version);
-    this.#options.clock.follow?.(header.clusterTimeMs);
-    this.#appliedIndex = index;
-    this.#isRestoring = false;
+    this.#continueAt(snapshot, header.clusterTimeMs);
     this.#snapshotter.restored(index);
-    const reads = this.#waitingReads;
-    this.#waitingReads = [];
-    for (const read of reads) read();
-  }
-
-  /** Calls `callback` when the machine can be read: now, or after the current restore. */
-  whenReadable(callback: () => void): void {
-    if (this.#isRestoring) this.#waitingReads.push(callback);
-    else callback();
   }
 
   /** Queries the machine. Errors thrown by the machine propagate to the caller. */
@@ -167,47 +160,76 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
     const header = encodeSnapshotHeader({
       clusterTimeMs: this.clusterTimeMs,
       applied: snapshot.last,
-      replicaDigest: this.#digest?.word ?? null,
+      replicaDigest: this.#digest.history,
       machineDigest: machine.digest === undefined ? null : machine.digest() >>> 0,
     });
-    return { snapshot, header, source: machine.snapshot() };
+    return { snapshot, header, source: takeSource(machine) };
   }
 
-  /** Stops taking snapshots. Runs the callbacks of waiting reads, which then see that the node has stopped. */
+  /** Stops taking snapshots. */
   stop(): void {
     this.#snapshotter.stop();
-    const reads = this.#waitingReads;
-    this.#waitingReads = [];
-    for (const read of reads) read();
   }
 
-  #execute(entry: CommandEntry): Result {
+  #resume(applied: SnapshotMeta, [clusterTimeMs, ...digest]: ApplierProgress): void {
+    this.#digest.resume(digest);
+    this.#continueAt(applied, clusterTimeMs ?? 0);
+    this.#snapshotter.restored(this.#options.node().status().snapshot.last.index);
+  }
+
+  #continueAt({ last, configuration }: SnapshotMeta, clusterTimeMs: number): void {
+    this.#timeline.restored(clusterTimeMs, configuration.version);
+    this.#options.clock.follow?.(clusterTimeMs);
+    this.#appliedIndex = last.index;
+  }
+
+  #execute(entry: CommandEntry): Result | PromiseLike<Result> {
     const { index, term, data } = entry;
     try {
       const { commands, codec, machine } = this.#options;
       const command = commands.commandIn(index, term) ?? codec.decode(data);
-      const result = machine.apply(command, { index, term, clusterTimeMs: this.clusterTimeMs });
-      this.#digest?.mix(machine.digestOfResult?.(result) ?? digestOf(result));
-      return result;
+      return machine.apply(command, { index, term, clusterTimeMs: this.clusterTimeMs });
     } catch (cause) {
-      const text = cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
-      throw new Error(
-        `Cannot apply the command at index ${index}, term ${term}: the state machine threw ${text}. The node stops, ` +
-          `because a replica that skips a command would differ from the others; fix the machine and restart. ` +
-          "If another kind of server has run on this directory, see balsa disk verify",
-        { cause },
-      );
+      throw applyError(entry, cause);
     }
+  }
+
+  async #waitFor(entry: EntryId, promise: PromiseLike<Result>): Promise<() => void> {
+    this.#digest.waited();
+    try {
+      const result = await promise;
+      return () => this.#finishCommand(entry, result);
+    } catch (cause) {
+      throw applyError(entry, cause);
+    }
+  }
+
+  #finishCommand(entry: EntryId, result: Result): void {
+    const { commands, machine } = this.#options;
+    try {
+      // Before the caller gets the result, and can change it.
+      this.#digest.mix(machine.digestOfResult?.(result) ?? digestOf(result));
+    } catch (cause) {
+      throw applyError(entry, cause);
+    }
+    commands.executed(entry.index, entry.term, result);
+    this.#finishEntry(entry.index);
+  }
+
+  #finishEntry(index: LogIndex): void {
+    const { clock, machine } = this.#options;
+    if (index % checkpointEntries === 0 || machine.compareAt === index) this.#checkpoint(index);
+    clock.follow?.(this.clusterTimeMs);
+    this.#snapshotter.check();
   }
 
   #checkpoint(index: LogIndex): void {
     const digest = this.#digest;
-    if (digest === null) return;
     const { machine, node } = this.#options;
     if (machine.digest !== undefined) digest.mix(machine.digest());
     const newer = machine.newerDigest?.() ?? 0;
     if (newer !== 0) digest.mix(newer);
-    node().reachedDigest(index, digest.word);
+    if (digest.word !== null) node().reachedDigest(index, digest.word, digest.version);
   }
 
   /**
@@ -216,8 +238,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
    */
   #restoreDigest({ applied, replicaDigest, machineDigest }: SnapshotHeader): void {
     const { machine } = this.#options;
-    const hasDigest = machine.digest !== undefined;
-    this.#digest = replicaDigest === null ? null : new ReplicaDigest(!hasDigest, replicaDigest);
+    this.#digest.restored(replicaDigest);
     const restored = machine.digest === undefined ? null : machine.digest() >>> 0;
     if (machineDigest === null || restored === null || machineDigest === restored) return;
     throw new SnapshotFormatError(
@@ -225,4 +246,14 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
         `${machineDigest} when the snapshot was taken, and is ${restored} now: the state differs`,
     );
   }
+}
+
+function applyError({ index, term }: EntryId, cause: unknown): Error {
+  const text = cause instanceof Error ? `${cause.name}: ${cause.message}` : String(cause);
+  return new Error(
+    `Cannot apply the command at index ${index}, term ${term}: the state machine threw ${text}. The node stops, ` +
+      `because a replica that skips a command would differ from the others; fix the machine and restart. ` +
+      "If another kind of server has run on this directory, see balsa disk verify",
+    { cause },
+  );
 }

@@ -433,7 +433,7 @@ Deno.test("a node that stops in the middle of a turn ignores a message that arri
     bench.deliver({ ...firstHeartbeat, from: "n3", term: 2 });
   }, 1);
   await bench.clock.advance(defaultTiming.tickMs);
-  assertEquals([node.state, node.status().currentTerm, node.leader], ["failed", 1, "n2"]);
+  assertEquals([node.state, node.status().currentTerm, node.leader], ["failed", 1, null]);
 });
 
 Deno.test("a stopped node has no timer left and completes all calls immediately", async () => {

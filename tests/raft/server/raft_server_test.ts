@@ -308,8 +308,8 @@ test("a missing or failing restore is reported, and loses nothing", {}, async ({
 
 const badApplies = [
   ["a throwing apply", "threw", () => JSON.parse("{")],
-  ["an async apply", "returned a promise", () => Promise.resolve()],
-  ["an async apply of another realm", "returned a promise", runInNewContext("async () => {}")],
+  ["a rejecting apply", "threw: no", () => Promise.reject(new Error("no"))],
+  ["a rejecting apply of another realm", "threw", runInNewContext("async () => JSON.parse('{')")],
 ];
 for (const [name, problem, apply] of badApplies) {
   test(`${name} stops the node, and loses nothing`, { size: 1 }, async ({ cluster }) => {

@@ -89,7 +89,7 @@ export const nodeMutants: readonly Mutant[] = [
     file: "raft/rsm/machine/state_machine_driver.ts",
     find: 'if (entry.kind === "command") {',
     replace: 'if (entry.kind === "command") {\n' +
-      "        if (entry.index % 97 === 0 && this.#options.node().leader !== this.#options.node().id) continue;",
+      "        if (entry.index % 97 === 0 && this.#options.node().leader !== this.#options.node().id) return;",
     whyItMatters: "a replica silently diverges",
     provokes: ["replica-state", "convergence"],
   },

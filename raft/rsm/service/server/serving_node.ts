@@ -156,6 +156,7 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
         ...options,
         featureDelayMs,
         isService: true,
+        sharesBytes: (options.machineKind ?? "custom") !== "custom",
         machine: machine(opened.clock, opened.tell),
         onStatus: (status) => {
           handler?.onStatus();

@@ -1,0 +1,60 @@
+/**
+ * The contract of a state that is kept on disk. `resumption.ts` has the node's side of it.
+ *
+ * @module
+ */
+import type { SnapshotMeta } from "../core/types.ts";
+
+/**
+ * A state that survives a restart, such as a SQLite file. The node resumes it, without `restore` and without repeating a
+ * command.
+ *
+ * The state is a cache of the data directory. If the log does not continue it, the node calls {@link reset}, restores
+ * its snapshot and replays its log. So **never pass a database whose contents did not come from this cluster**, and
+ * delete the state if the node has run without `durable` in between.
+ *
+ * Each method may return a promise. No two calls overlap, with each other or with `apply` and `restore`. If one of them
+ * throws, the node stops.
+ */
+export interface DurableState {
+  /**
+   * Returns the bytes of the last {@link commit} that the state contains, or null. Called once, during `start`. The state
+   * must have no uncommitted changes then, so open it anew for each start.
+   */
+  position(): Uint8Array | null | PromiseLike<Uint8Array | null>;
+  /**
+   * Stores `position` atomically with all changes since the last commit: `apply` begins a transaction if none is open,
+   * and this method ends it. It need not fsync, provided that a crash loses only whole commits, from the end. A file that
+   * `restore` has written must be synced before it, though.
+   *
+   * Called between commands: before a read, a restore or a machine's `snapshot()`, when no command is left, and every
+   * 5 ms in a backlog. Also called after a restore, and at times when nothing has changed. These moments and the position
+   * differ between nodes, so no result or digest may depend on them.
+   */
+  commit(position: Uint8Array): unknown;
+  /** Returns to the initial state, without a position. Called during `start` unless the node resumes. */
+  reset(): unknown;
+}
+
+/** What an applier keeps in memory and needs back after a restart, such as cluster time. */
+export type ApplierProgress = readonly (number | null)[];
+
+/** The part of an applier that handles a {@link DurableState}. */
+export interface Resumable {
+  /** The program's state. */
+  readonly state: DurableState;
+  /** Returns the progress as of the last applied entry. */
+  progress(): ApplierProgress;
+  /** Continues after `applied`. Called in place of the first restore. */
+  resume(applied: SnapshotMeta, progress: ApplierProgress): void;
+  /** Called when the state has been committed, and so can be read again. */
+  committed(): void;
+}
+
+/** The names of the methods of a {@link DurableState}. */
+export const durableMethods: readonly string[] = ["position", "commit", "reset"];
+
+/** Returns those of `names` that are not methods of `value`. */
+export function missingMethods(value: unknown, names: readonly string[]): string[] {
+  return names.filter((name) => typeof Reflect.get(Object(value), name) !== "function");
+}

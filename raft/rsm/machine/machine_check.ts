@@ -1,0 +1,43 @@
+/**
+ * Checks a machine, for programs that have no type checker.
+ *
+ * @module
+ */
+import { warnAbout } from "../../common/arguments.ts";
+import { durableMethods, type DurableState, missingMethods } from "../../node/durable_state.ts";
+import type { SnapshotSource } from "./state_machine.ts";
+
+/** Throws if a machine cannot work, and warns if it works only until the first snapshot. */
+export function checkMachine(id: string, machine: unknown, takesSnapshots: boolean): void {
+  if (missingMethods(machine, ["apply"]).length > 0) {
+    throw new TypeError(`Cannot start node ${id}: \`machine\` has no method \`apply\`; give a StateMachine`);
+  }
+  if (!takesSnapshots) return;
+  for (const name of missingMethods(machine, ["snapshot", "restore"])) {
+    warnAbout(
+      `machine.${name}`,
+      `\`machine\` has no method \`${name}\`, so the node will stop when it needs a snapshot; ` +
+        "add it, or set maxRaftState to -1",
+    );
+  }
+}
+
+/** Returns the machine's state on disk, if it has one. A machine may use the name `durable` for something else. */
+export function durableStateOf({ durable }: { readonly durable?: DurableState | undefined }): DurableState | undefined {
+  const missing = missingMethods(durable, durableMethods);
+  if (missing.length === 0) return durable;
+  if (missing.length < durableMethods.length) {
+    warnAbout("machine.durable", `\`machine.durable\` is ignored, because it has no method \`${missing[0]}\`; add it`);
+  }
+  return undefined;
+}
+
+/** Calls the machine's `snapshot`, and throws unless it gives a view. */
+export function takeSource(machine: { snapshot?(): SnapshotSource }): SnapshotSource {
+  const source = machine.snapshot?.();
+  if (source !== undefined && missingMethods(source, ["chunks", "release"]).length === 0) return source;
+  throw new TypeError(
+    "Cannot take a snapshot: `machine.snapshot()` must exist, and return { chunks(), release() } without waiting. " +
+      "The log is unchanged; fix the machine and restart",
+  );
+}
