@@ -15,8 +15,8 @@ export function checkMachine(id: string, machine: unknown, takesSnapshots: boole
   if (!takesSnapshots) return;
   for (const name of missingMethods(machine, ["snapshot", "restore"])) {
     warnAbout(
-      `machine.${name}`,
-      `\`machine\` has no method \`${name}\`, so the node will stop when it needs a snapshot; ` +
+      `machine.${name} of ${id}`,
+      `\`machine\` has no method \`${name}\`, so node ${id} will stop when it needs a snapshot; ` +
         "add it, or set maxRaftState to -1",
     );
   }

@@ -105,3 +105,27 @@ Deno.test("slow entries that follow many fast ones do not share a turn", () => {
   subject.run(5);
   assertEquals(subject.appliedIndex, 1_001);
 });
+
+Deno.test("a backlog of promises that settle at once yields to the event loop once in each slice", async () => {
+  let nowMs = 0;
+  const yields: (() => void)[] = [];
+  const turn = (): void => {
+    subject.finishWait();
+    subject.run(Infinity);
+  };
+  const subject = new ApplyQueue(contextWith({
+    clock: Object.assign(new ManualClock(), {
+      monotonicMs: () => nowMs,
+      afterEvents: (callback: () => void) => void yields.push(callback),
+    }),
+    applier: { apply: () => Promise.resolve().then(() => nowMs++), restore: () => Promise.resolve() },
+    wake: turn,
+  }));
+  subject.add(null, noops(1, 12));
+  turn();
+  for (const appliedIndex of [5, 10, 12]) {
+    await settle();
+    assertEquals([subject.appliedIndex, yields.length], [appliedIndex, 1]);
+    yields.pop()?.();
+  }
+});

@@ -185,3 +185,10 @@ for (const beforeApply of [undefined, async () => {}]) {
     await cluster.until("agreement", () => program.status().agreedIndex === 256);
   });
 }
+
+testLayers("onStopped can close a node that has diverged", alone, async ({ cluster }) => {
+  const closed = Promise.withResolvers();
+  const program = await restart(cluster, [], { onStopped: () => program.server.close().then(closed.resolve) });
+  program.node.fail(new DivergenceError(1, "minority", ""));
+  await closed.promise;
+});

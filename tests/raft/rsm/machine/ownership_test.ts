@@ -1,0 +1,125 @@
+/** What a machine and its callers hand over is checked, and stays their own. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { ReplicatedStateMachine } from "../../../../mod.ts";
+import { encodeCbor } from "../../../../raft/common/encoding/cbor.ts";
+import { durableStateOf } from "../../../../raft/rsm/machine/machine_check.ts";
+import { sourceOf } from "../../../../raft/rsm/machine/state_machine.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { captureWarnings } from "../../../support/warnings.ts";
+
+/** Runs `body` with a function that starts, or restarts, a single node. */
+function test(name, body) {
+  Deno.test(`machine: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    const defaults = { apply() {}, query() {}, snapshot: () => sourceOf([]), restore: async () => {} };
+    const platform = simulation.process("n1").start();
+    const start = (machine, options) =>
+      ReplicatedStateMachine.start({ dataDir: "/data", platform, machine: { ...defaults, ...machine }, ...options });
+    await simulation.run(() => body(start, simulation));
+  });
+}
+
+const listen = "127.0.0.1:1";
+const same = (bytes) => bytes;
+const commandsOf = ({ node }) =>
+  node.readableState.log.slice(1, 100, Infinity).filter(({ kind }) => kind === "command").map(({ data }) => [...data]);
+
+test("apply may change the bytes in a CBOR command", async (start) => {
+  await using server = await start({ apply: ({ page }) => page.fill(9) });
+  await server.submit({ page: Uint8Array.of(1) });
+  assertEquals(commandsOf(server), [[...encodeCbor({ page: Uint8Array.of(1) })]]);
+});
+
+test("a codec, a machine and callers may reuse their bytes", async (start) => {
+  await using server = await start({ commandCodec: { encode: same, decode: same }, apply: (bytes) => bytes.fill(9) });
+  await server.read(null);
+  const bytes = new Uint8Array(1);
+  server.submitWith(bytes.fill(1), () => {});
+  server.submitDecoded(bytes.fill(2), bytes, () => {});
+  server.node.propose(bytes.fill(3), () => {});
+  const submitted = server.submit(bytes.fill(4));
+  bytes.fill(5);
+  (await submitted).fill(6);
+  assertEquals(commandsOf(server), [[1], [2], [3], [4]]);
+  await assertRejects(() => server.submit("text"), TypeError, "encode it as a Uint8Array");
+});
+
+test("a chunk that changes while it is written is stored as it was yielded", async (start, simulation) => {
+  const saved = Promise.withResolvers();
+  async function* chunks() {
+    const chunk = new Uint8Array(200_000);
+    simulation.clock.after(0, () => chunk.fill(1));
+    yield chunk;
+  }
+  const server = await start({ snapshotDue: 1, snapshot: () => ({ chunks, release: saved.resolve }) });
+  await saved.promise;
+  await server.close();
+  let restored;
+  await using _ = await start({ restore: async (chunks) => restored = await Array.fromAsync(chunks) });
+  assertEquals(restored.some((chunk) => chunk.includes(1)), false);
+});
+
+test("close() does not wait for a stalled chunk", async (start) => {
+  const stalled = Promise.withResolvers();
+  let releases = 0;
+  async function* chunks() {
+    stalled.resolve();
+    yield await new Promise(() => {});
+  }
+  const server = await start({ snapshotDue: 1, snapshot: () => ({ chunks, release: () => releases++ }) });
+  await stalled.promise;
+  await server.close();
+  assertEquals([server.status().state, releases], ["stopped", 1]);
+});
+
+test("a wrong snapshot names the mistake, and does not replace the log", async (start) => {
+  const cases = [
+    ["a chunk is not a Uint8Array", () => sourceOf([Float64Array.of(0.5)])],
+    ["a chunk is not a Uint8Array", () => sourceOf(["text"])],
+    ["without waiting", () => Promise.resolve(sourceOf([]))],
+  ];
+  for (const [problem, snapshot] of cases) {
+    const stopped = Promise.withResolvers();
+    await using server = await start({ snapshotDue: 1, snapshot }, { onStopped: stopped.resolve });
+    assertStringIncludes((await stopped.promise).message, problem);
+    assertEquals(server.status().snapshot.last.index, 0);
+  }
+});
+
+test("missing methods are reported at the start", async (start) => {
+  using warnings = captureWarnings();
+  await assertRejects(() => start({ apply: undefined }), TypeError, "no method `apply`");
+  await (await start({ snapshot: undefined, durable: true }, { maxRaftState: -1 })).close();
+  assertEquals(warnings.lines, []);
+  await (await start({ snapshot: undefined }, { id: "bare", listen, peers: { bare: listen }, dataDir: "/bare" }))
+    .close();
+  assertEquals(durableStateOf({ durable: { position() {}, commit() {} } }), undefined);
+  assertEquals(warnings.lines.map((line) => /no method `(\w+)`/.exec(line)[1]), ["snapshot", "reset"]);
+});
+
+test("a lazy query builder is run once, and its value is the result", async (start) => {
+  let runs = 0;
+  await using server = await start({ apply: () => ({ then: (resolve) => resolve(++runs) }) });
+  await server.read(null);
+  const outcome = await new Promise((resolve) => server.submitWith(encodeCbor(null), resolve));
+  assertEquals([outcome, runs], [{ kind: "done", result: 1 }, 1]);
+});
+
+test("snapshots keep up with a backlog, and are never taken within a command", async (start, simulation) => {
+  const seen = [];
+  let isApplying = false;
+  await using server = await start({
+    async apply(_command, { index }) {
+      isApplying = true;
+      await simulation.sleep(7);
+      isApplying = false;
+      this.snapshotDue = index;
+    },
+    snapshot() {
+      seen.push(isApplying);
+      return sourceOf([]);
+    },
+  });
+  await Promise.all(Array.from({ length: 30 }, () => server.submit(null)));
+  assertEquals([seen.length > 1, seen.includes(true)], [true, false]);
+});

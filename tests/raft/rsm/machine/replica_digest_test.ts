@@ -1,0 +1,59 @@
+/** The comparison of replicas whose `apply` waits. */
+import { assertEquals, assertNotEquals } from "@std/assert";
+import { ReplicaDigest } from "../../../../raft/rsm/machine/replica_digest.ts";
+import { testLayer } from "../../../support/layers.ts";
+
+const layer = "ReplicatedStateMachine";
+const addMany = (leader) => Promise.all(Array.from({ length: 256 }, (_, at) => leader.add(`${at}`)));
+const noop = (index) => ({ kind: "noop", index, term: 1, clusterTimeMs: 0 });
+
+testLayer(layer, "replicas that wait for different commands, or for none, do not diverge", {}, async (context) => {
+  const { cluster, leader, followers } = context;
+  for (const [at, { options }] of followers.entries()) {
+    options.beforeApply = (line) => line === `${at}` ? Promise.resolve() : undefined;
+  }
+  await addMany(leader);
+  await cluster.until("agreement", () => followers.every((one) => one.status().agreedIndex === 256));
+  await leader.add("a");
+  assertEquals(leader.status().state, "running");
+});
+
+testLayer(
+  layer,
+  "a replica whose promise has another value stops",
+  { beforeApply: async () => {} },
+  async (context) => {
+    const { cluster, leader, followers: [wrong] } = context;
+    wrong.apply = () => Promise.resolve(-1);
+    await addMany(leader);
+    await cluster.until("the stop", () => wrong.status().state === "diverged");
+    await leader.add("a");
+  },
+);
+
+Deno.test("after a wait, the digest does not depend on the history that a snapshot has preserved", () => {
+  const [one, other] = [1, 2].map((history) => {
+    const digest = new ReplicaDigest(true);
+    digest.entry(noop(1));
+    digest.restored(history);
+    assertEquals(digest.word, history);
+    digest.waited();
+    digest.entry(noop(256));
+    assertEquals([digest.word, digest.history], [null, null]);
+    digest.entry(noop(257));
+    return digest.word;
+  });
+  assertNotEquals(one, null);
+  assertEquals(one, other);
+});
+
+Deno.test("a digest continues from its progress", () => {
+  for (const hasWaited of [false, true]) {
+    const digest = new ReplicaDigest(true);
+    digest.entry(noop(257));
+    if (hasWaited) digest.waited();
+    const resumed = new ReplicaDigest(true);
+    resumed.resume(digest.progress);
+    assertEquals([resumed.word, resumed.version, resumed.history], [digest.word, digest.version, digest.history]);
+  }
+});
