@@ -4,7 +4,7 @@
  * @module
  */
 import type { TlsOptions } from "../../mod.ts";
-import { defaultAddress, exposureProblem, readServers, readTls } from "../../raft/internal.ts";
+import { defaultAddress, exposureProblem, readServers, readTls, realClock, sleep } from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
 import type { Output } from "./output.ts";
@@ -102,22 +102,37 @@ export async function readTarget(flags: Flags, output: Output, local: string = l
   };
 }
 
+/** How long a command waits at most for a local node to start, and how often it checks, in milliseconds. */
+const maxStartupMs = 10_000;
+const startupPollMs = 50;
+
 /**
  * Returns the servers given with `--servers`. Without that flag, returns `local` if a server is listening at that
- * address.
+ * address. With `--timeout`, waits for one, which a script may have started a moment ago.
  */
 export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
   const servers = flags.text("servers");
   if (servers !== null) return readServers(servers);
-  const [hostname = "", port] = local.split(":");
+  // Fail fast: a call would wait forever for a missing server, and the user may have forgotten --servers.
+  const deadlineMs = performance.now() + Math.min(readTimeout(flags) ?? 0, maxStartupMs);
+  while (!await isListening(local)) {
+    if (performance.now() >= deadlineMs) {
+      throw new UsageError(
+        `Cannot find the cluster: --servers is missing, and nothing listens on ${local}; add --servers HOST:PORT,HOST:PORT,…`,
+      );
+    }
+    await sleep(realClock, startupPollMs);
+  }
+  return [local];
+}
+
+async function isListening(address: string): Promise<boolean> {
+  const [hostname = "", port] = address.split(":");
   try {
-    // Fail fast: a call would wait forever for a missing server, and the user may have forgotten --servers.
     (await Deno.connect({ hostname, port: Number(port) })).close();
-    return [local];
+    return true;
   } catch {
-    throw new UsageError(
-      `Cannot find the cluster: --servers is missing, and nothing listens on ${local}; add --servers HOST:PORT,HOST:PORT,…`,
-    );
+    return false;
   }
 }
 
