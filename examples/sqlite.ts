@@ -1,0 +1,183 @@
+/**
+ * A replicated SQLite, for Deno or Node. Any node takes a list of statements, each with its parameters, and runs them as
+ * one transaction. Queries are linearizable. A call that is repeated with the same `id` takes effect once.
+ *
+ *     deno task example sqlite
+ *     curl 127.0.0.1:8001/execute -d '[["CREATE TABLE users (name TEXT)"]]'
+ *     curl '127.0.0.1:8002/execute?id=call-1' -d '[["INSERT INTO users VALUES (?) RETURNING rowid", "ann"]]'
+ *     curl 127.0.0.1:8003/query -d '[["SELECT * FROM users"]]'
+ *
+ * For a fourth member, run `deno run -A examples/sqlite.ts n4`, and then `balsa member add n4 127.0.0.1:7004`.
+ *
+ * Every node executes each write, so writes must be deterministic. These are not: `random()`, `randomblob()`, the current
+ * or local time (`CURRENT_TIMESTAMP`, `'now'`, `date()`), `changes()`, `last_insert_rowid()`, `LIMIT` without `ORDER BY`,
+ * and whatever differs between the nodes' versions of SQLite. Pass such values as parameters.
+ */
+import { createReadStream } from "node:fs";
+import { open, rename, rm } from "node:fs/promises";
+import { createServer, type IncomingMessage } from "node:http";
+import process from "node:process";
+import { DatabaseSync, type SQLInputValue, type StatementSync } from "node:sqlite";
+import { json } from "node:stream/consumers";
+import { NotDoneError, ReplicatedStateMachine, UnknownOutcomeError } from "@balsa/balsa";
+import type { ApplyContext, DurableState, SnapshotSource, StateMachine } from "@balsa/balsa";
+
+type Statement = [sql: string, ...parameters: (string | number | null)[]];
+type Call = { id: string | null; statements: Statement[] };
+/** The rows of the last statement, or why none took effect. */
+type Result = { rows: unknown[] } | { error: string };
+
+/** A call's id is remembered for this many log entries. */
+const rememberedEntries = 1_000_000;
+/** The result codes that blame the statement, not the node: ERROR, READONLY, TOOBIG, CONSTRAINT, MISMATCH and RANGE. */
+const statementErrors = [1, 8, 18, 19, 20, 25];
+
+/** A transaction is always open. It collects commands, until the node commits them together with their position. */
+class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
+  readonly #path: string;
+  readonly #db: DatabaseSync;
+  /** A statement holds its parameters until it is garbage collected, so reusing it saves memory as well as time. */
+  readonly #prepared = new Map<string, StatementSync>();
+
+  readonly durable: DurableState = {
+    position: () => {
+      this.#open();
+      return this.#run("SELECT position FROM _balsa")[0]?.position as Uint8Array ?? null;
+    },
+    commit: (position) => {
+      this.#run("REPLACE INTO _balsa (rowid, position) VALUES (1, ?)", position);
+      this.#db.exec("COMMIT; BEGIN");
+    },
+    reset: () => this.restore([]),
+  };
+
+  constructor(path: string) {
+    this.#path = path;
+    this.#db = new DatabaseSync(path, { open: false });
+  }
+
+  apply({ id, statements }: Call, { index }: ApplyContext): Result {
+    if (id === null) return this.#transact(statements);
+    const [earlier] = this.#run("SELECT result FROM _balsa_calls WHERE id = ?", id);
+    if (earlier) return JSON.parse(earlier.result as string);
+    const result = this.#transact(statements);
+    this.#run("INSERT INTO _balsa_calls VALUES (?, ?, ?)", index, id, JSON.stringify(result));
+    this.#run("DELETE FROM _balsa_calls WHERE entry < ?", index - rememberedEntries);
+    return result;
+  }
+
+  query(statements: Statement[]): Result {
+    this.#db.exec("PRAGMA query_only = ON");
+    try {
+      return this.#transact(statements);
+    } finally {
+      this.#db.exec("PRAGMA query_only = OFF");
+    }
+  }
+
+  /** Replicas compare their results, but the wording of an error depends on the runtime. */
+  digestOfResult(result: Result): number {
+    return "rows" in result ? result.rows.length + 1 : 0;
+  }
+
+  /** Freezes the main file, and streams it. Meanwhile, commands go only to SQLite's write-ahead log. */
+  snapshot(): SnapshotSource {
+    this.#db.exec("COMMIT; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA wal_autocheckpoint = 0; BEGIN");
+    return {
+      chunks: () => createReadStream(this.#path),
+      release: () => this.#db.exec("PRAGMA wal_autocheckpoint = 1000"),
+    };
+  }
+
+  /** The file appears whole, and only when the old write-ahead log is gone, which SQLite would replay into it. */
+  async restore(chunks: AsyncIterable<Uint8Array> | Uint8Array[]): Promise<void> {
+    await using file = await open(`${this.#path}.new`, "w");
+    for await (const chunk of chunks) await file.writeFile(chunk);
+    await file.sync();
+    this.#db.close();
+    await rm(`${this.#path}-wal`, { force: true });
+    await rename(`${this.#path}.new`, this.#path);
+    this.#open();
+  }
+
+  /** Commits are not synced: the node replays from its log what a power failure takes from this file. */
+  #open(): void {
+    this.#prepared.clear();
+    this.#db.open();
+    this.#db.exec(`
+      PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;
+      CREATE TABLE IF NOT EXISTS _balsa (position BLOB);
+      CREATE TABLE IF NOT EXISTS _balsa_calls (entry INTEGER PRIMARY KEY, id TEXT UNIQUE, result TEXT);
+      BEGIN`);
+  }
+
+  #transact(statements: Statement[]): Result {
+    this.#run("SAVEPOINT call");
+    try {
+      const rows = statements.map((statement) => this.#run(...statement)).at(-1) ?? [];
+      this.#run("RELEASE call");
+      return { rows };
+    } catch (error) {
+      // A full or broken disk is no result: it must stop this node, and only this one.
+      const { errcode, message } = error as Error & { errcode?: number };
+      if (errcode !== undefined && !statementErrors.includes(errcode & 0xff)) throw error;
+      this.#db.exec("ROLLBACK TO call; RELEASE call");
+      return { error: message };
+    }
+  }
+
+  #run(sql: string, ...parameters: SQLInputValue[]): Record<string, unknown>[] {
+    if (this.#prepared.size > 100) this.#prepared.clear();
+    const statement = this.#prepared.get(sql) ?? this.#db.prepare(sql);
+    if (statement.sourceSQL.trim() !== sql.trim()) throw new Error("Give each statement its own array");
+    this.#prepared.set(sql, statement);
+    return statement.all(...parameters);
+  }
+}
+
+/** Refuses SQL that could end or fail the shared transaction, or keep state outside the file. It is no sandbox. */
+function checked(body: unknown): Statement[] {
+  if (!Array.isArray(body) || !body.every(Array.isArray)) throw new Error("Send [[sql, ...parameters], ...]");
+  for (const [sql, ...parameters] of body) {
+    const isOrdinary = /^\s*(select|insert|update|delete|replace|with|create|alter|drop)\b/i.test(sql);
+    const isUnsafe = /\b(rollback|deferred|create\s+temp(orary)?|_balsa\w*)\b|\btemp\./i.test(sql);
+    if (!isOrdinary || isUnsafe) throw new Error(`Cannot replicate this statement: ${sql}`);
+    const arePlain = parameters.every((value) => value === null || ["string", "number"].includes(typeof value));
+    if (!arePlain) throw new Error("A parameter must be a string, a number or null");
+  }
+  return body as Statement[];
+}
+
+const id = process.argv[2] ?? "n1";
+const number = Number(id.slice(1));
+const peers = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
+
+const database = await ReplicatedStateMachine.start({
+  id,
+  listen: `127.0.0.1:${7000 + number}`,
+  ...(id in peers ? { peers } : { join: Object.values(peers) }),
+  dataDir: `./data/sqlite/${id}`,
+  machine: new Sqlite(`./data/sqlite/${id}.db`),
+  forward: true,
+});
+process.once("SIGTERM", () => database.close().then(() => process.exit()));
+
+async function answer(request: IncomingMessage): Promise<[status: number, Result]> {
+  try {
+    const { pathname, searchParams } = new URL(request.url ?? "", "http://localhost");
+    const statements = checked(await json(request));
+    const result = pathname === "/execute"
+      ? await database.submit({ id: searchParams.get("id"), statements })
+      : await database.read(statements);
+    return ["rows" in result ? 200 : 400, result];
+  } catch (error) {
+    // After 503, the call has not taken effect. After 504 it may have, so repeat it only if it has an id.
+    if (error instanceof NotDoneError) return [503, { error: error.message }];
+    return [error instanceof UnknownOutcomeError ? 504 : 400, { error: String(error) }];
+  }
+}
+
+createServer(async (request, response) => {
+  const [status, result] = await answer(request);
+  response.writeHead(status, { "content-type": "application/json" }).end(`${JSON.stringify(result)}\n`);
+}).listen(8000 + number, "127.0.0.1");

@@ -1,0 +1,106 @@
+/** Runs `examples/sqlite.ts` on Deno and Node in one cluster. `SQLITE_KILLS=30` makes a longer campaign of it. */
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { readdirSync, statSync } from "node:fs";
+import { MembersClient } from "../../mod.ts";
+import { SqliteExample } from "../support/sqlite_example.ts";
+import { until } from "../support/until.ts";
+
+const kills = Number(Deno.env.get("SQLITE_KILLS") ?? 3);
+
+Deno.test("example sqlite", async (test) => {
+  await using example = await SqliteExample.prepare();
+  const start = (node) => example.start(node, node % 2 === 0 ? "node" : "deno");
+  const execute = (node, ...statements) => example.call(node, `/execute?id=${crypto.randomUUID()}`, ...statements);
+  const rowsAt = async (node, sql) => (await example.call(node, "/query", [sql])).rows;
+  [1, 2, 3].forEach(start);
+  await execute(1, ["CREATE TABLE users (name TEXT UNIQUE)"], ["CREATE TABLE writes (id TEXT, padding TEXT)"]);
+
+  await test.step("a call that is repeated on every node takes effect once", async () => {
+    for (const node of [1, 2, 3]) {
+      const reply = await example.call(node, "/execute?id=1", ["INSERT INTO users VALUES (?) RETURNING rowid", "ann"]);
+      assertEquals(reply, { status: 200, rows: [{ rowid: 1 }] });
+    }
+  });
+
+  await test.step("a bad statement fails its own call, and nothing else", async () => {
+    const cases = [
+      [["INSERT INTO users VALUES ('ann')"], "UNIQUE"],
+      [["INSERT INTO nowhere VALUES (1)"], "no such table"],
+      [["SELECT 9007199254740999"], "too large"],
+      [["SELECT 1; DELETE FROM users"], "its own array"],
+      [["SELECT ?", true], "A parameter"],
+      [["INSERT OR ROLLBACK INTO users VALUES ('ann')"], "Cannot replicate"],
+      [["CREATE TEMP TABLE scratch (a)"], "Cannot replicate"],
+      [["DROP TABLE _balsa"], "Cannot replicate"],
+      [["COMMIT"], "Cannot replicate"],
+      ["SELECT 1", "Send [["],
+    ];
+    for (const node of [1, 2]) {
+      for (const [statement, message] of cases) {
+        assertStringIncludes((await execute(node, ["INSERT INTO users VALUES ('bob')"], statement)).error, message);
+      }
+      assertStringIncludes((await example.call(node, "/query", ["DELETE FROM users"])).error, "readonly");
+      assertEquals(await rowsAt(node, "SELECT * FROM users"), [{ name: "ann" }]);
+    }
+  });
+
+  await test.step("a reused statement keeps no parameter of an earlier call", async () => {
+    for (const node of [1, 2]) {
+      assertEquals((await execute(node, ["SELECT ? AS a", 1], ["SELECT ? AS a"])).rows, [{ a: null }]);
+    }
+  });
+
+  await test.step("kills, a lost disk and a new member lose and double nothing", async () => {
+    const acknowledged = [];
+    let isWriting = true;
+    let attempts = 0;
+    let padding = "x".repeat(200_000);
+    const writers = Promise.all(Array.from({ length: 4 }, async () => {
+      while (isWriting) {
+        const insert = ["INSERT INTO writes VALUES (?, ?) RETURNING rowid, id", crypto.randomUUID(), padding];
+        const { rows } = await execute(() => attempts++ % 3 + 1, insert);
+        acknowledged.push(...rows);
+      }
+    }));
+    const catchesUp = async (node) => {
+      const count = acknowledged.length + 20;
+      await until("more writes", () => acknowledged.length >= count);
+      const [{ last }] = await rowsAt(node, "SELECT max(rowid) AS last FROM writes");
+      assert(last >= count, `n${node} read ${last} of ${count} acknowledged rows`);
+    };
+    try {
+      const hasSnapshot = (node) =>
+        readdirSync(example.dataDir(node), { recursive: true }).some((name) => name.endsWith(".snap"));
+      await until("a snapshot on every node", () => [1, 2, 3].every(hasSnapshot));
+      padding = "x".repeat(1_000);
+
+      for (let round = 0; round < kills; round++) {
+        const node = round % 3 + 1;
+        const createdMs = () => statSync(`${example.dataDir(node)}.db`).birthtimeMs;
+        await catchesUp(node);
+        await example.kill(node);
+        const before = createdMs();
+        start(node);
+        await catchesUp(node);
+        // In a longer campaign, a node can miss a snapshot, and then restores it.
+        if (round < 3) assertEquals(createdMs(), before, "The database was rebuilt instead of resumed");
+      }
+
+      await example.kill(3);
+      example.loseDisk(3);
+      start(3);
+      start(4);
+      await catchesUp(3);
+      await example.call(4, "/query", "answered as soon as the node listens");
+      await new MembersClient([example.address(1)]).add("n4", example.address(4));
+      await catchesUp(4);
+    } finally {
+      isWriting = false;
+      await writers;
+    }
+    acknowledged.sort((a, b) => a.rowid - b.rowid);
+    for (const node of [1, 2, 3, 4]) {
+      assertEquals(await rowsAt(node, "SELECT rowid, id FROM writes ORDER BY rowid"), acknowledged);
+    }
+  });
+});
