@@ -45,7 +45,7 @@ import { WireListener } from "../wire/listener.ts";
 
 /** Options for opening and repairing a data directory. */
 export interface OpenStorageOptions
-  extends Pick<OpenOptions, "machineKind" | "checkKind" | "checkMembers" | "eviction"> {
+  extends Pick<OpenOptions, "machineKind" | "checkKind" | "checkMembers" | "eviction" | "defersVerification"> {
   /** The node's name. */
   readonly name: string;
   /** The cluster's name. */
@@ -78,11 +78,15 @@ export interface OpenStorageOptions
 
 /** Opens a data directory, repairing it if necessary. Throws a {@link StorageError} if it cannot be used. */
 export async function openStorage(options: OpenStorageOptions): Promise<FileStorage> {
-  const { contacts, mintId, tell } = options;
-  const open = { ...options, newMemberId: mintId() };
+  const { contacts, mintId, tell, defersVerification = false } = options;
+  const open = { ...options, newMemberId: mintId(), defersVerification: false };
   let storage: FileStorage;
   try {
-    storage = await FileStorage.open({ ...open, refusesUncertainTail: Object.keys(contacts).length > 0 });
+    storage = await FileStorage.open({
+      ...open,
+      defersVerification,
+      refusesUncertainTail: Object.keys(contacts).length > 0,
+    });
   } catch (error) {
     const isRepairable = error instanceof StorageError && (error.code === "corrupt" || error.code === "uncertain");
     if (!isRepairable) throw error;

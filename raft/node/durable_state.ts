@@ -18,7 +18,7 @@ import type { SnapshotMeta } from "../core/types.ts";
  */
 export interface DurableState {
   /**
-   * Returns the bytes of the last {@link commit} that the state contains, or null. Called once, during `start`. The state
+   * Returns the bytes of the last {@link commit} that the state contains, or null. Called during `start`. The state
    * must have no uncommitted changes then, so open it anew for each start.
    */
   position(): Uint8Array | null | PromiseLike<Uint8Array | null>;

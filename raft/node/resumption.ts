@@ -45,6 +45,8 @@ export class Resumption {
     const bytes = await this.#readPosition();
     const found = bytes === null ? "it has no position" : this.#check(decodePosition(bytes));
     if (typeof found === "string") {
+      // Keep the state until it is certain that it can be rebuilt.
+      await this.#node.storage.finishVerification?.();
       const isFirstStart = bytes === null && log.last.index === 0;
       if (!isFirstStart) tell?.("stateRebuilt", `Cannot resume the state on disk: ${found}. The node rebuilds it`);
       await this.#reset();

@@ -141,6 +141,7 @@ export interface ClientService<Request> {
 export async function openRaft<Request>(
   options: NodeOptions,
   service: ClientService<Request>,
+  { defersVerification = false } = {},
 ): Promise<OpenedRaft> {
   refuseOldDeno();
   validateNodeOptions(options);
@@ -148,7 +149,7 @@ export async function openRaft<Request>(
   const monitor = new Monitor(options, platform.clock, service.clusterStatus, service.whyNotReady);
   try {
     if (http !== undefined) await monitor.serve(http);
-    return await openMonitored(options, service, platform, monitor);
+    return await openMonitored(options, service, platform, monitor, defersVerification);
   } catch (error) {
     await monitor[Symbol.asyncDispose]();
     throw error;
@@ -160,6 +161,7 @@ async function openMonitored<Request>(
   service: ClientService<Request>,
   platform: Platform,
   monitor: Monitor,
+  defersVerification: boolean,
 ): Promise<OpenedRaft> {
   const { id: name, dataDir, listen, peers = null, clusterName = "balsa" } = options;
   const { clock, random, walLimits = {}, version = currentVersion } = platform;
@@ -176,6 +178,7 @@ async function openMonitored<Request>(
     listen,
     walLimits,
     eviction,
+    defersVerification,
   });
   const id = storage.meta.meta.memberId;
   const limits = peerLimits(timeoutMs);

@@ -101,7 +101,7 @@ export class RaftServer implements AsyncDisposable {
       const server = new RaftServer(opened, options);
       await server.node.run();
       return server;
-    });
+    }, { mayResume: Boolean(options.durable) });
   }
 
   /** This node's member id. Pass it to `nameOf` to get the node's name. */

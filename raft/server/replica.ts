@@ -12,6 +12,7 @@ import { RaftNode } from "../node/node.ts";
 import type { Applier, FlowOptions, LogQuota, NodePorts, ReplicaOptions } from "../node/options.ts";
 import type { ReadIndexOutcome } from "../node/reads.ts";
 import { type Clock, sleep } from "../common/ports/clock.ts";
+import { isCorruptError } from "../common/ports/file_system.ts";
 import { LeaderWatch } from "./leader_watch.ts";
 import { type NodeOptions, type OpenedRaft, openRaft } from "./open.ts";
 import { statusService } from "./status_service.ts";
@@ -65,20 +66,23 @@ interface ReplicaReadOptions {
 
 /**
  * Opens the data directory and the port of a node that has no client protocol, and passes them to `start`. Closes them
- * if `start` rejects.
+ * if `start` rejects. `mayResume` says that the state is on disk, so that the snapshot will probably not be read.
  */
 export async function startReplica<Server>(
   options: NodeOptions & ReplicaOptions,
   start: (opened: OpenedRaft) => Promise<Server>,
+  { mayResume = false } = {},
 ): Promise<Server> {
   // Invalid settings must not create a directory.
   settingsOf(options.id, options);
   let opened: OpenedRaft | null = null;
-  opened = await openRaft(options, statusService(() => opened));
+  opened = await openRaft(options, statusService(() => opened), { defersVerification: mayResume });
   try {
     return await start({ ...opened, defersFirstTurn: true });
   } catch (error) {
     await opened[Symbol.asyncDispose]();
+    // The snapshot was needed after all, and a file is damaged. An open that verifies all files repairs it.
+    if (mayResume && isCorruptError(error)) return await startReplica(options, start);
     throw error;
   }
 }

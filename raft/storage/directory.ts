@@ -9,6 +9,7 @@
  * sync-marker         the last durable batch                 sync_marker.ts
  * snapshot-I-T.snap   the newest two, and pinned ones        snapshot_file.ts, snapshot_store.ts
  * restoring           an empty file that exists while a backup is being restored into the directory
+ * verify-first        an empty file that reports damage      deferred_check.ts
  * damaged-…           damaged files, kept for the operator: a snapshot whose state was rebuilt from the log, the old
  *                     segments of a repaired log (damaged_log.ts), or all files of a directory that was beyond repair
  * *.tmp               unfinished files; deleted on open
@@ -27,9 +28,12 @@
 import { emptyConfiguration } from "../core/configuration.ts";
 import type { EvictedEntries, EvictionLimits } from "../core/log_outline.ts";
 import { type Configuration, type Entry, nameOf, type NodeId, type SnapshotMeta, zeroEntryId } from "../core/types.ts";
+import type { Tell } from "../common/monitoring/events.ts";
 import type { NodeMetrics } from "../common/monitoring/metrics.ts";
 import type { Clock } from "../common/ports/clock.ts";
 import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import type { CoveredSegment } from "./covered_segments.ts";
+import { verifyFirstName } from "./deferred_check.ts";
 import { LogImage } from "./log_image.ts";
 import { LogSizes } from "./log_sizes.ts";
 import { type Meta, MetaFile, metaName, readMeta, writeMeta } from "./meta.ts";
@@ -79,6 +83,10 @@ export interface OpenOptions {
   readonly isRestoring?: boolean;
   /** If set, a long log is not loaded; see `StoredState.evicted`. */
   readonly eviction?: EvictionLimits;
+  /** If true, the files that a resumed state does not need are verified later; see `deferred_check.ts`. */
+  readonly defersVerification?: boolean;
+  /** Receives the findings of that verification. */
+  readonly tell?: Tell | undefined;
   /** Segment sizes of the log. Only tests need to change the defaults. */
   readonly walLimits?: Partial<WalLimits>;
 }
@@ -102,6 +110,8 @@ export interface OpenedDirectory {
   readonly initial: StoredState;
   /** The encoded sizes of the entries after the snapshot. */
   readonly sizes: LogSizes;
+  /** The segments that remain to be verified, besides the snapshots; null if all files are verified. */
+  readonly unverified: readonly CoveredSegment[] | null;
   /** The log, ready for the next batch. */
   readonly wal: Wal;
   /** The sync marker, which records the log's last batch. */
@@ -142,7 +152,9 @@ export async function openDirectory(
   const { machineKind = foundMeta.meta.machineKind } = options;
   const changesKind = foundMeta.meta.clusterId === "" && machineKind !== foundMeta.meta.machineKind;
   const meta = changesKind ? { ...foundMeta.meta, machineKind } : foundMeta.meta;
-  const content = await readDirectory(fileSystem, meta, options);
+  const mayDefer = options.defersVerification === true && !names.includes(verifyFirstName);
+  const partial = mayDefer ? await readIfHealthy(options, meta) : null;
+  const content = partial ?? await readDirectory(fileSystem, meta, { ...options, defersVerification: false });
   const { names: present, found, log, state } = content;
   const opened: { close(): void }[] = [...found.intact];
   try {
@@ -172,6 +184,7 @@ export async function openDirectory(
     return {
       initial: { hardState: log.hardState, snapshot, entries: suffix, ...(evicted && { evicted }) },
       sizes: state.replaced ? new LogSizes(snapshot.last.index) : log.image.sizes,
+      unverified: partial === null ? null : log.skipped,
       wal,
       syncMarker,
       snapshots,
@@ -186,6 +199,14 @@ export async function openDirectory(
     for (const file of opened) file.close();
     throw error;
   }
+}
+
+/** Reads a directory with deferred verification. Returns null if it needs a repair, which must rest on verified files. */
+async function readIfHealthy(options: OpenOptions, meta: Meta): Promise<ReadDirectory | null> {
+  const content = await readDirectory(options.fileSystem, meta, options);
+  if (content.found.damaged.length === 0 && !content.state.replaced) return content;
+  for (const file of content.found.intact) file.close();
+  return null;
 }
 
 /** Name of a marker file. It exists while the restore of a backup into the directory is incomplete. */
@@ -227,6 +248,8 @@ function checkTail(directory: string, { torn, unproven }: RecoveredLog): void {
   );
 }
 
+type ReadOptions = Pick<OpenOptions, "eviction" | "defersVerification"> & { readonly keepsPast?: boolean };
+
 /** The content of a directory. */
 export interface ReadDirectory {
   /** Names of all files. */
@@ -246,14 +269,15 @@ export interface ReadDirectory {
 export async function readDirectory(
   fileSystem: FileSystem,
   meta: Meta,
-  { keepsPast = false, eviction }: Pick<OpenOptions, "eviction"> & { readonly keepsPast?: boolean } = {},
+  { keepsPast = false, eviction, defersVerification = false }: ReadOptions = {},
 ): Promise<ReadDirectory> {
   const names = await fileSystem.list();
   const note = await readSyncMarker(fileSystem, names, meta.memberId);
-  const found = await openSnapshots(fileSystem, names, meta.memberId);
+  const found = await openSnapshots(fileSystem, names, meta.memberId, { defersVerification });
   try {
     const keptAfter = keepsPast ? 0 : found.intact[0]?.snapshot.last.index ?? 0;
-    const log = await recoverLog(fileSystem, names, meta.memberId, note, new LogImage(keptAfter, eviction));
+    const image = new LogImage(keptAfter, eviction);
+    const log = await recoverLog(fileSystem, names, meta.memberId, note, image, defersVerification ? keptAfter : null);
     return { names, found, log, state: stateOf(fileSystem.directory, found, log) };
   } catch (error) {
     for (const file of found.intact) file.close();
@@ -405,8 +429,8 @@ async function cleanUpAfterCrash(
   for (const { name } of found.damaged) await fileSystem.rename(name, damagedPrefix + name);
   const inUse = new Set([...found.intact, ...found.damaged].map(({ name }) => name));
   const stale = snapshotNames(names).filter((name) => !inUse.has(name));
-  const unfinished = names.filter((name) => name.endsWith(".tmp"));
-  for (const name of [...unfinished, ...log.leftovers, ...stale]) await fileSystem.remove(name);
+  const temporary = names.filter((name) => name.endsWith(".tmp") || name === verifyFirstName);
+  for (const name of [...temporary, ...log.leftovers, ...stale]) await fileSystem.remove(name);
   // This also persists renames that a crashed process made but did not fsync.
   await fileSystem.syncDirectory();
 }

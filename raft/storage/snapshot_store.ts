@@ -57,11 +57,15 @@ export interface FoundSnapshots {
   readonly damaged: readonly DamagedSnapshot[];
 }
 
-/** Opens and verifies the snapshots of a directory, newest first, until two have proved intact. Modifies no file. */
+/**
+ * Opens and verifies the snapshots of a directory, newest first, until two have proved intact. Modifies no file. With
+ * `defersVerification`, reads only their headers and footers.
+ */
 export async function openSnapshots(
   fileSystem: FileSystem,
   names: readonly string[],
   directoryId: string,
+  { defersVerification = false } = {},
 ): Promise<FoundSnapshots> {
   const intact: SnapshotFile[] = [];
   const damaged: DamagedSnapshot[] = [];
@@ -71,7 +75,7 @@ export async function openSnapshots(
     try {
       const file = await SnapshotFile.open(fileSystem, name, directoryId, last);
       intact.push(file);
-      await file.verify();
+      if (!defersVerification) await file.verify();
     } catch (error) {
       if (!(error instanceof StorageError) || error.code !== "corrupt") {
         for (const file of intact) file.close();
@@ -154,7 +158,15 @@ export class SnapshotStore {
   /** Streams the newest snapshot's bytes; yields nothing if there is no snapshot. */
   async *read(): AsyncGenerator<Uint8Array> {
     const retained = this.#retained[0];
-    if (retained === undefined) return;
+    if (retained !== undefined) yield* this.#chunksOf(retained);
+  }
+
+  /** Streams all retained snapshots, which verifies them. */
+  async *readAll(): AsyncGenerator<Uint8Array> {
+    for (const retained of [...this.#retained]) if (!retained.retired) yield* this.#chunksOf(retained);
+  }
+
+  async *#chunksOf(retained: RetainedSnapshot): AsyncGenerator<Uint8Array> {
     retained.readers++;
     try {
       yield* retained.file.chunks();

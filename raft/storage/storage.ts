@@ -149,6 +149,13 @@ export interface Storage extends AsyncDisposable {
     source?: string,
   ): Promise<ChunkOutcome>;
 
+  /**
+   * Verifies the files that were not verified on open. Rejects if one is damaged; opening again then repairs it.
+   *
+   * @internal
+   */
+  finishVerification?(): Promise<void>;
+
   /** Returns statistics for `status`. */
   status(): StorageStatus;
 

@@ -10,8 +10,9 @@ import type { Entry, EntryId, LogIndex } from "../core/types.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { readEntry } from "../common/encoding/entry_codec.ts";
 import { type Clock, sleep } from "../common/ports/clock.ts";
-import type { FileSystem, StorageFile } from "../common/ports/file_system.ts";
+import { corruptError, type FileSystem, type StorageFile } from "../common/ports/file_system.ts";
 import { countWork } from "../common/hooks/work.ts";
+import type { CoveredSegment } from "./covered_segments.ts";
 import {
   maxPayloadBytes,
   preambleBytes,
@@ -76,6 +77,24 @@ export class WalReader {
     return null;
   }
 
+  /** Verifies a segment, one record at each step. Throws if it is damaged, unless it has been deleted meanwhile. */
+  async *verify({ number, lastChecksum }: CoveredSegment): AsyncGenerator<void> {
+    let end = preambleBytes;
+    let checksum: number | null = null;
+    for await (const [{ segment }, record] of this.#records({ segment: number, offset: end })) {
+      if (segment !== number || record.previousChecksum !== (checksum ?? record.previousChecksum)) break;
+      checksum = record.checksum;
+      end += record.bytes;
+      yield;
+    }
+    if (checksum === lastChecksum || !this.#exists(number)) return;
+    throw corruptError(this.#fileSystem.directory, segmentName(number), end, "a record is unreadable or missing");
+  }
+
+  #exists(segment: number): boolean {
+    return this.#wal.segments.some(({ number }) => number === segment);
+  }
+
   #remember(index: LogIndex, position: Position): void {
     this.#positions.set(index, position);
     const [oldest = 0] = this.#positions.keys();
@@ -84,8 +103,7 @@ export class WalReader {
 
   /** Yields the intact records from `start` on. Ends with the log, or at a segment that has been deleted. */
   async *#records(start: Position): AsyncGenerator<readonly [Position, StoredRecord]> {
-    const exists = (segment: number): boolean => this.#wal.segments.some(({ number }) => number === segment);
-    for (let { segment, offset } = start; exists(segment); segment++, offset = preambleBytes) {
+    for (let { segment, offset } = start; this.#exists(segment); segment++, offset = preambleBytes) {
       let file: StorageFile | undefined;
       try {
         file = await this.#fileSystem.open(segmentName(segment));
@@ -94,7 +112,7 @@ export class WalReader {
           offset += record.bytes;
         }
       } catch (error) {
-        if (exists(segment)) throw error;
+        if (this.#exists(segment)) throw error;
       } finally {
         file?.close();
       }

@@ -9,9 +9,10 @@
  *
  * @module
  */
-import type { EntryId, HardState } from "../core/types.ts";
+import type { EntryId, HardState, LogIndex } from "../core/types.ts";
 import { CborError } from "../common/encoding/cbor_value.ts";
 import { corruptError, type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import { type CoveredSegment, coveredSegments } from "./covered_segments.ts";
 import type { LogImage } from "./log_image.ts";
 import {
   equalsAt,
@@ -54,6 +55,8 @@ export interface TornTail {
 export interface RecoveredLog {
   /** The newest run of segments with consecutive numbers. */
   readonly segments: readonly SegmentInfo[];
+  /** The first of `segments`, if they were not read. */
+  readonly skipped: readonly CoveredSegment[];
   /** File names of older segments that remain because a crash interrupted their deletion. */
   readonly leftovers: readonly string[];
   /** The replayed log. */
@@ -72,7 +75,7 @@ export interface RecoveredLog {
 
 /**
  * Reads the log without modifying it. `syncMarker` is the newest record in the sync marker, or null if there is none.
- * The entries are replayed into `image`.
+ * The entries are replayed into `image`. With `skipsThrough`, the segments without later entries are not read.
  */
 export async function recoverLog(
   fileSystem: FileSystem,
@@ -80,6 +83,7 @@ export async function recoverLog(
   directoryId: string,
   syncMarker: SyncNote | null,
   image: LogImage,
+  skipsThrough: LogIndex | null,
 ): Promise<RecoveredLog> {
   const numbers = segmentNumbers(names);
   let runStart = Math.max(0, numbers.length - 1);
@@ -89,10 +93,12 @@ export async function recoverLog(
     throw corruptError(fileSystem.directory, "the log", 0, "no segment (wal-….log) is left");
   }
 
+  const run = numbers.slice(runStart);
+  const skipped = skipsThrough === null ? [] : await coveredSegments(fileSystem, directoryId, run, skipsThrough);
   const replay = new Replay(fileSystem.directory, directoryId, syncMarker, image);
   let torn: TornTail | null = null;
   let lastBatch = { offset: 0, bytes: new Uint8Array(0) };
-  for (const number of numbers.slice(runStart)) {
+  for (const number of run.slice(skipped.length)) {
     const name = segmentName(number);
     const bytes = await readSegment(fileSystem, number);
     const scanned = scanSegment(bytes, fileSystem.directory, name);
@@ -109,7 +115,8 @@ export async function recoverLog(
   }
   checkSyncMarker(fileSystem.directory, segmentName(newest), replay, syncMarker, torn);
   return {
-    segments: replay.segments,
+    segments: [...skipped, ...replay.segments],
+    skipped,
     leftovers: numbers.slice(0, runStart).map(segmentName),
     image,
     last: image.last,

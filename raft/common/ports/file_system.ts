@@ -166,3 +166,8 @@ export function corruptError(directory: string, file: string, offset: number, fo
     { file, offset, found },
   );
 }
+
+/** Whether `error` reports damaged data. */
+export function isCorruptError(error: unknown): boolean {
+  return error instanceof StorageError && error.code === "corrupt";
+}

@@ -41,7 +41,7 @@ interface SnapshotPace {
 /**
  * Applies backpressure to the log: bounds its size, and limits its growth rate while a snapshot is being written.
  *
- * A snapshot of a large state takes a long time, during which the log grows on disk and in memory. For a large state,
+ * A snapshot of a large state takes a long time, during which the log grows. For a large state,
  * the log may grow to the size of the state. A larger state is thus snapshotted less often, which amortizes the cost
  * (thesis section 5.1.2). Let L be `maxRaftStateBytes`, S the size of the newest snapshot, and T the snapshot
  * threshold, which is at most max(L, S / 4). The sizes of the log and of the data directory are bounded as follows:

@@ -112,7 +112,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       const machine = await ReplicatedStateMachine.attach(opened, options);
       machine.#opened = opened;
       return machine;
-    });
+    }, { mayResume: Boolean(options.machine.durable) });
   }
 
   /**

@@ -39,8 +39,8 @@ interface SnapshottedState {
   readonly stateBytes: number;
 }
 
-/** The heap that a log entry takes besides its command, rounded up. A small put takes only 50 bytes on disk. */
-const entryHeapBytes = 256;
+/** Each entry counts as at least this many bytes of log. A small put takes only 50 bytes on disk. */
+const minEntryBytes = 256;
 /** Minimum expected duration of a snapshot, in milliseconds. */
 const minExpectedMs = 100;
 /**
@@ -63,9 +63,9 @@ const sliceMs = 5;
  * applied entries that it replaces amount to at least half the threshold. Second, each snapshot is followed by a pause
  * of twice its duration. A snapshot that becomes due during the pause is taken when the pause ends.
  *
- * A proportional threshold follows the newest snapshot, or the state if that has since become smaller. The log is also
- * in memory, where small entries take several times their size on disk. So once it exceeds `maxRaftStateBytes`, a
- * snapshot is also due when the entries' overhead on the heap reaches the threshold.
+ * A proportional threshold follows the newest snapshot, or the state if that has since become smaller. Small entries
+ * take longer to replay than their size suggests. So once the log exceeds `maxRaftStateBytes`, a snapshot is also due
+ * when the number of entries times {@link minEntryBytes} reaches the threshold.
  *
  * The pause is skipped once the log has reached half the *log bound*, the maximum log size that `log_pace.ts` allows.
  * Skipping the pause cannot cause excessive writes. The log bound is at least the size of the state, so the log is by
@@ -165,8 +165,8 @@ export class Snapshotter {
     if (!this.#logExceeds(maxRaftStateBytes)) return false;
     const stateBytes = Math.min(node().storageSizes().snapshotBytes, this.#state.stateBytes);
     const limit = thresholdBytes(this.#machine, stateBytes);
-    const heapBytes = (node().appliedIndex - this.#savedIndex) * entryHeapBytes;
-    return this.#logExceeds(limit) || heapBytes > limit;
+    const weightedBytes = (node().appliedIndex - this.#savedIndex) * minEntryBytes;
+    return this.#logExceeds(limit) || weightedBytes > limit;
   }
 
   /** Whether the log exceeds `bytes`, and a snapshot would free at least half as many. */

@@ -192,3 +192,18 @@ testLayers("onStopped can close a node that has diverged", alone, async ({ clust
   program.node.fail(new DivergenceError(1, "minority", ""));
   await closed.promise;
 });
+
+testLayers("a damaged snapshot is not read to resume, and is repaired to rebuild", alone, async (context) => {
+  const { cluster, simulation } = context;
+  const file = [];
+  await addAll(cluster, await restart(cluster, file), lines);
+  const { disk } = simulation.process("n1");
+  const name = disk.list(dataDir).find((name) => name.endsWith(".snap"));
+  // The last 48 bytes are the footer, which every start reads.
+  disk.flipBit(dataDir, name, disk.bytes(dataDir, name).length - 56, 1);
+  for (const [kept, calls] of [[file, []], [[], ["reset", ...lines.map((line) => `apply ${line}`)]]]) {
+    const program = await restart(cluster, kept);
+    assertEquals([await program.read(), program.calls], [lines, calls]);
+    assertEquals(disk.list(dataDir).includes(`damaged-${name}`), kept !== file);
+  }
+});

@@ -1,0 +1,81 @@
+/**
+ * Verifies files after the start instead of before it. A node that resumes a state on disk reads neither its snapshots
+ * nor the segments that the newest one covers, and together they are over twice as large as the state.
+ *
+ * Damage is repaired only when a directory is opened. So if this check finds any, it creates the empty file
+ * `verify-first`, which makes the next open verify all files. After a crash before that, the check runs again.
+ *
+ * @module
+ */
+import type { Tell } from "../common/monitoring/events.ts";
+import type { Clock, Timer } from "../common/ports/clock.ts";
+import { type FileSystem, isCorruptError, messageOf, StorageError } from "../common/ports/file_system.ts";
+
+/** While a file of this name exists, no verification is deferred. */
+export const verifyFirstName = "verify-first";
+
+/** The check begins this many milliseconds after the open, so that it does not slow the start. */
+const delayMs = 5_000;
+
+interface CheckPorts {
+  readonly fileSystem: FileSystem;
+  readonly clock: Clock;
+  readonly tell?: Tell | undefined;
+}
+
+/** The verification that one open has left out. */
+export class DeferredCheck {
+  readonly #fileSystem: FileSystem;
+  readonly #reads: AsyncIterable<unknown>;
+  readonly #timer: Timer;
+  #running: Promise<void> | null = null;
+  #marking: Promise<void> | null = null;
+  #isClosed = false;
+
+  /** Schedules the check. Each step of `reads` verifies a part of a file, and throws if that is damaged. */
+  constructor({ fileSystem, clock, tell }: CheckPorts, reads: AsyncIterable<unknown>) {
+    this.#fileSystem = fileSystem;
+    this.#reads = reads;
+    this.#timer = clock.after(delayMs, () => {
+      this.run().catch((error) => tell?.("damageFound", describeFailure(fileSystem.directory, error)));
+    });
+  }
+
+  /** Starts the check, unless it has started. Rejects if a file is damaged. */
+  run(): Promise<void> {
+    this.#timer.cancel();
+    this.#running ??= this.#readAll().catch((error) => this.rethrow(error));
+    return this.#running;
+  }
+
+  /** Throws the error of a read. If it reports damage, ensures that the next open finds that. */
+  async rethrow(error: unknown): Promise<never> {
+    // A failure to create the file must not hide the damage.
+    if (isCorruptError(error)) this.#marking ??= this.#mark().catch(() => {});
+    await this.#marking;
+    throw error;
+  }
+
+  /** Abandons the check. Resolves when no file is in use. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#timer.cancel();
+    await Promise.allSettled([this.#running, this.#marking]);
+  }
+
+  async #readAll(): Promise<void> {
+    for await (const _ of this.#reads) if (this.#isClosed) return;
+  }
+
+  async #mark(): Promise<void> {
+    (await this.#fileSystem.open(verifyFirstName, { create: true })).close();
+    await this.#fileSystem.syncDirectory();
+  }
+}
+
+function describeFailure(directory: string, error: unknown): string {
+  const place = error instanceof StorageError ? error.place : null;
+  if (!place) return `Cannot verify data directory ${directory}: ${messageOf(error)}. Check its disk`;
+  return `In data directory ${directory}, ${place.file} is damaged at offset ${place.offset}: ${place.found}. ` +
+    "The node goes on, because it does not need that file now. Restart it to repair the directory";
+}
