@@ -26,7 +26,7 @@ type Step<State = Plain, Argument = undefined> = (
 
 /** Starts a node with a command `run`, which calls whatever function the test supplies. */
 async function start<State extends object>(state: () => State) {
-  const listen = "127.0.0.1:7001";
+  const listen = "127.0.0.1:0"; // On a fixed port, a new node first waits for other members.
   const warnings: string[] = [];
   let next: Step<State, never> = () => {};
   const app = await replicate({

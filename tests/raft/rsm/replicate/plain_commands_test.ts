@@ -15,7 +15,7 @@ import {
   StateError,
 } from "../../../../raft/rsm/replicate/replicate.ts";
 
-const address = "127.0.0.1:7001";
+const address = "127.0.0.1:0"; // On a fixed port, a new node first waits for other members.
 
 const node = () => ({
   id: "n1",
