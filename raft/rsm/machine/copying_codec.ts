@@ -4,12 +4,16 @@
  * @module
  */
 import { copyOfCommand } from "../../node/command_copy.ts";
-import type { CommandCodec } from "./state_machine.ts";
+import { cborCodec, type CommandCodec } from "./state_machine.ts";
 
-/** Wraps a codec that may reuse the bytes that it returns, and whose commands may refer to the bytes that it reads. */
-export function copyingCodec<Command>(codec: CommandCodec<Command>): CommandCodec<Command> {
+/**
+ * Wraps a machine's codec, or the default one. A decoded command may refer to the bytes that were read, and a custom
+ * codec may also reuse the bytes that it returns.
+ */
+export function copyingCodec<Command>(custom: CommandCodec<Command> | undefined): CommandCodec<Command> {
+  const codec = custom ?? cborCodec<Command>();
   return {
-    encode: (command) => copyOfCommand(codec.encode(command)),
+    encode: custom ? (command) => copyOfCommand(custom.encode(command)) : codec.encode,
     decode: (bytes) => codec.decode(new Uint8Array(bytes)),
     sinceOf: (command) => codec.sinceOf?.(command) ?? 0,
   };

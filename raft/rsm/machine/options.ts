@@ -4,15 +4,18 @@
  * @module
  */
 import type { ReplicaOptions } from "../../node/options.ts";
-import type { AsyncStateMachine } from "./state_machine.ts";
+import type { AsyncStateMachine, StateMachine } from "./state_machine.ts";
 
 /** The options of a replicated state machine, excluding the options of its node. */
 export interface MachineOptions<Command, Result, Query = never, Answer = never> extends ReplicaOptions {
   /**
    * The machine, in its initial state. At startup, the node restores the machine's state from the snapshot and the log,
    * unless it resumes a `durable` state.
+   *
+   * For a class with an `async apply`, TypeScript infers the promise as `Result`, although callers get its value. Give
+   * `start` its type arguments, or declare the value as an `AsyncStateMachine`.
    */
-  readonly machine: AsyncStateMachine<Command, Result, Query, Answer>;
+  readonly machine: StateMachine<Command, Result, Query, Answer> | AsyncStateMachine<Command, Result, Query, Answer>;
   /**
    * Snapshot threshold, in bytes. A snapshot is taken when the *log tail* (the entries on disk after the newest
    * snapshot) exceeds this size, and -1 disables snapshots. By default, the threshold is a quarter of the newest

@@ -72,8 +72,8 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
 
   private constructor(ports: NodePorts, options: MachineOptions<Command, Result, Query, Answer>) {
     const policy = checkedPolicyOf(ports.id, options);
-    const codec = options.machine.commandCodec ?? cborCodec<Command>();
-    this.#codec = options.sharesBytes ? codec : copyingCodec(codec);
+    const { commandCodec } = options.machine;
+    this.#codec = options.sharesBytes ? commandCodec ?? cborCodec() : copyingCodec(commandCodec);
     this.#bytesToKeep = options.sharesBytes ? (encoded) => encoded : copyOfCommand;
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
     this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
