@@ -8,9 +8,6 @@ import { runSuite } from "./suite/run.ts";
 
 /** The tests that are expected to fail, each with the reason. A regression does not belong here. */
 const exceptions: Record<string, string> = {
-  "RaftServer: an async apply stops the node, and loses nothing": "The promise is now awaited instead of refused.",
-  "RaftServer: an async apply of another realm stops the node, and loses nothing":
-    "The promise is now awaited instead of refused.",
   "arguments: the tables cover every published function that has parameters":
     "It checks the test's own tables against the repository's lists of names, and runs no product code.",
   "instanceof accepts the errors of a second copy, but not those of a parent class":

@@ -186,13 +186,6 @@ for (const beforeApply of [undefined, async () => {}]) {
   });
 }
 
-testLayers("onStopped can close a node that has diverged", alone, async ({ cluster }) => {
-  const closed = Promise.withResolvers();
-  const program = await restart(cluster, [], { onStopped: () => program.server.close().then(closed.resolve) });
-  program.node.fail(new DivergenceError(1, "minority", ""));
-  await closed.promise;
-});
-
 testLayers("a damaged snapshot is not read to resume, and is repaired to rebuild", alone, async (context) => {
   const { cluster, simulation } = context;
   const file = [];

@@ -44,21 +44,6 @@ test("a codec, a machine and callers may reuse their bytes", async (start) => {
   await assertRejects(() => server.submit("text"), TypeError, "encode it as a Uint8Array");
 });
 
-test("a chunk that changes while it is written is stored as it was yielded", async (start, simulation) => {
-  const saved = Promise.withResolvers();
-  async function* chunks() {
-    const chunk = new Uint8Array(200_000);
-    simulation.clock.after(0, () => chunk.fill(1));
-    yield chunk;
-  }
-  const server = await start({ snapshotDue: 1, snapshot: () => ({ chunks, release: saved.resolve }) });
-  await saved.promise;
-  await server.close();
-  let restored;
-  await using _ = await start({ restore: async (chunks) => restored = await Array.fromAsync(chunks) });
-  assertEquals(restored.some((chunk) => chunk.includes(1)), false);
-});
-
 test("close() does not wait for a stalled chunk", async (start) => {
   const stalled = Promise.withResolvers();
   let releases = 0;
@@ -108,6 +93,10 @@ test("a lazy query builder is run once, and its value is the result", async (sta
 test("snapshots keep up with a backlog, and are never taken within a command", async (start, simulation) => {
   const seen = [];
   let isApplying = false;
+  async function* chunks() {
+    await simulation.sleep(10);
+    yield new Uint8Array(1);
+  }
   await using server = await start({
     async apply(_command, { index }) {
       isApplying = true;
@@ -117,7 +106,7 @@ test("snapshots keep up with a backlog, and are never taken within a command", a
     },
     snapshot() {
       seen.push(isApplying);
-      return sourceOf([]);
+      return { chunks, release() {} };
     },
   });
   await Promise.all(Array.from({ length: 30 }, () => server.submit(null)));

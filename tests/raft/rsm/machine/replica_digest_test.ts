@@ -31,6 +31,12 @@ testLayer(
   },
 );
 
+testLayer(layer, "the only replica that has waited is not outvoted", {}, async ({ simulation, leader, followers }) => {
+  followers[0].options.beforeApply = () => simulation.sleep(1);
+  await addMany(leader);
+  assertEquals(await followers[0].read(), leader.lines);
+});
+
 Deno.test("after a wait, the digest does not depend on the history that a snapshot has preserved", () => {
   const [one, other] = [1, 2].map((history) => {
     const digest = new ReplicaDigest(true);

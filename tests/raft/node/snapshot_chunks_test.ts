@@ -1,0 +1,10 @@
+/** The chunks between a program and storage. */
+import { assertEquals } from "@std/assert";
+import { chunksToSave } from "../../../raft/node/snapshot_chunks.ts";
+
+Deno.test("a chunk that the program changes later is saved as it was yielded", async () => {
+  const chunks = [Uint8Array.of(1), Uint8ClampedArray.of(2)];
+  const saved = await Array.fromAsync(chunksToSave(1, chunks, new AbortController().signal));
+  for (const chunk of chunks) chunk.fill(0);
+  assertEquals(saved, [Uint8Array.of(1), Uint8Array.of(2)]);
+});
