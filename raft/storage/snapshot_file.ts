@@ -229,17 +229,28 @@ export class SnapshotFile {
 
   /** Verifies the whole file. Throws a {@link StorageError} with the code "corrupt" if it is damaged. */
   async verify(): Promise<void> {
-    for await (const _ of this.chunks()) {
+    for await (const _ of this.transientChunks()) {
       // Each read verifies its blocks.
     }
   }
 
   /** Streams the snapshot's data, verifying each block. */
-  async *chunks(): AsyncGenerator<Uint8Array> {
+  chunks(): AsyncGenerator<Uint8Array> {
+    return this.#chunks();
+  }
+
+  /** Like {@link chunks}, but leaves no garbage: a chunk is valid only until the next one. */
+  transientChunks(): AsyncGenerator<Uint8Array> {
+    return this.#chunks(
+      this.#blockCount() > windowBlocks ? new Uint8Array(windowBlocks * recordBytes(blockBytes)) : undefined,
+    );
+  }
+
+  async *#chunks(spare?: Uint8Array): AsyncGenerator<Uint8Array> {
     const count = this.#blockCount();
     let checksum = this.#geometry.headerChecksum;
     for (let block = 0; block < count; block += windowBlocks) {
-      for (const record of await this.#blocks(block, Math.min(count, block + windowBlocks))) {
+      for (const record of await this.#blocks(block, Math.min(count, block + windowBlocks), spare)) {
         if (record.previousChecksum !== checksum) {
           throw this.#corrupt(record.sequence, "a block does not follow the previous one");
         }
@@ -272,10 +283,11 @@ export class SnapshotFile {
   }
 
   /** Reads and verifies the blocks from `first` (inclusive) to `end` (exclusive). */
-  async #blocks(first: number, end: number): Promise<StoredRecord[]> {
+  async #blocks(first: number, end: number, spare?: Uint8Array): Promise<StoredRecord[]> {
     const start = this.#geometry.blocksStart + first * recordBytes(blockBytes);
     const lastPayload = Math.min(blockBytes, this.bytes - (end - 1) * blockBytes);
-    const window = await this.#file.read(start, (end - 1 - first) * recordBytes(blockBytes) + recordBytes(lastPayload));
+    const length = (end - 1 - first) * recordBytes(blockBytes) + recordBytes(lastPayload);
+    const window = await this.#file.read(start, length, spare);
     const records: StoredRecord[] = [];
     for (let block = first; block < end; block++) {
       const offset = (block - first) * recordBytes(blockBytes);

@@ -158,18 +158,21 @@ export class SnapshotStore {
   /** Streams the newest snapshot's bytes; yields nothing if there is no snapshot. */
   async *read(): AsyncGenerator<Uint8Array> {
     const retained = this.#retained[0];
-    if (retained !== undefined) yield* this.#chunksOf(retained);
+    if (retained !== undefined) yield* this.#holding(retained, retained.file.chunks());
   }
 
-  /** Streams all retained snapshots, which verifies them. */
-  async *readAll(): AsyncGenerator<Uint8Array> {
-    for (const retained of [...this.#retained]) if (!retained.retired) yield* this.#chunksOf(retained);
+  /** Verifies all retained snapshots, one block at each step. */
+  async *verify(): AsyncGenerator<unknown> {
+    for (const retained of [...this.#retained]) {
+      if (!retained.retired) yield* this.#holding(retained, retained.file.transientChunks());
+    }
   }
 
-  async *#chunksOf(retained: RetainedSnapshot): AsyncGenerator<Uint8Array> {
+  /** Yields the chunks of a snapshot, and keeps its file meanwhile. */
+  async *#holding(retained: RetainedSnapshot, chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     retained.readers++;
     try {
-      yield* retained.file.chunks();
+      yield* chunks;
     } finally {
       await this.#release(retained);
     }

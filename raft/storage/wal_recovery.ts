@@ -98,9 +98,12 @@ export async function recoverLog(
   const replay = new Replay(fileSystem.directory, directoryId, syncMarker, image);
   let torn: TornTail | null = null;
   let lastBatch = { offset: 0, bytes: new Uint8Array(0) };
+  let spare = new Uint8Array(0);
   for (const number of run.slice(skipped.length)) {
     const name = segmentName(number);
-    const bytes = await readSegment(fileSystem, number);
+    const bytes = await readSegment(fileSystem, number, spare);
+    // The later segments share one buffer. Their sizes are similar, and pages that no read touches take no memory.
+    if (number !== newest && bytes.length > spare.length) spare = new Uint8Array(2 * bytes.length);
     const scanned = scanSegment(bytes, fileSystem.directory, name);
     replay.segment(scanned, number);
     const end = replay.tail.offset;

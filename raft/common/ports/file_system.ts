@@ -10,8 +10,11 @@ import { isError, shareAcrossCopies } from "./errors.ts";
 export interface StorageFile {
   /** Returns the size of the file, in bytes. */
   size(): Promise<number>;
-  /** Reads `length` bytes at `offset`. Returns fewer bytes only at the end of the file. */
-  read(offset: number, length: number): Promise<Uint8Array>;
+  /**
+   * Reads `length` bytes at `offset`. Returns fewer bytes only at the end of the file. An implementation may read into
+   * `spare` instead of allocating a buffer.
+   */
+  read(offset: number, length: number, spare?: Uint8Array): Promise<Uint8Array>;
   /** Writes all of `bytes` at `offset`. Durable after {@link sync}. */
   write(offset: number, bytes: Uint8Array): Promise<void>;
   /** Truncates the file, or extends it with zeros. Durable after {@link sync}. */
