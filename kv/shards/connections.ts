@@ -10,13 +10,10 @@ import { isSameOrSuccessor } from "../../raft/rsm/service/client/cluster_scope.t
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
-/** A single attempt must give up on a dead host soon, but TLS and the hello take two more round trips. */
-const handshakeTimeoutFactor = 1.5;
-
 interface ConnectionsOptions {
   readonly network: Network;
   readonly clock: Clock;
-  /** Timeout for connecting, in milliseconds. It includes the handshake if `reconnectMs` is set. */
+  /** Timeout for each step of a dial, in milliseconds. */
   readonly connectTimeoutMs: number;
   /** See `DialTiming.reconnectMs`. */
   readonly reconnectMs?: number;
@@ -123,7 +120,6 @@ export class Connections {
       // A chunk of a shard may take any time, as long as its bytes keep arriving.
       ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
-      ...reconnectMs === undefined && { handshakeTimeoutMs: handshakeTimeoutFactor * connectTimeoutMs },
       reconnectMs,
       signal: this.#closing.signal,
       onClosed: () => void this.#connections.delete(name),

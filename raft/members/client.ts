@@ -13,6 +13,7 @@ import { AddressError, expectAddresses, type Network } from "../common/ports/net
 import type { TlsOptions } from "../common/platform/tls_files.ts";
 import { networkWith } from "../common/platform/tls_network.ts";
 import { anonymousHello } from "../wire/hello.ts";
+import { roundTripTimeoutMs } from "../wire/limits.ts";
 import { OptionsCheck, platformNames, tlsKind } from "../common/arguments.ts";
 import { shareAcrossCopies } from "../common/ports/errors.ts";
 
@@ -129,8 +130,6 @@ const membersCheck = new OptionsCheck<MembersClientOptions>((message) => new Mem
 
 const addCheck = new OptionsCheck<AddMemberOptions>((message) => new MembersError(message), { voter: "boolean" });
 
-/** Timeout for reaching one node, and again for its handshake, in milliseconds. */
-const askTimeoutMs = 1_000;
 /** Polling interval while a change is in progress, in milliseconds. */
 const pollMs = 50;
 /** Minimum interval between two reports on the same step of a change, in milliseconds. */
@@ -307,13 +306,7 @@ export class MembersClient {
   #dial(address: string): ReturnType<typeof NodeClient.dial> {
     const { network, clock, clusterName = "", token } = this.#options;
     const hello = { ...anonymousHello, role: "member", clusterName, token } as const;
-    return NodeClient.dial(address, {
-      network,
-      clock,
-      hello,
-      timeoutMs: askTimeoutMs,
-      handshakeTimeoutMs: askTimeoutMs,
-    });
+    return NodeClient.dial(address, { network, clock, hello, timeoutMs: roundTripTimeoutMs });
   }
 
   async #change(change: MemberChange): Promise<void> {

@@ -207,8 +207,7 @@ export class MemberClocks {
     if (address === null) return;
     this.#inFlight.add(voter);
     try {
-      // A TLS handshake with a distant member needs more than the usual timeout.
-      const asked = await this.#cluster.dial(address, 2);
+      const asked = await this.#cluster.dial(address);
       if (!(asked instanceof NodeClient)) return;
       using _asked = asked;
       if (asked.hello.nodeId !== voter) return;

@@ -41,6 +41,7 @@ import type { OpenOptions } from "../storage/directory.ts";
 import { FileStorage } from "../storage/file_storage.ts";
 import type { WalLimits } from "../storage/wal.ts";
 import { anonymousHello } from "../wire/hello.ts";
+import { roundTripTimeoutMs } from "../wire/limits.ts";
 import { WireListener } from "../wire/listener.ts";
 
 /** Options for opening and repairing a data directory. */
@@ -121,8 +122,6 @@ export async function openStorage(options: OpenStorageOptions): Promise<FileStor
 const repairTimeoutMs = 30_000;
 /** Pause between two rounds of a repair, in milliseconds. A round queries every other member once. */
 const roundPauseMs = 200;
-/** Timeout for reaching one member, in milliseconds. */
-const askTimeoutMs = 1_000;
 
 /**
  * A log's tail is *uncertain* if its last write looks incomplete but may have been acknowledged. To decide where such a
@@ -302,7 +301,7 @@ function clientOptions(
   return {
     network,
     clock,
-    timeoutMs: askTimeoutMs,
+    timeoutMs: roundTripTimeoutMs,
     hello: { ...anonymousHello, ...sender, clusterName, role: "member" },
   };
 }

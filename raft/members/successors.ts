@@ -35,7 +35,7 @@ const graceMs = 100;
 /** The default timeout of a search, in milliseconds. A voter may have to ask another cluster first. */
 const searchTimeoutMs = 10_000;
 
-/** A TLS handshake with a distant member needs more than the usual timeout. */
+/** A candidate that is busy for a few seconds must not count as silent. */
 const dialTimeoutFactor = 4;
 
 /** Returns why a follower's state or disk would keep it from serving as the leader; null if they would not. */

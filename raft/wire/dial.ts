@@ -2,6 +2,9 @@
  * The connecting side of the handshake: resolves the host, connects, sends the first frame (the "hello") and checks the
  * reply. This whole sequence is called a dial.
  *
+ * A dial takes up to three round trips: TCP, TLS and the hello. Each step has its own timeout. So a distant node gets
+ * the time that it needs, while a dead address costs only one timeout.
+ *
  * A host name may have several IP addresses. An established connection does not prove that an address works, because
  * the kernel accepts connections even for a frozen process. So further addresses are tried in parallel until one of
  * them replies to the hello.
@@ -23,12 +26,12 @@ import { addressStaggerMs, discardSocket, race, socketOrError } from "../common/
 import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import { isHttpResponse } from "./http_hint.ts";
-import type { WireLimits } from "./limits.ts";
+import { maxRoundTripMs, type WireLimits } from "./limits.ts";
 import { isError } from "../common/ports/errors.ts";
 
 /** The timing of a dial, in milliseconds. */
 export interface DialTiming {
-  /** Total timeout for the DNS lookup, connecting and the handshake. */
+  /** Timeout for each step. The first includes the DNS lookup. Distant nodes need more than {@link maxRoundTripMs}. */
   readonly timeoutMs: number;
   /**
    * If set, the DNS lookup has this timeout, and `timeoutMs` starts after the lookup. This option is for callers that
@@ -47,10 +50,22 @@ export interface DialTiming {
    * address.
    */
   readonly firstIp?: number | undefined;
-  /** Called when a host has accepted the connection. If this is set, `timeoutMs` starts again for the handshake. */
+  /** Called when a host has accepted the connection. */
   readonly onReached?: (() => void) | undefined;
-  /** If set, this timeout replaces the rest of `timeoutMs` when a host has accepted the connection. */
-  readonly handshakeTimeoutMs?: number | undefined;
+}
+
+/** A step of a dial that follows the TCP handshake. On a network without TLS, the first takes no time. */
+type Step = "tls" | "hello";
+
+/** Returns the timeout of a step, given {@link DialTiming.timeoutMs}. */
+function timeoutOf(step: Step, timeoutMs: number): number {
+  // TLS takes a second round trip with a long certificate chain, or behind a proxy that accepts before it connects.
+  return step === "tls" ? timeoutMs + Math.min(timeoutMs, maxRoundTripMs) : timeoutMs;
+}
+
+/** Returns how long a dial to one IP address can take, given {@link DialTiming.timeoutMs}. */
+export function longestDialMs(timeoutMs: number): number {
+  return timeoutMs + timeoutOf("tls", timeoutMs) + timeoutOf("hello", timeoutMs);
 }
 
 /** Options of {@link dial}. */
@@ -87,7 +102,7 @@ export type DialOutcome =
  * reason.
  */
 export async function dial(network: Network, address: string, options: DialOptions): Promise<DialOutcome> {
-  const { clock, timeoutMs, lookupTimeoutMs, handshakeTimeoutMs, signal } = options;
+  const { clock, timeoutMs, lookupTimeoutMs, signal } = options;
   signal?.throwIfAborted();
   const attempt = new AbortController();
   let hasEnded = false;
@@ -112,13 +127,10 @@ export async function dial(network: Network, address: string, options: DialOptio
         timer = abortAfter(timeoutMs + (ips.length === 0 && problem !== "" ? lookupTimeoutMs : 0));
       }
     }
-    const onReached = (): void => {
-      if (options.onReached === undefined && handshakeTimeoutMs === undefined) return;
+    const dialler = new Dialler(network, address, options, (step) => {
       timer.cancel();
-      if (!hasEnded) timer = abortAfter(handshakeTimeoutMs ?? timeoutMs);
-      options.onReached?.();
-    };
-    const dialler = new Dialler(network, address, { ...options, onReached });
+      if (!hasEnded) timer = abortAfter(timeoutOf(step, timeoutMs));
+    });
     const outcome = await (ips.length > 1 ? dialler.tryAll(ips, attempt.signal) : dialler.try(ips[0], attempt.signal));
     if (outcome.kind !== "unreachable") return outcome;
     signal?.throwIfAborted();
@@ -138,13 +150,15 @@ class Dialler {
   readonly #network: Network;
   readonly #address: string;
   readonly #options: DialOptions;
+  readonly #onStep: (step: Step) => void;
   /** The most recently started handshake, or null if that handshake has ended. */
   #latest: { readonly connection: Connection; readonly outcome: Promise<DialOutcome> } | null = null;
 
-  constructor(network: Network, address: string, options: DialOptions) {
+  constructor(network: Network, address: string, options: DialOptions, onStep: (step: Step) => void) {
     this.#network = network;
     this.#address = address;
     this.#options = options;
+    this.#onStep = onStep;
   }
 
   /**
@@ -184,6 +198,7 @@ class Dialler {
     const address = this.#address;
     try {
       const socket = await this.#connect(ip, signal);
+      this.#onStep("hello");
       const isExposed = this.#options.hello.token !== undefined && socket.isOnlyClient === undefined;
       if (!isExposed || isLoopback(parseAddress(address).hostname)) return await this.#handshake(socket, signal);
       discardSocket(socket, "a token must not be sent without TLS");
@@ -203,6 +218,7 @@ class Dialler {
         isReached = true;
         // Each further attempt that got through would cost the server another TLS handshake.
         for (const other of unreached) if (other !== own) other.abort();
+        this.#onStep("tls");
         this.#options.onReached?.();
       };
       const socket = await this.#network.connect(this.#address, { signal, onReached, ...ip !== undefined && { ip } });

@@ -139,6 +139,12 @@ export const wireLimits: WireLimits = {
   maxReconnectMs: 1_000,
 };
 
+/** The longest round-trip time at which the default settings work, in milliseconds. */
+export const maxRoundTripMs = 600;
+
+/** The default timeout for one round trip, in milliseconds: a step of a dial, or a request that needs no disk access. */
+export const roundTripTimeoutMs = maxRoundTripMs + 400;
+
 /** Maximum length of a cluster name, in characters (protocol). */
 export const maxClusterNameLength = 128;
 
