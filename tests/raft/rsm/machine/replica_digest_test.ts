@@ -32,6 +32,8 @@ testLayer(
 );
 
 testLayer(layer, "the only replica that has waited is not outvoted", {}, async ({ simulation, leader, followers }) => {
+  // In the first interval, both algorithms give the same digest.
+  await addMany(leader);
   followers[0].options.beforeApply = () => simulation.sleep(1);
   await addMany(leader);
   assertEquals(await followers[0].read(), leader.lines);
