@@ -3,7 +3,7 @@
  * all the same. So the excess stays in the queue, where a refusal is certain and free. The *backlog* is the number of
  * entries that this node must apply before a command that leaves the queue now.
  *
- * - **Hold.** A command leaves the queue only if the backlog takes at most half of its remaining time. Holding is
+ * - **Hold.** A command leaves the queue once the backlog takes only a share of its remaining time. Holding is
  *   harmless, because the machine has work meanwhile. So this rule is cautious: it uses the mean pace, and does not
  *   extrapolate far from a few entries.
  * - **Refuse.** A held command is refused once it cannot be applied within nine tenths of its timeout. A refusal is
@@ -25,8 +25,11 @@ const thresholds = defineThresholds("backpressure", {
   extrapolation: { normal: 16, tiny: 1 },
 });
 
-/** The share of a command's remaining time that the backlog may take. */
-const backlogShare = 1 / 2;
+/**
+ * The share of a command's remaining time that the backlog may take. A follower allows more. Otherwise, its commands
+ * would first wait there for the leader's backlog, and then be refused by the leader.
+ */
+const backlogShares = { leader: 1 / 2, follower: 3 / 4 } as const;
 
 /** The share of a timeout that a held command may use up. The rest is for replication, and for errors of the estimate. */
 const timeoutShare = 9 / 10;
@@ -51,8 +54,8 @@ export class Backpressure {
   }
 
   /** Whether the first queued command may leave the queue. If not, the queue is held. */
-  admits({ deadlineMs }: Queued, nowMs: number): boolean {
-    this.#isHolding = deadlineMs !== undefined && this.#isBacklogTooLong(deadlineMs - nowMs);
+  admits({ deadlineMs }: Queued, nowMs: number, role: keyof typeof backlogShares): boolean {
+    this.#isHolding = deadlineMs !== undefined && this.#isBacklogTooLong(deadlineMs - nowMs, backlogShares[role]);
     return !this.#isHolding;
   }
 
@@ -72,13 +75,13 @@ export class Backpressure {
     return this.#unapplied() + this.#commands.inTransit;
   }
 
-  #isBacklogTooLong(remainingMs: number): boolean {
+  #isBacklogTooLong(remainingMs: number, share: number): boolean {
     const backlog = this.#backlog;
     // An idle machine always gets a command. Otherwise, a wrong estimate would never be corrected.
     if (backlog === 0) return false;
     if (backlog >= Math.max(thresholds.coldBacklog, thresholds.extrapolation * this.#pace.entries)) return true;
     // Reads wait for the backlog too, so a command with a long timeout must not lengthen it.
-    return backlog * this.#pace.meanMs > backlogShare * Math.min(remainingMs, this.#timeoutMs);
+    return backlog * this.#pace.meanMs > share * Math.min(remainingMs, this.#timeoutMs);
   }
 
   #shed(nowMs: number): void {

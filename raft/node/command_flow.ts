@@ -68,7 +68,7 @@ export class CommandFlow {
   /** Returns the function that decides whether the leader may append the next queued command in this turn. */
   admission(): (command: Queued) => boolean {
     const nowMs = this.#node.clock.monotonicMs();
-    return (command) => this.#backpressure.admits(command, nowMs);
+    return (command) => this.#backpressure.admits(command, nowMs, "leader");
   }
 
   /** Called in each turn, before the node appends commands. */

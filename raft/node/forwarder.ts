@@ -189,7 +189,7 @@ export class Forwarder {
 
   #admits(command: AnySubmitted, nowMs: number): boolean {
     const isWindowFull = this.#sent.size >= thresholds.windowCommands || this.#sentBytes >= thresholds.windowBytes;
-    if (!isWindowFull) return this.#backpressure.admits(command, nowMs);
+    if (!isWindowFull) return this.#backpressure.admits(command, nowMs, "follower");
     this.#backpressure.hold();
     return false;
   }

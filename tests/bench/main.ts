@@ -8,6 +8,7 @@ import { writeChart } from "./chart.ts";
 import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
+import { commands } from "./sections/commands.ts";
 import { concurrency } from "./sections/concurrency.ts";
 import { embedded } from "./sections/embedded.ts";
 import { expiry, steadyExpiry } from "./sections/expiry.ts";
@@ -60,6 +61,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "pauses": pauses,
   "failover": failover,
   "overload": overload,
+  "commands": commands,
   "reconnects": reconnects,
   "distance": distance,
   "shard-join": shardJoin,

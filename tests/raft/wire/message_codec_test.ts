@@ -19,7 +19,7 @@ Deno.test("message codec: every message survives a round trip", () => {
 });
 
 Deno.test("message codec: the sample messages cover every message type", () => {
-  for (let code = 0; code < 256; code++) {
+  for (let code = 0; code < 512; code++) {
     if (sampleMessages.some(([, fields]) => fields[0] === code)) continue;
     if (code < 128) refuse([code, "n1", "n2", 7], `message type ${code} is unknown`);
     else assertEquals(decodeMessage(itemOf([code, "n1", "n2", 7])), null, `code ${code} has no sample`);
@@ -96,6 +96,10 @@ Deno.test("message codec: unknown optional types are skipped if they are well-fo
       assertThrows(() => decodeMessage(item), CborError);
     }
   }
+});
+
+Deno.test("message codec: the refusal of a forwarded command has a known reason", () => {
+  refuse([257, "n1", "n2", 7, 5, 2, 32, [[1, 31, "tired"]]], "an unknown refusal");
 });
 
 Deno.test("message codec: terms and indexes are limited to 2^52", () => {

@@ -234,3 +234,27 @@ Deno.test("outbox: the latency is first measured ahead of the first long message
   }
   assertEquals(frames, ["message", "ping", "message", "message"]);
 });
+
+function forward(first, bytes) {
+  const commands = bytes === 0 ? [] : [{ timeoutMs: 1, data: new Uint8Array(bytes) }];
+  return { type: "Forward", ...header, run: 1, stream: 1, first, commands };
+}
+
+Deno.test("outbox: forwarded commands, polls and answers stay in order, and a grant overtakes them", async () => {
+  const link = new Link(1_000);
+  const grant = { type: "ForwardReply", ...header, run: 1, stream: 1, settledBelow: 0, answers: [] };
+  const ordered = [forward(1, 50_000), forward(2, 0), { ...grant, settledBelow: 1 }];
+  for (const message of [...ordered, grant]) link.send(message);
+  await link.pass(100);
+  assertEquals(link.arrived.map(({ message }) => message), [grant, ...ordered]);
+});
+
+Deno.test("outbox: a follower's poll reopens a window whose pings were lost", async () => {
+  const link = new Link(1_000);
+  link.isCut = true;
+  link.send(forward(1, 50_000));
+  link.isCut = false;
+  link.send(forward(2, 0));
+  await link.pass(100);
+  assertEquals(link.outbox.queuedBytes, 0);
+});

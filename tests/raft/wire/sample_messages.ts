@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { PeerMessage } from "../../../raft/core/message.ts";
+import type { WireMessage } from "../../../raft/wire/message_codec.ts";
 import type { Configuration, Entry } from "../../../raft/core/types.ts";
 import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 
@@ -30,7 +30,7 @@ const entries: readonly Entry[] = [
 ];
 
 /** Pairs of a message and the fields of its encoding. */
-export const sampleMessages: readonly (readonly [message: PeerMessage, fields: readonly CborValue[]])[] = [
+export const sampleMessages: readonly (readonly [message: WireMessage, fields: readonly CborValue[]])[] = [
   [{ type: "PreVote", ...header, lastLog: { index: 4, term: 3 } }, [1, "n1", "n2", 7, [4, 3]]],
   [{ type: "PreVoteReply", ...header, voteGranted: true }, [2, "n1", "n2", 7, true]],
   [
@@ -94,4 +94,22 @@ export const sampleMessages: readonly (readonly [message: PeerMessage, fields: r
     [128, "n1", "n2", 7, 1, 256, 0xfedcba98, true],
   ],
   [{ type: "AcknowledgedIndex", ...header, matchIndex: 2 ** 52 }, [129, "n1", "n2", 7, 2 ** 52]],
+  [
+    { type: "Forward", ...header, run: 2 ** 53 - 1, stream: 2, first: 30, commands: [{ timeoutMs: 900, data }] },
+    [256, "n1", "n2", 7, 2 ** 53 - 1, 2, 30, [[900, data]]],
+  ],
+  [
+    {
+      type: "ForwardReply",
+      ...header,
+      run: 5,
+      stream: 2,
+      settledBelow: 32,
+      answers: [
+        { kind: "accepted", sequence: 30, entry: { index: 9, term: 7 } },
+        { kind: "refused", sequence: 31, reason: "overloaded" },
+      ],
+    },
+    [257, "n1", "n2", 7, 5, 2, 32, [[0, 30, [9, 7]], [1, 31, "overloaded"]]],
+  ],
 ];
