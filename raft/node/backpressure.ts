@@ -22,7 +22,7 @@ const thresholds = defineThresholds("backpressure", {
   /** The largest backlog of a machine whose pace is not known yet, in entries. */
   coldBacklog: { normal: 32, tiny: 1 },
   /** Beyond that, the backlog is at most this many times the number of measured entries. */
-  extrapolation: { normal: 16, tiny: 1 },
+  extrapolation: { normal: 8, tiny: 1 },
 });
 
 /**
@@ -42,15 +42,15 @@ export class Backpressure {
   readonly #commands: NodeCommands;
   readonly #pace: ApplyPace;
   readonly #timeoutMs: number;
-  readonly #unapplied: () => number;
+  readonly #backlog: () => number;
   #isHolding = false;
 
-  /** `timeoutMs` is the default timeout of calls. `unapplied` counts the entries in the log that are not applied. */
-  constructor(commands: NodeCommands, pace: ApplyPace, timeoutMs: number, unapplied: () => number) {
+  /** `timeoutMs` is the default timeout of calls. */
+  constructor(commands: NodeCommands, pace: ApplyPace, timeoutMs: number, backlog: () => number) {
     this.#commands = commands;
     this.#pace = pace;
     this.#timeoutMs = timeoutMs;
-    this.#unapplied = unapplied;
+    this.#backlog = backlog;
   }
 
   /** Whether the first queued command may leave the queue. If not, the queue is held. */
@@ -71,12 +71,8 @@ export class Backpressure {
     if (!this.#isHolding) this.#pace.restartSustained();
   }
 
-  get #backlog(): number {
-    return this.#unapplied() + this.#commands.inTransit;
-  }
-
   #isBacklogTooLong(remainingMs: number, share: number): boolean {
-    const backlog = this.#backlog;
+    const backlog = this.#backlog();
     // An idle machine always gets a command. Otherwise, a wrong estimate would never be corrected.
     if (backlog === 0) return false;
     if (backlog >= Math.max(thresholds.coldBacklog, thresholds.extrapolation * this.#pace.entries)) return true;
@@ -86,7 +82,7 @@ export class Backpressure {
 
   #shed(nowMs: number): void {
     const { sustainedMs } = this.#pace;
-    let entries = this.#backlog;
+    let entries = this.#backlog();
     let bytes = 0;
     this.#commands.refuseWaiting("overloaded", ({ encoded, startedMs = 0, deadlineMs = Infinity }) => {
       const appliedAtMs = nowMs + (entries + 1) * sustainedMs;

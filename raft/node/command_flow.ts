@@ -44,9 +44,7 @@ export class CommandFlow {
     this.#node = node;
     this.#applyQueue = applyQueue;
     this.#pace = new ApplyPace(node.clock);
-    // The entries that a restore replaces are never applied.
-    const unapplied = (): number => raft.log.last.index - applyQueue.readable.index;
-    this.#backpressure = new Backpressure(commands, this.#pace, timeoutMs, unapplied);
+    this.#backpressure = new Backpressure(commands, this.#pace, timeoutMs, () => this.#backlog(commands));
     this.#channel = channel;
     if (channel === null) return;
     const sendHeartbeat = (to: NodeId): void => raft.sendHeartbeat(to);
@@ -97,6 +95,13 @@ export class CommandFlow {
   /** Called when the node has stopped. */
   abandon(): void {
     this.#forwarder?.abandon();
+  }
+
+  #backlog({ lastPlaced, inTransit }: NodeCommands): number {
+    const { log, currentTerm } = this.#node.raft;
+    const lastIndex = Math.max(log.last.index, lastPlaced.term === currentTerm ? lastPlaced.index : 0);
+    // The entries that a restore replaces are never applied.
+    return lastIndex - this.#applyQueue.readable.index + inTransit;
   }
 
   #receive(message: ForwardMessage): void {

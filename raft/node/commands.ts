@@ -120,7 +120,6 @@ export class Commands<Result, Command = never> {
   /** How many commands at the front of #waiting were already queued at the last {@link refuseOverdue}. */
   #overdue = 0;
   #inTransit = 0;
-  /** The last slot that a forwarded command was given. */
   #lastPlaced: EntryId = zeroEntryId;
   /** The last index that was applied or skipped. The rules above hold only for slots that are recorded before that. */
   #passedIndex: LogIndex = 0;
@@ -244,6 +243,11 @@ export class Commands<Result, Command = never> {
   /** Number of commands in transit. */
   get inTransit(): number {
     return this.#inTransit;
+  }
+
+  /** The last slot that a forwarded command was given. Its entry may not have reached this node yet. */
+  get lastPlaced(): EntryId {
+    return this.#lastPlaced;
   }
 
   /** Hands submitted commands from the front of the queue to `send`, until it declines one by returning false. */

@@ -60,15 +60,15 @@ async function tryExample(page, url, env) {
     const [raft, web, status] = freePorts(3);
     return [id, { raft, web, status }];
   }));
-  const example = [...read(page).matchAll(/^```ts\n(.*?)^```/gms)].find(([, code]) => code.includes("webPorts"))[1]
+  const example = [...read(page).matchAll(/^```ts\n(.*?)^```/gms)].find(([, code]) => code.includes("Deno.args[0]"))[1]
     .replace(/\b([78])0\d(\d)\b/g, (_, kind, number) => ports[`n${number}`][kind === "7" ? "raft" : "web"])
     .replaceAll("@balsa/balsa", url)
-    .replace(".start({", ".start({ http: Deno.args[1],");
+    .replace(".start({", ".start({ http: Deno.args[2],");
   await Deno.writeTextFile(`${cwd}/main.ts`, example);
 
   const processes = new Map();
   const start = (id) => {
-    const args = ["run", "-qA", "main.ts", id, `127.0.0.1:${ports[id].status}`];
+    const args = ["run", "-qA", "main.ts", id, `${ports[id].web}`, `127.0.0.1:${ports[id].status}`];
     processes.set(id, stack.use(new Deno.Command(Deno.execPath(), { args, cwd, env, stdout: "null" }).spawn()));
   };
   const kill = async (id) => {

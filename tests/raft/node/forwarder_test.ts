@@ -6,6 +6,7 @@ import { decodeMessage } from "../../../raft/wire/message_codec.ts";
 import { testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
+import { Cluster } from "./support/cluster.ts";
 import { numbered, outcomeOf } from "./support/outcomes.ts";
 
 /** Defines a test whose followers have their streams. */
@@ -222,6 +223,16 @@ test("close() waits for a command in transit", async ({ simulation, follower }) 
   await simulation.sleep(0);
   await follower.server.close();
   await call;
+});
+
+Deno.test("forward: a custom transport is rejected", async () => {
+  await assertRejects(() => Cluster.start(1, { forward: true }), TypeError, "a custom transport cannot forward");
+});
+
+Deno.test("forward: the node of a service ignores the option", async () => {
+  await using cluster = await Cluster.start(2, { forward: true, isService: true });
+  const [follower] = cluster.others(await cluster.elect());
+  assertEquals(await outcomeOf(cluster.outcome(follower.replica.submit("a"))), "notDone notLeader");
 });
 
 for (const seed of [1, 2, 3]) {

@@ -293,6 +293,13 @@ test("the size limit also holds for the proposals of its node", { maxCommandByte
   assertEquals(leader.lines, ["abc", "z"]);
 });
 
+test("a command that is too large is not copied", { size: 1, maxCommandBytes: 5 }, async ({ leader }) => {
+  // A detached array throws when it is copied.
+  const data = Object.defineProperty(new Uint8Array(6), "length", { value: 6 });
+  data.buffer.transfer();
+  assertEquals(await reasonOf(leader.raft.propose(data)), "tooLarge");
+});
+
 test("a missing or failing restore is reported, and loses nothing", {}, async ({ cluster, leader, other }) => {
   await lose(cluster, other);
   await leader.raft.snapshot((await leader.add("a")).index, encode(["a"]));
