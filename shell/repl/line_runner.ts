@@ -14,7 +14,8 @@ import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggest
 import { palette, wrap } from "../common/render.ts";
 import { Interrupted, type ShellContext } from "../common/session.ts";
 import { LineJoiner } from "./line_joiner.ts";
-import { openAfter, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
+import { ScriptLines } from "./script_lines.ts";
+import { openAfter, refusalOf, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
 import { quoted, tokenize, unreadJsonEscape } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
@@ -149,7 +150,7 @@ const maxLineBytes = 16 * 1024 * 1024;
  */
 export async function runBatch(context: ShellContext, input: ReadableStream<Uint8Array>): Promise<number> {
   try {
-    return await new Batch(context).run(eachLine(input, { maxLineBytes }));
+    return await new Batch(context, new ScriptLines(eachLine(input, { maxLineBytes }))).run();
   } catch (error) {
     if (!(error instanceof TextError)) throw error;
     throw new CommandFailed(`Cannot read the commands: ${error.message}`);
@@ -159,6 +160,7 @@ export async function runBatch(context: ShellContext, input: ReadableStream<Uint
 /** Groups the lines of a script into commands, and runs them. */
 class Batch {
   readonly #context: ShellContext;
+  readonly #lines: ScriptLines;
   readonly #runner: LineRunner;
   readonly #joiner = new LineJoiner();
   readonly #warnings = new Set<string>();
@@ -170,13 +172,14 @@ class Batch {
   #hasSkipped = false;
   #exitCode = exitOk;
 
-  constructor(context: ShellContext) {
+  constructor(context: ShellContext, lines: ScriptLines) {
     this.#context = context;
+    this.#lines = lines;
     this.#runner = new LineRunner(context);
   }
 
-  async run(lines: AsyncIterable<string>): Promise<number> {
-    for await (const line of lines) {
+  async run(): Promise<number> {
+    for await (const line of this.#lines) {
       this.#linesRead++;
       if (this.#followsLiteralBracket(line)) {
         this.#warnOnce("an open bracket is taken literally, because a command follows; quote it");
@@ -226,16 +229,33 @@ class Batch {
   }
 
   async #runCommand(command: string, isComplete = false): Promise<void> {
+    const quote = strayQuoteOf(command);
+    if (quote !== null && await this.#enclosesText(quote)) return this.#refuse(quote);
+
     const code = await this.#runner.run(command, `line ${this.#firstLine}: `, isComplete);
     if (code === exitUnknown) this.#exitCode = exitUnknown;
     else if (code !== exitOk && this.#exitCode === exitOk) this.#exitCode = exitFailed;
 
-    const quote = strayQuoteOf(command);
+    if (!quote?.startsString) return;
     if (code === exitUsage) this.#strayQuote = quote;
     // Unlike the prompt, this accepts a valid line such as `append html href="`, because scripts rely on it.
-    else if (quote?.startsString) {
-      this.#warnOnce("an open quote is taken literally, so the next line is a command; quote the whole value");
+    else this.#warnOnce("an open quote is taken literally, so the next line is a command; quote the whole value");
+  }
+
+  /** Whether the line that closes `quote` is neither a command nor a comment, so that it can only end a value. */
+  async #enclosesText(quote: StrayQuote): Promise<boolean> {
+    let open: StrayQuote | null = quote;
+    for await (const line of this.#lines.preview()) {
+      open = openAfter(open, line);
+      if (open === null) return !isCommandOrComment(line);
     }
+    return false;
+  }
+
+  #refuse(quote: StrayQuote): void {
+    this.#context.output.note(`line ${this.#firstLine}: ${refusalOf(quote)}`);
+    this.#strayQuote = quote;
+    if (this.#exitCode === exitOk) this.#exitCode = exitFailed;
   }
 
   #warnOnce(message: string): void {
@@ -243,6 +263,11 @@ class Batch {
     this.#warnings.add(message);
     this.#context.output.note(`line ${this.#firstLine}: ${message}`);
   }
+}
+
+function isCommandOrComment(line: string): boolean {
+  const [name = ""] = normalizeWords(line.trim().split(/\s+/), known);
+  return known.has(name) || name.startsWith("#");
 }
 
 function startsWithCommand(line: string): boolean {

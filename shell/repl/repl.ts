@@ -15,7 +15,7 @@ import { LineJoiner } from "./line_joiner.ts";
 import { LineRunner } from "./line_runner.ts";
 import { counted, cut, palette } from "../common/render.ts";
 import type { ShellContext } from "../common/session.ts";
-import { openAfter, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
+import { openAfter, refusalOf, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
 import { onOneLine } from "./tokenize.ts";
 
 export { complete } from "./completion.ts";
@@ -119,11 +119,7 @@ class Repl {
   }
 
   #refuseOpenQuote(quote: StrayQuote): void {
-    this.#reportError(
-      `Cannot read the line: its ${quote.opener} does not start a quoted value; ` +
-        "type a space, and straight quotes around the whole value.\n" +
-        `Nothing runs until the closing ${quote.closer} or Ctrl-C`,
-    );
+    this.#reportError(`${refusalOf(quote)}.\nNothing runs until the closing ${quote.closer} or Ctrl-C`);
     this.#skipUntilClosed(quote);
   }
 

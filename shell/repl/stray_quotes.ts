@@ -52,6 +52,12 @@ export function openAfter(before: StrayQuote | null, text: string): StrayQuote |
   return open;
 }
 
+/** Returns the message for a line that is refused because it leaves this quote open. */
+export function refusalOf({ opener }: StrayQuote): string {
+  return `Cannot read the line: its ${opener} does not start a quoted value; ` +
+    "type a space, and straight quotes around the whole value";
+}
+
 function openedAt(text: string, at: number): StrayQuote | null {
   const opener = text.charAt(at);
   const closer = closers[opener];

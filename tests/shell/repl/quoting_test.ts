@@ -44,7 +44,8 @@ Deno.test("no pasted line runs, whatever precedes the quote and however it is cu
     const start = pick(["put a MOTD=", "put a b\u00a0", "put a say(", "put a b ", "export A=", "MOTD=", "put a {b:"]);
     const parts = ["\nput intruder x\n", "\nexit\n", "\n", " ", "\u00a0", "#", "[", "é", "it’s", "--json"];
     const text = Array.from({ length: seed % 8 }, () => pick(parts)).join("");
-    const script = `${start}${opener}To reset:${text}\nput intruder x\n${closer}\nput after 1`;
+    const firstWords = pick(["To reset:", "Reset:", ""]);
+    const script = `${start}${opener}${firstWords}${text}\nput intruder x\n${closer}\nput after 1`;
     const { exitCode, values } = await run(script);
     assertEquals([exitCode, values], [1, [["after", "1"]]], `seed ${seed}: ${JSON.stringify(script)}`);
   }
@@ -77,6 +78,33 @@ Deno.test("a valid line of a script keeps its open quote, with one warning", asy
   const { exitCode, values, notes } = await run('put a href="\nput b “');
   assertEquals([exitCode, values, notes.length], [0, [["a", 'href="'], ["b", "“"]], 1]);
   assertStringIncludes(notes.join(), "line 1: an open quote is taken literally");
+});
+
+Deno.test("a valid line is refused if a line that is no command closes its quote", async () => {
+  for (const [first, last] of [['put a X="word', 'then wait"'], ["put a “Note:", "”"], ['put a b"c', '"']]) {
+    const { exitCode, values, notes } = await run(`${first}\nput intruder x\n${last}\nput after 1`);
+    assertEquals([exitCode, values], [1, [["after", "1"]]]);
+    assertStringIncludes(notes.join(), "line 1: Cannot read the line");
+  }
+});
+
+Deno.test("a script runs if a command or a comment closes an open quote", async () => {
+  for (const closing of ['put b 12"', '# 12"']) {
+    const { exitCode, values } = await run(`put a href="\n${closing}\nput c 1`);
+    assertEquals([exitCode, values[0], values.at(-1)], [0, ["a", 'href="'], ["c", "1"]]);
+  }
+});
+
+Deno.test("a refused line with an inch mark fails only itself", async () => {
+  const { exitCode, values } = await run('put tv 55" screen\nput b 1');
+  assertEquals([exitCode, values], [1, [["b", "1"]]]);
+});
+
+Deno.test("a line with an open quote runs although the pipe stays open", async () => {
+  const { context, store } = fakeContext();
+  const script = new TextEncoder().encode('put a href="\nexit\n');
+  const exitCode = await runBatch(context, new ReadableStream({ start: (pipe) => pipe.enqueue(script) }));
+  assertEquals([exitCode, [...store.values]], [0, [["a", 'href="']]]);
 });
 
 Deno.test("a quote seems to start a string after a separator, or if its text runs into the next word", () => {
