@@ -61,6 +61,8 @@ Deno.test("deno task test: leaves out slow tests only without a path, a filter o
       Deno.test("case 1", () => {}); slow.test("case 2", () => {}); slow(Deno.test)("case 3", () => {});`,
   });
   assertMatch(await repository.run("deno task test"), /adds the slow ones[^]*ok \| 1 passed/);
+  const onlySlow = await repository.run("deno task test --slow --reporter=pretty");
+  assertMatch(onlySlow, /case 2[^]*case 3[^]*ok \| 2 passed/);
   for (const words of ["tests", "tests/kv --fail-fast", "tests/kv/a_test.ts", "--filter case", "--long"]) {
     assertMatch(await repository.run(`SKIP_SLOW_TESTS=1 deno task test ${words}`), /ok \| 3 passed/, words);
   }

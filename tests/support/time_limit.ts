@@ -1,9 +1,10 @@
 /**
  * Gives every test a time limit, so that a hanging test fails by name instead of blocking the run. `tests/run.ts`
- * preloads this module, because Deno has no setting for a default limit.
+ * preloads this module, because Deno has no setting for a default limit. It also leaves out the quick tests for `--slow`.
  *
  * @module
  */
+import { skipsAsQuick, slow } from "./slow.ts";
 
 /** Several times the duration of the slowest test. A test can set its own `timeout`. */
 const timeout = Number(Deno.env.get("TEST_TIMEOUT_MS") ?? 900_000);
@@ -14,6 +15,7 @@ const register = Deno.test;
 
 /** Accepts every overload of `Deno.test`: a name, options and a function, each optional, in this order. */
 function test(...parts: readonly Part[]): void {
+  if (skipsAsQuick()) return;
   const definition = { timeout } as Deno.TestDefinition;
   for (const part of parts) {
     if (typeof part === "string") definition.name = part;
@@ -21,9 +23,11 @@ function test(...parts: readonly Part[]): void {
     else Object.assign(definition, part);
   }
   // Record the caller's location. Otherwise Deno reports this file as the location of every test.
-  const location = /file:.+:\d+:\d+/.exec(new Error().stack?.split("\n")[2] ?? "")?.[0];
+  const caller = new Error().stack?.split("\n").slice(2).find((frame) => !frame.includes("/support/slow.ts"));
+  const location = /file:.+:\d+:\d+/.exec(caller ?? "")?.[0];
   Reflect.set(definition.fn, Symbol.for("Deno.test.location"), location);
   register({ ...definition, name: definition.name ?? definition.fn.name });
 }
 
 Object.assign(Deno, { test: Object.assign(test, register) });
+slow.test = slow(Deno.test);
