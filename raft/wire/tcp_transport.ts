@@ -10,9 +10,11 @@
  * connection to this node, and the member's port is closed. A clean close alone is not enough, because a node closes
  * connections for many reasons. A closed port alone is not enough, because a proxy may refuse a dial.
  *
- * A firewall or a lost route never causes a clean close: the connection is reset or goes silent. But a proxy between
- * the nodes can produce both signs while the process is alive. To avoid repeated false alarms, the transport reports
- * each process as dead at most once.
+ * If a process dies with unread bytes, its kernel resets the connection instead of closing it. So a reset counts like a
+ * close if this node has just written to that connection. Any other reset is more likely a firewall's.
+ *
+ * A proxy or a firewall can still produce both signs while the process is alive. To avoid repeated false alarms, the
+ * transport reports each process as dead at most once.
  *
  * @module
  */
@@ -69,7 +71,12 @@ interface Inbound {
   readonly hello: Hello;
   readonly parts: PartAssembler;
   heardMs: number;
+  /** When this node last echoed a ping, in monotonic milliseconds. Apart from rare keepalives, it writes nothing else. */
+  echoedMs: number;
 }
+
+/** How long after an echo a reset is explained by that echo being unread, in milliseconds. */
+const unreadEchoMs = 200;
 
 /** Carries messages between nodes over TCP. `message_codec.ts` describes the format. */
 export class TcpTransport implements Transport {
@@ -91,7 +98,7 @@ export class TcpTransport implements Transport {
   /** The newest connection from each member. */
   readonly #inbound = new Map<NodeId, Inbound>();
   /**
-   * The hello of each member that has cleanly closed its connection. An entry is removed when its member reconnects.
+   * The hello of each member whose connection has ended as if its process had exited, until that member reconnects.
    */
   readonly #finished = new Map<NodeId, Hello>();
   /** For each member, the {@link Hello.run} (a random process id) of the last process that was reported as dead. */
@@ -137,7 +144,13 @@ export class TcpTransport implements Transport {
     const { nodeId } = hello;
     this.#inbound.get(nodeId)?.connection.close(`${nodeId} has opened a new connection`);
     const parts = new PartAssembler(this.#limits.maxPeerFrameBytes);
-    const inbound: Inbound = { connection, hello, parts, heardMs: this.#options.clock.monotonicMs() };
+    const inbound: Inbound = {
+      connection,
+      hello,
+      parts,
+      heardMs: this.#options.clock.monotonicMs(),
+      echoedMs: -Infinity,
+    };
     this.#inbound.set(nodeId, inbound);
     this.#finished.delete(nodeId);
     accepted.start({
@@ -216,7 +229,10 @@ export class TcpTransport implements Transport {
     const { hello: { nodeId }, connection, parts } = inbound;
     inbound.heardMs = this.#options.clock.monotonicMs();
     const number = numberOfPing(item);
-    if (number !== null) return connection.send(encodeNumberedPing(number));
+    if (number !== null) {
+      inbound.echoedMs = inbound.heardMs;
+      return connection.send(encodeNumberedPing(number));
+    }
     if (isPart(item)) {
       const joined = parts.add(item);
       return joined === null ? undefined : this.#receive(inbound, joined, true);
@@ -242,7 +258,8 @@ export class TcpTransport implements Transport {
     this.#inbound.delete(nodeId);
     if (!this.#isOpen) return;
     this.#options.tell?.("peerLost", `Lost the connection from ${nodeId}: ${reason}`);
-    if (isFinished) this.#finished.set(nodeId, inbound.hello);
+    const mayHaveUnreadEcho = this.#options.clock.monotonicMs() - inbound.echoedMs < unreadEchoMs;
+    if (isFinished || mayHaveUnreadEcho) this.#finished.set(nodeId, inbound.hello);
     this.#checkDead(nodeId);
   }
 

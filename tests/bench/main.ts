@@ -12,7 +12,7 @@ import { commands } from "./sections/commands.ts";
 import { concurrency } from "./sections/concurrency.ts";
 import { embedded } from "./sections/embedded.ts";
 import { expiry, steadyExpiry } from "./sections/expiry.ts";
-import { failover } from "./sections/failover.ts";
+import { busyFailover, failover } from "./sections/failover.ts";
 import { clerkCount, keyCount, logLength, memberCount, oneKey, valueSizes } from "./sections/growth.ts";
 import { distance } from "./sections/distance.ts";
 import { http } from "./sections/http.ts";
@@ -60,6 +60,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "slow-catch-up": slowCatchUp,
   "pauses": pauses,
   "failover": failover,
+  "busy-failover": busyFailover,
   "overload": overload,
   "commands": commands,
   "reconnects": reconnects,

@@ -17,6 +17,9 @@ import { RealLink, type RealNetwork } from "../../lab/harness/real_link.ts";
 
 const inFlight = 4;
 
+/** A failover that takes longer has probably waited for an election timeout, in milliseconds. */
+const slowMs = 150;
+
 /**
  * Time in milliseconds for which all nodes must follow one leader before a trial starts. This is a few election
  * timeouts.
@@ -90,7 +93,12 @@ async function settledLeader({ nodes }: BenchCluster): Promise<string> {
  * Sends puts continuously, starting with the leader as their target. Returns the longest time without a reply, in
  * milliseconds.
  */
-async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () => void): Promise<number> {
+async function longestGapMs(
+  { nodes }: BenchCluster,
+  leader: string,
+  fault: () => void,
+  written: string,
+): Promise<number> {
   const first = nodes.peers[leader] ?? "";
   await using clerk = new Clerk([first, ...nodes.addresses.filter((address) => address !== first)], {
     timeoutMs: Infinity,
@@ -104,7 +112,7 @@ async function longestGapMs({ nodes }: BenchCluster, leader: string, fault: () =
   let longestMs = 0;
   const keepPutting = async (key: string): Promise<void> => {
     while (lastMs < endMs) {
-      await clerk.put(key, value).catch(fail);
+      await clerk.put(key, written).catch(fail);
       const nowMs = performance.now();
       longestMs = Math.max(longestMs, nowMs - lastMs);
       lastMs = nowMs;
@@ -120,16 +128,20 @@ interface Kind {
   readonly name: string;
   /** Whether the nodes reach each other through proxies. */
   readonly hasProxies?: boolean;
+  /** The value of each put; a small one by default. */
+  readonly written?: string;
   readonly inject: (cluster: BenchCluster, leader: string) => void;
   readonly undo: (cluster: BenchCluster, leader: string) => void;
 }
 
 const restart = ({ nodes }: BenchCluster, leader: string): void => nodes.start(leader);
 
+const killed: Kind = { name: "killed", inject: ({ nodes }, leader) => void nodes.kill(leader), undo: restart };
+
 const kinds: readonly Kind[] = [
   // This row has no fault. It shows how much delay the machine's other load adds to every row.
   { name: "not lost", inject: () => {}, undo: () => {} },
-  { name: "killed", inject: ({ nodes }, leader) => void nodes.kill(leader), undo: restart },
+  killed,
   {
     name: "stopped with SIGTERM",
     inject: ({ nodes }, leader) => void nodes.stop(leader),
@@ -148,25 +160,40 @@ const kinds: readonly Kind[] = [
   },
 ];
 
-export async function failover({ trials }: Sizes): Promise<Findings> {
+export function failover({ trials }: Sizes): Promise<Findings> {
+  return measure("The leader is lost", kinds, trials);
+}
+
+/** A busy leader often dies with unread bytes, so that its connections are reset instead of closed. */
+export function busyFailover({ trials }: Sizes): Promise<Findings> {
+  return measure("The leader is lost under puts of 8 kB", [{ ...killed, written: "x".repeat(8_000) }], trials);
+}
+
+async function measure(title: string, kinds: readonly Kind[], trials: number): Promise<Findings> {
   const rows: (string | number)[][] = [];
-  for (const { name, hasProxies = false, inject, undo } of kinds) {
+  for (const { name, hasProxies = false, written = value, inject, undo } of kinds) {
     await using cluster = BenchCluster.start(hasProxies);
     const gaps: number[] = [];
     for (let trial = 0; trial < trials; trial++) {
       const leader = await settledLeader(cluster);
-      gaps.push(await longestGapMs(cluster, leader, () => inject(cluster, leader)));
+      gaps.push(await longestGapMs(cluster, leader, () => inject(cluster, leader), written));
       undo(cluster, leader);
     }
     gaps.sort((one, other) => one - other);
-    rows.push([name, trials, gaps[Math.floor(trials / 2)] ?? NaN, gaps.at(-1) ?? NaN]);
+    rows.push([
+      name,
+      trials,
+      gaps[Math.floor(trials / 2)] ?? NaN,
+      gaps.at(-1) ?? NaN,
+      gaps.filter((ms) => ms > slowMs).length,
+    ]);
   }
   return {
     tables: [{
-      title: "The leader is lost",
+      title,
       note:
         `the longest time without an acknowledged put, with ${inFlight} puts in flight; an election timeout is 300 ms`,
-      columns: ["the leader is", "trials", "median ms", "worst ms"],
+      columns: ["the leader is", "trials", "median ms", "worst ms", `over ${slowMs} ms`],
       rows,
     }],
     charts: [],
