@@ -299,6 +299,8 @@ export class NetworkCore {
   faults: FrameFaults | null = null;
   /** Called for every frame before faults apply. */
   interceptor: FrameInterceptor | null = null;
+  /** Whether connecting takes a further round trip, as a TLS handshake does. */
+  chargesForTls = false;
   /** The number of the next connection. */
   nextConnectionNumber = 1;
   readonly #socketsByIncarnation = new WeakMap<Incarnation, Set<OpenSocket>>();

@@ -7,7 +7,14 @@
  *
  * @module
  */
-import { formatAddress, type Listener, type Network, parseAddress, type Socket } from "../common/ports/network.ts";
+import {
+  formatAddress,
+  type Listener,
+  type Network,
+  type NetworkConnectOptions,
+  parseAddress,
+  type Socket,
+} from "../common/ports/network.ts";
 import type { FrameFaults } from "./frame_faults.ts";
 import type { Incarnation, KillReason } from "./incarnation.ts";
 import {
@@ -80,6 +87,15 @@ export class SimulatedNetwork implements PortDirectory {
   /** Sets the bandwidth of one direction of a link; null restores the default. */
   setLinkBandwidth(from: string, to: string, bytesPerSecond: number | null): void {
     this.#core.links.link(from, to).bytesPerSecond = bytesPerSecond;
+  }
+
+  /**
+   * Makes each new connection take a further round trip, as a TLS handshake does. Nothing is encrypted.
+   *
+   * @internal
+   */
+  chargeForTls(): void {
+    this.#core.chargesForTls = true;
   }
 
   /** Calls `interceptor` for every frame before the configured faults apply. Pass null to remove the interceptor. */
@@ -220,7 +236,7 @@ class Endpoint implements Network {
     });
   }
 
-  connect(address: string, options: { readonly signal?: AbortSignal } = {}): Promise<Socket> {
+  connect(address: string, options: NetworkConnectOptions = {}): Promise<Socket> {
     const { signal } = options;
     return this.#incarnation.promise((resolve, reject) => {
       parseAddress(address);
@@ -235,6 +251,7 @@ class Endpoint implements Network {
         incarnation: this.#incarnation,
         sourceAddress: `${this.#machine.name}:${this.#network.choosePort()}`,
         address,
+        reached: () => options.onReached?.(),
         connected: (socket) => {
           end();
           resolve(socket);

@@ -38,6 +38,8 @@ interface ConnectRequest {
   readonly sourceAddress: string;
   /** The target, `HOST:PORT`. */
   readonly address: string;
+  /** Called between the TCP and the TLS handshake, if the network charges for TLS. */
+  readonly reached: () => void;
   /** Called on success, unless the process has died. */
   readonly connected: (socket: Socket) => void;
   /** Called on failure, unless the process has died. */
@@ -115,13 +117,21 @@ export class ConnectAttempt {
     const own = new SimulatedSocket(core, request.incarnation, request.address);
     const theirs = new SimulatedSocket(core, port.incarnation, request.sourceAddress);
     this.#socket = own;
-    connectSockets(core, own, theirs, forward, back, core.scheduler.nowMs + returnMs);
+    const tlsMs = core.chargesForTls ? core.latencyMs(forward) + core.latencyMs(back) : 0;
+    const connectedAfterMs = returnMs + tlsMs;
+    connectSockets(core, own, theirs, forward, back, core.scheduler.nowMs + connectedAfterMs);
     port.incarnation.deliver(() => {
       // The port may have been closed while its process was paused.
       if (this.#ports.portAt(request.address) === port) port.accept(theirs);
       else theirs.abandon(true);
     });
-    this.#after(returnMs, () => this.#arrive(own, back));
+    if (core.chargesForTls) core.scheduler.after(returnMs, () => this.#reportReached(back));
+    this.#after(connectedAfterMs, () => this.#arrive(own, back));
+  }
+
+  #reportReached(back: NetworkLink): void {
+    if (this.#isOver || back.blockOf(false) !== null) return;
+    this.#request.incarnation.deliver(this.#request.reached);
   }
 
   #arrive(own: SimulatedSocket, back: NetworkLink): void {

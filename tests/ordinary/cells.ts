@@ -43,7 +43,8 @@ function cellsOf(workload: string, condition: string, turn: number): Cell[] {
 
 export const cells: readonly Cell[] = Object.keys(workloads).flatMap((workload, row) =>
   Object.keys(conditions).flatMap((condition, column) => cellsOf(workload, condition, row + column))
-).filter(({ workload, condition }) => workloads[workload]!.conditions?.includes(condition) ?? true);
+).filter(({ workload, condition }) => workloads[workload]!.conditions?.includes(condition) ?? true)
+  .filter(({ workload, condition }) => conditions[condition]!.workloads?.includes(workload) ?? true);
 
 /**
  * Less is better for all metrics.

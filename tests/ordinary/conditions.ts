@@ -18,6 +18,8 @@ export interface Condition {
   readonly settlesLike?: string;
   /** Whether clients must reconnect, which may reorder the writes in flight. */
   readonly reconnects?: true;
+  /** The workloads that are within capacity; all by default. */
+  readonly workloads?: readonly string[];
 }
 
 const narrowPeers = (cluster: Cluster, bytesPerSecond: number) => cluster.setBandwidth(nodes, bytesPerSecond);
@@ -88,5 +90,15 @@ export const conditions: Record<string, Condition> = {
     disturb() {},
     settlesLike: "lan",
     reconnects: true,
+  },
+  // The leader's connections break, and each new one takes three round trips.
+  "distant-tls": {
+    setUp(cluster) {
+      cluster.simulation.network.chargeForTls();
+      cluster.setRoundTrip(nodes, 350);
+    },
+    disturb: ({ simulation, leader }) => simulation.network.resetConnections(leader),
+    reconnects: true,
+    workloads: ["sequential"],
   },
 };

@@ -152,4 +152,10 @@ export const exceptions: readonly Exception[] = [
     factor: 1.45,
     reason: "p99 is 339 ms on some schedules. With 0.4.0, they include --shift 2 and --shift 3.",
   },
+  {
+    cells: /^sequential\/distant-tls\/ShardClerk\/1s$/,
+    checks: /^twin (?:failed|bytes)$/,
+    factor: 2,
+    reason: "As with the best release, two calls time out in the outage of 2 s. A Clerk's second ends just in time.",
+  },
 ];

@@ -30,7 +30,7 @@ export const usage = `deno task sim [--seeds N] [--seed S] [--trace] [--workers 
   --stop-on-first   stop at the first failing seed
   --only CHECK,…    count only violations of these checks
   --shards          instead of a single cluster, simulate a sharded store with shard migrations
-  --non-voters      give every seed non-voters; of the scenarios, run only crossings
+  --non-voters      give every seed non-voters; of the scenarios, run only distances and crossings
   --chaos MS        average duration of the fault phase, in virtual milliseconds
   --focus NAME      concentrate every run on one family of faults: ${focusNames.join(", ")};
                     with --shards: ${shardFocusNames.join(", ")}

@@ -73,6 +73,8 @@ class Run {
     const network = { bytesPerSecond, ...latency === null ? {} : { latency } };
     this.simulation = new Simulation({ seed, record: options.record === true, network });
     const { simulation, plan, counters } = this;
+    const isWideArea = latency !== null && bytesPerSecond < Infinity;
+    if (isWideArea && plan.nonVoters > 0) simulation.network.chargeForTls();
     const onViolation = (violation: Violation): void => this.violated(violation);
     this.monitor = new Monitor(simulation, counters, onViolation, {
       hasLeases: plan.leaseReads > 0,
@@ -178,7 +180,7 @@ export async function runSeed(seed: number, options: RunOptions = {}): Promise<S
     return await runUnderFaults(seed, { ...others, focus });
   }
   let report = await runUnderFaults(seed, others);
-  const names = options.hasNonVoters ? ["crossings"] as const : scenarioNames;
+  const names = options.hasNonVoters ? ["distances", "crossings"] as const : scenarioNames;
   for (const name of options.skipScenarios ? [] : names) {
     if (report.violation === null) report = combined(report, await scenarios[name](seed, others));
   }

@@ -2,7 +2,8 @@
  * A scenario with high-latency links. It checks that:
  * - most elections between nodes that are equally far apart take one term;
  * - after the leader has failed, a former leader at the same site wins the election with the vote of a distant node;
- * - a leader keeps its term while large values cross slow links.
+ * - a leader keeps its term while large values cross slow links;
+ * - a distant non-voter can be administered like a near one.
  *
  * @module
  */
@@ -13,9 +14,10 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { Monitor } from "../monitor.ts";
 import { observe } from "../observation.ts";
-import { runScenario } from "../scenario.ts";
+import { combined, runScenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../seed_report.ts";
 import { Violation } from "../violation.ts";
+import { runDistantNonVoter } from "./distant_non_voter.ts";
 import { repeatFailovers } from "./election_times.ts";
 import { Voters } from "./voters.ts";
 
@@ -102,8 +104,19 @@ const cases = [
   { voterCount: 5, run: electWithDistantVote },
 ] as const;
 
-/** Runs the scenario of a seed, and checks all invariants. */
+/** One in this many seeds also has a distant non-voter. */
+const seedsPerNonVoter = 10;
+
+/** Runs the scenario of a seed. */
 export async function runDistances(seed: number, options: RunOptions): Promise<SeedReport> {
+  if (options.hasNonVoters) return await runDistantNonVoter(seed, options);
+  const report = await runDistantVoters(seed, options);
+  if (report.violation !== null || seed % seedsPerNonVoter !== 0) return report;
+  return combined(report, await runDistantNonVoter(seed, options));
+}
+
+/** Runs one of the {@link cases}, and checks all invariants. */
+async function runDistantVoters(seed: number, options: RunOptions): Promise<SeedReport> {
   const simulation = new Simulation({ seed: `distances ${seed}`, record: options.record === true });
   const { voterCount, run } = cases[seed % cases.length] ?? cases[0];
   const voters = new Voters(simulation, voterCount);
