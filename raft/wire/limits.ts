@@ -148,5 +148,19 @@ export const roundTripTimeoutMs = maxRoundTripMs + 400;
 /** Maximum length of a cluster name, in characters (protocol). */
 export const maxClusterNameLength = 128;
 
-/** A cluster may have any number of non-voters, but a client rejects a reply above `maxHelloFrameBytes`. */
+/** A cluster may have any number of non-voters, but a handshake lists at most this many (protocol). */
 export const maxListedNonVoters = 16;
+
+/** Below this size, a list of addresses leaves space for one more, however long the other fields of the reply are. */
+const shortListBytes = 1_536;
+
+/** Whether a handshake reply certainly lists all members, because its list is within the limits of count and size. */
+export function listsAllMembers(
+  { addresses, nonVoterCount = 0 }: {
+    readonly addresses: readonly string[];
+    readonly nonVoterCount?: number | undefined;
+  },
+): boolean {
+  const listBytes = new TextEncoder().encode(addresses.join()).length;
+  return nonVoterCount < maxListedNonVoters && listBytes < shortListBytes;
+}

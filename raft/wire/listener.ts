@@ -244,7 +244,7 @@ export class WireListener {
     const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello);
     if (refusal !== null) return this.#refuse(connection, refusal);
     const { onPeer, onMember, onClient } = this.#options;
-    this.#reply(connection, { errorCode: "", message: "", ...this.#membersFor(hello) });
+    connection.send(this.#encodeAcceptance(hello));
     const terms = termsFor(hello, this.#limits);
     const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello);
     switch (hello.role) {
@@ -259,13 +259,20 @@ export class WireListener {
     }
   }
 
-  /** Returns the members that the reply to `hello` lists. */
-  #membersFor({ role, version }: Hello): Pick<HelloReply, "addresses" | "nonVoterCount"> {
-    if (role !== "client") return { addresses: [] };
+  /** Returns the reply that accepts `hello`. For a client, it lists as many members as fit, voters first. */
+  #encodeAcceptance({ role, version }: Hello): Uint8Array {
+    const accepted = { errorCode: "", message: "" } as const;
+    if (role !== "client") return this.#encodeReply({ ...accepted, addresses: [] });
+    const voters = this.#options.addresses?.() ?? [];
     const nonVoters = this.#options.nonVoterAddresses?.().slice(0, maxListedNonVoters) ?? [];
-    const addresses = [...this.#options.addresses?.() ?? [], ...nonVoters];
-    const isCounted = nonVoters.length > 0 && version >= nonVotersSince;
-    return isCounted ? { addresses, nonVoterCount: nonVoters.length } : { addresses };
+    const addresses = [...voters, ...nonVoters];
+    for (;;) {
+      const nonVoterCount = addresses.length - voters.length;
+      const isCounted = nonVoterCount > 0 && version >= nonVotersSince;
+      const frame = this.#encodeReply({ ...accepted, addresses, ...isCounted && { nonVoterCount } });
+      if (frame.length <= wireLimits.maxHelloFrameBytes || addresses.length === 0) return frame;
+      addresses.pop();
+    }
   }
 
   #checkHello(hello: Hello): HelloRefusal | null {
@@ -281,12 +288,8 @@ export class WireListener {
 
   #refuse(connection: Connection, { isRoutine, ...refusal }: HelloRefusal): void {
     if (isRoutine) this.#routineRefusals.add(connection);
-    this.#reply(connection, { ...refusal, addresses: [] });
+    connection.send(this.#encodeReply({ ...refusal, addresses: [] }));
     connection.close(refusal.message, { flush: true });
-  }
-
-  #reply(connection: Connection, answer: Answer): void {
-    connection.send(this.#encodeReply(answer));
   }
 
   #encodeReply(answer: Answer): Uint8Array {

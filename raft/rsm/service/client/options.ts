@@ -84,7 +84,7 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 export type ServerConnection = Pick<RpcClient, "isOpen" | "server" | "version" | "progressBytes" | "call" | "close">;
 
 interface ConnectOptions {
-  /** Total timeout for connecting and for the handshake, in milliseconds. */
+  /** Timeout for connecting, and again for each step of the handshake, in milliseconds. */
   readonly timeoutMs: number;
   /** Called when the host has accepted the connection, before the handshake. */
   readonly onReached?: () => void;
