@@ -6,7 +6,7 @@
 import { isNonVoter, markOf } from "../core/configuration.ts";
 import { nameOf } from "../core/types.ts";
 import { leadChecksSince, nonVotersSince, upgradeRequestsSince } from "../core/version.ts";
-import { type About, type MemberChange, type MemberReply, NodeClient } from "./protocol.ts";
+import { type About, type MemberChange, type MemberReply, NodeClient, portClosed } from "./protocol.ts";
 import { type Clock, realClock, sleep } from "../common/ports/clock.ts";
 import { realNetwork } from "../common/platform/real_network.ts";
 import { AddressError, expectAddresses, type Network } from "../common/ports/network.ts";
@@ -130,6 +130,8 @@ const membersCheck = new OptionsCheck<MembersClientOptions>((message) => new Mem
 
 const addCheck = new OptionsCheck<AddMemberOptions>((message) => new MembersError(message), { voter: "boolean" });
 
+/** How long a change waits for a node that is starting to open its port, in milliseconds. */
+const startWaitMs = 3_000;
 /** Polling interval while a change is in progress, in milliseconds. */
 const pollMs = 50;
 /** Minimum interval between two reports on the same step of a change, in milliseconds. */
@@ -185,7 +187,7 @@ export class MembersClient {
   /**
    * Adds the new node that runs at `address`. Resolves when it has applied everything that was committed before it was
    * added, and is a voter in a committed configuration, or with `voter: false` a non-voter. A non-voter that this client
-   * cannot reach need only have stored those entries.
+   * cannot reach need only have stored those entries. A node that is still starting has 3 s to open its port.
    */
   async add(name: string, address: string, options: AddMemberOptions = {}): Promise<void> {
     addCheck.assert("add()", options, { name: [name, "string"], address: [address, "string"] });
@@ -314,6 +316,8 @@ export class MembersClient {
     const report = this.#progressReporter();
     const progressAt = progressTracker(change);
     const checkLearner = this.#learnerCheck();
+    const { clock } = this.#options;
+    let portClosedSinceMs: number | undefined;
     let mayHaveStarted = false;
     await this.#retryAtLeader(attempt, async (node) => {
       const progress = await progressAt(node);
@@ -339,6 +343,10 @@ export class MembersClient {
       // An earlier attempt may have taken effect since the progress check above. That would explain the refusal, so
       // check the progress again.
       if (mayHaveStarted && (await progressAt(node)).step !== steps.none) return null;
+      if (answer.kind === "refused" && answer.round === portClosed) {
+        portClosedSinceMs ??= clock.monotonicMs();
+        if (clock.monotonicMs() - portClosedSinceMs < startWaitMs) throw new Error(answer.reason);
+      }
       // An earlier leader may have appended the change, and a later leader may still commit that entry.
       throw errorOf(attempt, answer, mayHaveStarted ? "unknown" : "notDone");
     }, () => mayHaveStarted);

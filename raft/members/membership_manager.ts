@@ -21,7 +21,14 @@ import {
   withVersion,
 } from "./next_membership.ts";
 import { hasLeft } from "./own_address.ts";
-import { type MemberChange, type MemberProgress, type MemberReply, NodeClient } from "./protocol.ts";
+import {
+  type MemberChange,
+  type MemberProgress,
+  type MemberReply,
+  NodeClient,
+  portClosed,
+  type Refused,
+} from "./protocol.ts";
 import { StalledLeader } from "./stalled_leader.ts";
 import type { Successors } from "./successors.ts";
 import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
@@ -347,7 +354,8 @@ export class MembershipManager {
     const asked = await cluster.dial(address);
     if (!(asked instanceof NodeClient)) {
       const start = `balsa node --id ${name} --listen ${address} --join ${cluster.address || "HOST:PORT"} --data DIR`;
-      return refused(`no node answers at ${address} (${asked.reason}). Start it first: ${start}`);
+      const refusal = refused(`no node answers at ${address} (${asked.reason}). Start it first: ${start}`);
+      return asked.kind === "unreachable" && asked.isPortClosed ? { ...refusal, round: portClosed } : refusal;
     }
     using _asked = asked;
     const { nodeId, clusterId: theirs, clusterName, version } = asked.hello;
@@ -398,12 +406,14 @@ export class MembershipManager {
     node.transferLeadership(successor);
     const startedMs = clock.monotonicMs();
     for (;; await sleep(clock, retryMs)) {
-      const { leader, transferTarget } = node.status();
+      const { leader, transferTarget, currentTerm } = node.status();
       if (leader === successor) return { kind: "done" };
       // A transfer and its election take three round trips, each of up to two election timeouts.
       const timeoutMs = (leader === null || transferTarget !== null ? 8 : 2) * electionTimeoutMs;
       if (clock.monotonicMs() - startedMs < timeoutMs) continue;
-      return refused(`${nameOf(successor)} has not taken over within ${timeoutMs} ms`);
+      const hasLost = leader !== null && currentTerm > status.currentTerm;
+      const winner = hasLost ? `; ${nameOf(leader)} was elected first. A distant voter may need several attempts` : "";
+      return refused(`${nameOf(successor)} has not taken over within ${timeoutMs} ms${winner}`);
     }
   }
 
@@ -498,6 +508,6 @@ function busy(reason: string): MemberReply {
   return { kind: "busy", reason };
 }
 
-function refused(reason: string): MemberReply {
+function refused(reason: string): Refused {
   return { kind: "refused", reason, round: 0, leader: "" };
 }

@@ -124,7 +124,7 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   const { signal, timeoutMs } = context;
   const reports =
     await (timeoutMs === null
-      ? context.askServers(signal, 2000)
+      ? context.askServers(signal)
       : context.askServers(AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])));
   context.signal.throwIfAborted();
   if (flags.isSet("json")) context.output.result(JSON.stringify(reports));
@@ -138,7 +138,7 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   // Only a group's leader notices that a former owner of its shards is down.
   const isGroup = reports.some((report) => report.kind === "up" && groupOfCluster(report.clusterName) !== null);
   if (isGroup && leader !== undefined && findLeader(reports) === null) {
-    checkReports([...reports, await askServer(context.clerk, leader.address, signal, timeoutMs ?? 2000)]);
+    checkReports([...reports, await askServer(context.clerk, leader.address, signal, timeoutMs ?? undefined)]);
   }
 }
 
