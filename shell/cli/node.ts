@@ -27,6 +27,12 @@ export const checkOption: Option = [
   "Only check settings, certificates, directory and addresses; exit with 2 if the node could not start",
 ];
 
+/** The `--max-raft-state` option, shared by the same commands. */
+export const maxRaftStateOption: Option = [
+  "--max-raft-state <size:string>",
+  "Log size at which a snapshot is taken; by default a quarter of the last snapshot, but at least 32MiB",
+];
+
 /** The `node` command. */
 export const nodeCommand: Command<Output> = {
   name: "node",
@@ -47,10 +53,7 @@ export const nodeCommand: Command<Output> = {
     ["--backups <directory:string>", "Save backups of the cluster in this directory; nodes may share a directory"],
     ["--backup-every <time:string>", "Time between two backups, such as 1d; 6h by default"],
     ["--backup-keep <count:string>", "Number of backups to keep; 14 by default"],
-    [
-      "--max-raft-state <size:string>",
-      "Log size at which a snapshot is taken; by default a quarter of the last snapshot, but at least 32MiB",
-    ],
+    maxRaftStateOption,
     ...storeOptionRows,
     checkOption,
   ],

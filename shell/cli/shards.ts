@@ -20,7 +20,7 @@ import type { Output } from "../common/output.ts";
 import { counted, palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
 import { interruptible, unlessAborted } from "../process/signals.ts";
-import { checkOption, runOrCheck } from "./node.ts";
+import { checkOption, maxRaftStateOption, runOrCheck } from "./node.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
 import { findServers, localShards, readIdentity, readTarget, readTimeout, timeoutOption } from "../common/target.ts";
 import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
@@ -89,6 +89,7 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--insecure", "Allow --listen and --api beyond loopback without authentication"],
       ...serverOptionRows,
       ...apiOptionRows,
+      maxRaftStateOption,
       ...storeOptionRows,
       checkOption,
     ],

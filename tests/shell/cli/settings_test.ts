@@ -48,6 +48,11 @@ const cases: readonly (readonly [words: string, variables: Readonly<Record<strin
   ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "-1" }, "Cannot use --max-raft-state -1"],
   ["node --config node.conf", { BALSA_MAX_RAFT_STATE: "much" }, "much"],
   [
+    "shards node --group 1 --controllers a:1 --id n1 --listen a:2 --join a:3 --data d --max-raft-state 0",
+    {},
+    "Cannot use --max-raft-state 0",
+  ],
+  [
     "node --config node.conf",
     { BALSA_INSECURE: "perhaps" },
     'Cannot use BALSA_INSECURE: it is "perhaps"; write true or false',
