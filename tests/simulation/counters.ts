@@ -81,6 +81,10 @@ export const faultNames = [
   "node cut off from the controller",
   "node returned while the controller was down",
   "handle closed or aborted",
+  "state file lost its tail",
+  "state file replaced by an old copy",
+  "state file replaced by a foreign one",
+  "state file from before a rollback",
 ] as const;
 
 /** Rare events, as named in reports. */
@@ -154,6 +158,13 @@ export const rareNames = [
   "node rejoined with an empty directory",
   "newest operation used",
   "newest operation refused",
+  "apply awaited",
+  "evicted entry applied",
+  "command forwarded",
+  "command forwarded by a non-voter",
+  "command refused as overloaded",
+  "state resumed from its file",
+  "state file rebuilt",
 ] as const;
 
 /** The name of a fault. */

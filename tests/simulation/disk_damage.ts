@@ -4,18 +4,18 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { maxStallMs, type NemesisContext } from "./nemesis_context.ts";
+import { type FaultContext, maxStallMs, type NemesisContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
 /** Cuts a machine's power, or kills only its process. */
-function crash({ cluster }: NemesisContext, recovery: Recovery, id: NodeId, isPower: boolean): void {
+function crash({ cluster }: FaultContext, recovery: Recovery, id: NodeId, isPower: boolean): void {
   if (isPower) return recovery.cutPower(id);
   cluster.kill(id, { kind: "process" });
   recovery.later(10, 3_000, () => cluster.start(id));
 }
 
 /** Kills a node right before or right after one of its next disk operations. */
-export function crashAtIo(context: NemesisContext, recovery: Recovery, id: NodeId): void {
+export function crashAtIo(context: FaultContext, recovery: Recovery, id: NodeId): void {
   const { cluster, counters, random } = context;
   const { disk } = cluster.process(id);
   let toPass = random.integer(40);
@@ -33,7 +33,7 @@ export function crashAtIo(context: NemesisContext, recovery: Recovery, id: NodeI
  * Kills a node at one of its first disk operations after it starts a new log segment. By then the segment's contents
  * may have been acknowledged, and the previous segment is read-only.
  */
-export function crashAtSegment(context: NemesisContext, recovery: Recovery, id: NodeId): void {
+export function crashAtSegment(context: FaultContext, recovery: Recovery, id: NodeId): void {
   const { cluster, counters, random } = context;
   const { disk } = cluster.process(id);
   let isWritten = false;
@@ -90,7 +90,7 @@ export function crashTwice(
 }
 
 /** Makes a disk slow for a while. Either every fsync takes longer, or some fsyncs stall. Reads may be slow, too. */
-export function slowDisk({ plan, cluster, counters, random }: NemesisContext, recovery: Recovery, id: NodeId): void {
+export function slowDisk({ plan, cluster, counters, random }: FaultContext, recovery: Recovery, id: NodeId): void {
   const { disk } = cluster.process(id);
   const isStalling = random.chance(0.5);
   const sync = isStalling

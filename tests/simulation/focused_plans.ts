@@ -70,6 +70,7 @@ export const scenarioNames = [
   "operations",
   "recoveries",
   "rebuilds",
+  "layers",
   "replicate",
   "deploys",
   "crossings",

@@ -9,12 +9,23 @@ import type { SwarmCluster } from "./cluster.ts";
 import type { Counters } from "./counters.ts";
 import type { Monitor } from "./monitor.ts";
 import type { Readers } from "./readers.ts";
-import type { SwarmPlan } from "./swarm_plan.ts";
+import type { FaultPlan, SwarmPlan } from "./swarm_plan.ts";
 import type { Workload } from "./workload.ts";
 
-/** The dependencies of a fault. */
-export interface NemesisContext {
+/** The dependencies of a fault that suits any kind of server. */
+export interface FaultContext {
   readonly simulation: Simulation;
+  readonly plan: Pick<SwarmPlan, "timing" | "disk"> & { readonly faults: Pick<FaultPlan, "partitionKinds"> };
+  readonly cluster: Pick<SwarmCluster, "ids" | "leader" | "process" | "kill" | "start">;
+  readonly workload?: Workload;
+  readonly readers?: Readers;
+  readonly counters: Counters;
+  /** The nemesis's random stream. */
+  readonly random: SeededRandom;
+}
+
+/** The dependencies of a fault in a store. */
+export interface NemesisContext extends FaultContext {
   readonly plan: SwarmPlan;
   readonly cluster: SwarmCluster;
   readonly monitor: Monitor;
@@ -22,9 +33,6 @@ export interface NemesisContext {
   /** Clients that probe for stale reads when a leader may have been deposed. */
   readonly readers: Readers;
   readonly operator: ClumsyOperator;
-  readonly counters: Counters;
-  /** The nemesis's random stream. */
-  readonly random: SeededRandom;
 }
 
 /** Maximum time that a disk fault adds to one fsync, in milliseconds. */

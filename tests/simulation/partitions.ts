@@ -5,7 +5,7 @@
  */
 import type { NodeId } from "../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../raft/node/timing.ts";
-import { drawBlockMode, type NemesisContext } from "./nemesis_context.ts";
+import { drawBlockMode, type FaultContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 
 /** A link from one node to another, in one direction. */
@@ -17,7 +17,7 @@ export function around(id: NodeId, others: readonly NodeId[]): Link[] {
 }
 
 /** Cuts some links for a while. */
-export function inflictPartition(context: NemesisContext, recovery: Recovery): void {
+export function inflictPartition(context: FaultContext, recovery: Recovery): void {
   const { plan, cluster, random } = context;
   switch (random.pick(plan.faults.partitionKinds)) {
     case "isolate":
@@ -33,7 +33,7 @@ export function inflictPartition(context: NemesisContext, recovery: Recovery): v
   }
 }
 
-function isolate(context: NemesisContext, recovery: Recovery, id: NodeId): void {
+function isolate(context: FaultContext, recovery: Recovery, id: NodeId): void {
   const { simulation, counters, random } = context;
   counters.add("node cut off");
   if (random.chance(0.6)) isolateFromPeers(context, recovery, id);
@@ -49,7 +49,7 @@ function isolate(context: NemesisContext, recovery: Recovery, id: NodeId): void 
  * timeout.
  */
 function isolateFromPeers(
-  { simulation, plan, cluster, readers, counters, random }: NemesisContext,
+  { simulation, plan, cluster, readers, counters, random }: FaultContext,
   recovery: Recovery,
   id: NodeId,
 ): void {
@@ -72,14 +72,14 @@ function isolateFromPeers(
   if (way === "late") recovery.later(0, timeoutMs / 2, block);
   else block();
   counters.add("node cut off from its peers only");
-  readers.doubt(id);
+  readers?.doubt(id);
   recovery.later(timeoutMs / 2, random.chance(0.8) ? 5 * timeoutMs : 15_000, () => {
     for (const [from, to] of cut) network.unblock(from, to);
     for (const other of others) network.setLinkLatency(other, id, null);
   });
 }
 
-function split({ simulation, cluster, counters, random }: NemesisContext, recovery: Recovery): void {
+function split({ simulation, cluster, counters, random }: FaultContext, recovery: Recovery): void {
   const shuffled = random.shuffle(cluster.ids);
   const cut = 1 + random.integer(shuffled.length - 1);
   simulation.network.partition([shuffled.slice(0, cut), shuffled.slice(cut)], drawBlockMode(random));
@@ -87,16 +87,16 @@ function split({ simulation, cluster, counters, random }: NemesisContext, recove
   recovery.later(200, 15_000, () => simulation.network.partition([]));
 }
 
-function cutOneWay({ simulation, cluster, workload, counters, random }: NemesisContext, recovery: Recovery): void {
+function cutOneWay({ simulation, cluster, workload, counters, random }: FaultContext, recovery: Recovery): void {
   const from = random.pick(cluster.ids);
-  const to = random.pick(random.chance(0.2) ? workload.clients : cluster.ids);
+  const to = random.pick(workload !== undefined && random.chance(0.2) ? workload.clients : cluster.ids);
   simulation.network.block(from, to, drawBlockMode(random));
   counters.add("link cut one way");
   recovery.later(200, 15_000, () => simulation.network.unblock(from, to));
 }
 
 /** Cuts random pairs of nodes off from each other. Each pair is cut independently, so any topology can result. */
-function cutPartially({ simulation, cluster, counters, random }: NemesisContext, recovery: Recovery): void {
+function cutPartially({ simulation, cluster, counters, random }: FaultContext, recovery: Recovery): void {
   const mode = drawBlockMode(random);
   const share = random.next();
   const cut: [NodeId, NodeId][] = [];
@@ -117,7 +117,7 @@ function cutPartially({ simulation, cluster, counters, random }: NemesisContext,
  * Cuts the leader's links briefly and repeatedly: either all links, a single link, or only the inbound links. Open
  * connections close and new connections are refused, as if the process had died.
  */
-export function flapLinks(context: NemesisContext, recovery: Recovery): void {
+export function flapLinks(context: FaultContext, recovery: Recovery): void {
   const { simulation: { network }, plan, cluster, readers, counters, random } = context;
   const timeoutMs = electionTimeoutMs(plan.timing);
   const way = random.pick(["all", "all", "one", "towards"] as const);
@@ -129,7 +129,7 @@ export function flapLinks(context: NemesisContext, recovery: Recovery): void {
     const cut = way === "towards" ? all.filter(([, to]) => to === id) : all;
     for (const [from, to] of cut) network.block(from, to, mode);
     counters.add("links flapping");
-    readers.doubt(id);
+    readers?.doubt(id);
     recovery.later(1, timeoutMs, () => {
       for (const [from, to] of cut) network.unblock(from, to);
       if (left > 0) recovery.later(timeoutMs / 4, 3 * timeoutMs, () => flap(left - 1));

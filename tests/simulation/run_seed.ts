@@ -16,6 +16,7 @@ import { runDistances } from "./distances/distances.ts";
 import { Features } from "./features/features.ts";
 import { drawRun, type FocusName, type PlannedFocus, type ScenarioName, scenarioNames } from "./focused_plans.ts";
 import { healAndCheck, type Healing, healTemporarily } from "./healing.ts";
+import { runLayers } from "./layers/layers.ts";
 import { runLocks } from "./locks/locks.ts";
 import { Monitor } from "./monitor.ts";
 import { Nemesis } from "./nemesis.ts";
@@ -161,6 +162,7 @@ const scenarios: Readonly<Record<ScenarioName, (seed: number, options: RunOption
   operations: runOperations,
   recoveries: runRecoveries,
   rebuilds: runRebuilds,
+  layers: runLayers,
   replicate: runReplicate,
   deploys: runDeploys,
   steady: runSteady,

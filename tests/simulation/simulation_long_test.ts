@@ -89,6 +89,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     locks: "lock passed on by a release",
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
+    layers: "state resumed from its file",
     recoveries: "cluster recovered from a directory",
     deploys: "state migrated",
     replicate: "state loaded in several chunks",

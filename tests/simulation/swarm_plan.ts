@@ -382,7 +382,7 @@ export function clockRatio({ leaseReads, timing }: SwarmPlan): number {
   return leaseReads > 0 ? timing.clockDriftBound : 4;
 }
 
-function drawFrameFaults(random: SeededRandom): FrameFaults[] {
+export function drawFrameFaults(random: SeededRandom): FrameFaults[] {
   const low = (max: number): number => max * random.next() ** 2;
   const both = (faults: FrameFaults["request"]): FrameFaults =>
     faults === undefined ? {} : { request: faults, reply: faults };

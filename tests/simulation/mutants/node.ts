@@ -174,4 +174,22 @@ export const nodeMutants: readonly Mutant[] = [
     focus: "upgrades",
     provokes: ["versions"],
   },
+  {
+    name: "forwarded-command-resent",
+    origin: "a command is never sent again once it may have been appended; thesis section 6.3",
+    file: "raft/node/forwarder.ts",
+    find: 'if (!this.#returned.has(sequence)) this.#fail(sequence, "noQuorum");',
+    replace: "this.#returned.add(sequence); this.#endStream();",
+    whyItMatters: "a command whose answer was lost runs twice",
+    focus: "layers",
+  },
+  {
+    name: "state-resumed-without-term",
+    origin: "only an index and a term together identify an entry; section 5.3",
+    file: "raft/node/resumption.ts",
+    find: "if (log.termAt(index) !== term) return",
+    replace: "if (log.termAt(index) === undefined) return",
+    whyItMatters: "a state file that outlives a rollback of the log keeps commands that no other node has",
+    focus: "layers",
+  },
 ];
