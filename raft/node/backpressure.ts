@@ -31,7 +31,7 @@ const thresholds = defineThresholds("backpressure", {
  */
 const backlogShares = { leader: 1 / 2, follower: 3 / 4 } as const;
 
-/** The share of a timeout that a held command may use up. The rest is for replication, and for errors of the estimate. */
+/** The share of a timeout that a held command may use up. The rest is for replication and estimation errors. */
 const timeoutShare = 9 / 10;
 
 /** The bound on the queue, in bytes of commands. It is enforced at each tick. */

@@ -13,8 +13,8 @@
  *
  * Nothing else decides the outcome. Even if this node is deposed and truncates the entry, a later leader may still
  * commit that entry. So a caller keeps waiting until one of the two rules applies. If its timeout expires first, the
- * caller gets an unknown outcome, and never learns the real one. In two cases, a caller with a slot gets an unknown outcome without
- * waiting for its timeout:
+ * caller gets an unknown outcome, and never learns the real one. In two cases, a caller with a slot gets an unknown
+ * outcome without waiting for its timeout:
  *
  * - This node loses its quorum, and the caller can retry on another node.
  * - This node receives a snapshot that covers the caller's slot. A snapshot contains the state but not the results.

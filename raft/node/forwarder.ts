@@ -43,7 +43,7 @@ const thresholds = defineThresholds("forward", {
 /** While the follower waits for a stream or an answer, it polls after this many milliseconds without a message. */
 const pollMs = 100;
 
-/** A leader is taken not to accept commands after this many milliseconds of polls, or two election timeouts if longer. */
+/** Commands wait for a stream for this many milliseconds of polls, or for two election timeouts if longer. */
 const minGrantMs = 1_000;
 
 /** The longest timeout that is sent, in milliseconds (35 years), because the format has no infinity. */

@@ -62,7 +62,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   readonly #replica: Replica<Result, Command>;
   readonly #codec: CommandCodec<Command>;
   /** Returns the bytes that the log may keep of a caller's encoded command. */
-  readonly #bytesToKeep: (encoded: Uint8Array) => Uint8Array;
+  readonly #sharesBytes: boolean;
   readonly #commands: Commands<Result, Command>;
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
   readonly #raiseVersion: MembersPort["raiseVersion"];
@@ -74,7 +74,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     const policy = checkedPolicyOf(ports.id, options);
     const { commandCodec } = options.machine;
     this.#codec = options.sharesBytes ? commandCodec ?? cborCodec() : copyingCodec(commandCodec);
-    this.#bytesToKeep = options.sharesBytes ? (encoded) => encoded : copyOfCommand;
+    this.#sharesBytes = options.sharesBytes ?? false;
     this.#raiseVersion = async (version, forMs) => await ports.members?.raiseVersion(version, forMs) ?? null;
     this.#featureDelayMs = options.featureDelayMs ?? (() => 0);
     this.#commands = new Commands(ports.clock, ports.metrics?.instruments.commands);
@@ -305,6 +305,11 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
       return { kind: "notDone", reason: "notCaughtUp", leader: this.node.leader };
     }
     return outcome.kind === "ready" ? this.#query(query) : this.#replica.failedRead(outcome);
+  }
+
+  /** Copies a caller's bytes, unless the command will be refused for its size. */
+  #bytesToKeep(encoded: Uint8Array): Uint8Array {
+    return this.#sharesBytes || this.#replica.isTooLarge(encoded) ? encoded : copyOfCommand(encoded);
   }
 
   #query(query: Query): ReadOutcome<Answer> {
