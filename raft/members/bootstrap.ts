@@ -135,7 +135,7 @@ export class Bootstrap {
       const loss = lost.length === 1 ? "has since lost its disk" : "have since lost their disks";
       return {
         failure: `the cluster was bootstrapped before, and ${lost.map(nameOf).join(" and ")} ${loss}. ` +
-          `If ${intact} never served clients, start all nodes with empty directories`,
+          `If ${intact} never served clients, move all data directories aside, and start all nodes with empty ones`,
       };
     }
     const held = await Promise.all(others.map((node) => requestOrRefusal(node, { kind: "hold", draft })));

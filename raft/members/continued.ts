@@ -15,10 +15,11 @@
  *
  * | the node finds | what the node does |
  * |---|---|
- * | a former cluster that has a leader | waits, because the former cluster still works and nothing is lost yet |
+ * | a former cluster that has a leader, or enough voters to elect one | waits, because the former cluster still works and nothing is lost yet |
  * | another successor of the same former cluster, active and with a leader | waits |
  * | another successor of the same former cluster, not active | waits if the other node's name sorts before its own |
- * | anything else, such as a former cluster without a leader, or no answer | activates its cluster |
+ * | no answer | waits for a while: see `activation.ts` |
+ * | anything else, such as a minority of a former cluster, or a closed port | activates its cluster |
  *
  * A node of a former cluster may dial one of its fellow members, and reach a node of an active successor at that
  * address. The dialling node then persists the successor's id, disconnects from its peers and waits.
@@ -40,9 +41,13 @@
  *
  * @module
  */
+import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../common/advice.ts";
 import { nameOf, type NodeId } from "../core/types.ts";
 import { type ClusterOrigin, maxFormerIds } from "../common/encoding/origin_codec.ts";
 import type { Meta } from "../storage/meta.ts";
+import type { KnownCluster } from "./known_cluster.ts";
+import { addSelfText } from "./next_membership.ts";
+import type { Contact } from "./survey.ts";
 
 /** Returns the `ClusterOrigin` of a new successor, not active yet, whose predecessors have these ids. */
 export function originFrom(formerIds: readonly string[]): ClusterOrigin {
@@ -61,6 +66,8 @@ export interface ForeignNode {
   readonly origin?: ClusterOrigin | undefined;
   /** Whether it knows a leader. */
   readonly hasLeader: boolean;
+  /** Whether enough voters of its cluster are running to elect a leader. */
+  readonly canElect?: boolean;
   /**
    * Whether the node is the leader and a majority has just confirmed its leadership. The confirmation is needed because
    * a leader that has lost its majority takes a while to notice.
@@ -73,45 +80,94 @@ export function continues({ clusterId, origin }: Pick<ForeignNode, "clusterId" |
   return own !== "" && clusterId !== own && origin?.isBegun === true && origin.formerIds.includes(own);
 }
 
+/** Describes a contact as a node of another cluster. */
+export function foreignNodeOf({ address, node, about }: Contact): ForeignNode {
+  const { nodeId, clusterId, origin } = node.hello;
+  return { nodeId, address, clusterId, origin, hasLeader: about.leader !== "" };
+}
+
+/** This node's identity and data directory. */
+type OwnNode = Pick<Meta, "memberId" | "clusterId" | "origin" | "machineKind"> & Pick<AdvisedDirectory, "directory">;
+
+/** Returns whether a node is in another cluster that shares a predecessor with this node's cluster. */
+export function isSibling(own: OwnNode, { clusterId, origin }: ForeignNode): boolean {
+  return clusterId !== own.clusterId && origin?.formerIds.some((id) => own.origin?.formerIds.includes(id)) === true;
+}
+
+/** Returns a node that prevents this node from activating its cluster, preferably a confirmed leader. */
+export function findBlocker(own: OwnNode, foreignNodes: readonly ForeignNode[]): ForeignNode | undefined {
+  const blockers = foreignNodes.filter((other) => {
+    const isWorking = other.hasLeader || other.canElect === true;
+    if (own.origin?.formerIds.includes(other.clusterId)) return isWorking;
+    if (!isSibling(own, other)) return false;
+    return other.origin?.isBegun === true ? isWorking : nameOf(other.nodeId) < nameOf(own.memberId);
+  });
+  return blockers.find(({ isConfirmed }) => isConfirmed === true) ?? blockers[0];
+}
+
 /**
  * Checks whether one of `foreignNodes` prevents this node from activating its cluster. Returns a message with the
- * reason and the operator's next step, or an empty string if the successor may start.
+ * reason and the operator's next step, or an empty string if none does.
  */
-export function reasonNotToStart(
-  { memberId, clusterId, origin }: Pick<Meta, "memberId" | "clusterId" | "origin">,
-  foreignNodes: readonly ForeignNode[],
-): string {
-  const formerIds = origin?.formerIds ?? [];
-  const name = nameOf(memberId);
-  const blocksStart = ({ nodeId, clusterId: other, origin: otherOrigin, hasLeader }: ForeignNode): boolean => {
-    if (other === "" || other === clusterId) return false;
-    if (formerIds.includes(other)) return hasLeader;
-    const isRelated = otherOrigin?.formerIds.some((id) => formerIds.includes(id)) === true;
-    return isRelated && (otherOrigin?.isBegun === true ? hasLeader : nameOf(nodeId) < name);
-  };
-  const blockers = foreignNodes.filter(blocksStart);
-  const found = blockers.find(({ isConfirmed }) => isConfirmed === true) ?? blockers[0];
+export function reasonNotToStart(own: OwnNode, foreignNodes: readonly ForeignNode[]): string {
+  const found = findBlocker(own, foreignNodes);
   if (found === undefined) return "";
+  const formerIds = own.origin?.formerIds ?? [];
+  const name = nameOf(own.memberId);
   const isCertain = found.isConfirmed === true;
   const what = formerIds.includes(found.clusterId)
     ? `its data comes from cluster ${found.clusterId}, which ${isCertain ? "is still" : "may still be"} running`
     : `cluster ${found.clusterId} was recovered or restored from the same cluster as ${name}, and takes precedence`;
-  // This directory may hold the only remaining data, so advise emptying it only if the other cluster certainly has a
-  // working majority.
-  const advice = isCertain ? `To join that cluster, start ${name} with an empty directory. ` : "";
-  return `${name} waits: ${what}. ${nameOf(found.nodeId)} at ${found.address} is a member of that cluster. ` +
-    `${advice}To use ${name}'s own cluster, first stop the nodes of cluster ${found.clusterId}`;
+  const sentences = [
+    `${name} waits: ${what}`,
+    `${nameOf(found.nodeId)} at ${found.address} is a member of that cluster`,
+    `To use ${name}'s own cluster, first stop the nodes of cluster ${found.clusterId}`,
+  ];
+  // Advise joining only a cluster that certainly has a working majority.
+  if (isCertain) {
+    // A leader has all that its own cluster has committed, but may lack what any other cluster has.
+    if (formerIds.some((id) => id !== found.clusterId)) sentences.push(saveAdvice({ ...own, name }));
+    sentences.push(`To join that cluster, ${rejoinAdvice({ ...own, name }, found.address)}`);
+  }
+  return sentences.join(". ");
 }
 
 /**
- * Returns the message for a member whose cluster has a successor. `next` is a node of the successor. `leads` describes
- * the successor's leader, if known. `own` is this member's address.
+ * Returns the message for a member whose cluster has been replaced. `next` is a node of the new cluster. `leads`
+ * describes that cluster's leader, if known.
  */
-export function continuedText({ memberId, clusterId }: Meta, next: ForeignNode, leads: string, own: string): string {
+export function continuedText(cluster: KnownCluster, next: ForeignNode, leads: string): string {
+  const { meta: { meta }, directory } = cluster.options;
+  const name = nameOf(meta.memberId);
+  const advised = { ...meta, name, directory };
+  const sentences = [
+    `${name} waits: these nodes are in two clusters`,
+    `${name} is in cluster ${meta.clusterId}, which has been replaced`,
+    `${nameOf(next.nodeId)} at ${next.address} is in the new cluster, ${next.clusterId}${leads && ` (${leads})`}`,
+  ];
+  // Both clusters go on with the same indexes and terms, so these cannot show that the new one has all of this log.
+  if (cluster.hasLog) {
+    // Without a recorded successor, the cluster has stopped because its voters are gone.
+    const back = meta.successorId === ""
+      ? `stop ${name} and run \`balsa disk recover ${shellWord(directory)} --accept-loss\``
+      : returnAdvice(name, directory);
+    sentences.push(saveAdvice(advised), `To return to its data, stop the new cluster, then ${back}`);
+  }
+  sentences.push(
+    `To join the new cluster, ${rejoinAdvice(advised, next.address)}`,
+    `If it then waits to be added, ${addSelfText(cluster, new Map([[next.nodeId, next.address]]))}`,
+  );
+  return sentences.join(". ");
+}
+
+/** Returns the message for a member whose cluster has a successor that does not answer. */
+export function silentSuccessorText({ memberId, clusterId, successorId }: Meta, directory: string): string {
   const name = nameOf(memberId);
-  const place = `${nameOf(next.nodeId)} at ${next.address}`;
-  const state = leads === "" ? "" : ` (${leads})`;
-  return `${name} waits: these nodes are in two clusters. ${name} is in cluster ${clusterId}, which has been replaced. ` +
-    `${place} is in the new cluster, ${next.clusterId}${state}. ` +
-    `Start ${name} with an empty directory, then run: balsa member add ${name} ${own || "HOST:PORT"}`;
+  return `${name} waits: its cluster, ${clusterId}, was succeeded by cluster ${successorId}, whose nodes do not answer. ` +
+    `Start those nodes. If they are permanently lost, ${returnAdvice(name, directory)}`;
+}
+
+function returnAdvice(name: string, directory: string): string {
+  return `stop ${name}, run \`balsa disk adopt ${shellWord(directory)}\` and start ${name} as before; ` +
+    "do likewise on the other members";
 }

@@ -13,13 +13,15 @@
  *
  * @module
  */
-import { membersOf } from "../core/configuration.ts";
+import { hasQuorum, isNonVoter, membersOf } from "../core/configuration.ts";
 import { type ConfigurationEntry, nameOf, type NodeId } from "../core/types.ts";
-import { continuedText, continues, reasonNotToStart } from "./continued.ts";
+import { Activation } from "./activation.ts";
+import { continuedText, continues, foreignNodeOf, isSibling, silentSuccessorText } from "./continued.ts";
 import { type Bootstrap, enterBootstrapped } from "./bootstrap.ts";
 import type { KnownCluster } from "./known_cluster.ts";
-import { addText, namesOf, olderText } from "./next_membership.ts";
+import { addSelfText, namesOf, olderText } from "./next_membership.ts";
 import { type About, NodeClient } from "./protocol.ts";
+import { type Contact, describeMissing, staySilent, Survey } from "./survey.ts";
 import { LostDataError } from "../node/errors.ts";
 import { Backoff, sleep } from "../common/ports/clock.ts";
 import type { Meta } from "../storage/meta.ts";
@@ -32,19 +34,14 @@ import type { Hello } from "../wire/hello.ts";
 const minPauseMs = 20;
 const maxPauseMs = 500;
 
+/** How often the timeout of a round may be doubled. */
+const maxDoublings = 2;
+
 /** Delay before a node first logs why it is waiting, in milliseconds. */
 const noticeMs = 1_000;
 
 /** Maximum time, in election timeouts, that a leader needs to dial a restarted member. */
 const dialWithinTimeouts = 2;
-
-/** A contact that has answered. */
-interface Contact {
-  readonly name: string;
-  readonly address: string;
-  readonly node: NodeClient;
-  readonly about: About;
-}
 
 /** Returns whether the node is in a cluster that may serve clients. See `continued.ts`. */
 function isReady({ clusterId, origin, successorId }: Meta): boolean {
@@ -69,8 +66,9 @@ export class Discovery {
   #lastLogged = "";
   /** When the node started searching for a cluster, in monotonic milliseconds. */
   readonly #sinceMs: number;
-  #isStopped = false;
-  /** How many times the request timeout is doubled in this round; 0 to 2. */
+  readonly #stop = new AbortController();
+  readonly #activation: Activation;
+  /** How many times the request timeout is doubled in this round. */
   #doublings = 0;
   /** The message that explains why this node waits, once its cluster is known to have a successor. Empty until then. */
   #successorMessage = "";
@@ -86,6 +84,7 @@ export class Discovery {
   constructor(cluster: KnownCluster, bootstrap: Bootstrap | null) {
     this.#cluster = cluster;
     this.#bootstrap = bootstrap;
+    this.#activation = new Activation(cluster, this.#stop.signal);
     this.#sinceMs = cluster.options.clock.monotonicMs();
     // The promise may reject before the node has attached a handler.
     this.#entered.promise.catch(() => {});
@@ -169,20 +168,24 @@ export class Discovery {
 
   /** Stops sending requests. */
   stop(): void {
-    this.#isStopped = true;
+    this.#stop.abort();
     this.pollNow();
+  }
+
+  get #isStopped(): boolean {
+    return this.#stop.signal.aborted;
   }
 
   get #name(): string {
     return nameOf(this.#cluster.id);
   }
 
-  #setWaiting(waiting: string): void {
+  #setWaiting(waiting: string, quietMs: number = noticeMs): void {
     this.#waiting = waiting;
     const { clock, tell } = this.#cluster.options;
     if (waiting === "") this.#lastLogged = "";
-    // Log nothing during the first `noticeMs`. A short wait is normal, because nodes never start at the same instant.
-    if (waiting === "" || waiting === this.#lastLogged || clock.monotonicMs() - this.#sinceMs < noticeMs) return;
+    // Log nothing during the first `quietMs`. A short wait is normal, because nodes never start at the same instant.
+    if (waiting === "" || waiting === this.#lastLogged || clock.monotonicMs() - this.#sinceMs < quietMs) return;
     this.#lastLogged = waiting;
     tell?.("waiting", waiting);
   }
@@ -206,30 +209,24 @@ export class Discovery {
   /** Queries all contacts once and acts on their replies. Returns why the node is still waiting. */
   async poll(): Promise<string> {
     const cluster = this.#cluster;
-    using nodes = new DisposableStack();
-    const found: Contact[] = [];
-    const silent: string[] = [];
+    using survey = new Survey(cluster);
     await Promise.all(
       Object.entries(cluster.contacts()).map(async ([name, address]) => {
-        const node = await cluster.dial(address, 2 ** this.#doublings);
-        if (!(node instanceof NodeClient)) return void silent.push(`${name} (${node.reason})`);
-        nodes.use(node);
-        // A list of nodes to join may contain this node's own address.
-        if (node.hello.nodeId === cluster.id) return;
-        const about = await node.about().catch(() => null);
-        if (about === null) return void silent.push(`${name} (it does not answer)`);
-        found.push({ name, address, node, about });
-        cluster.reported(about.configuration?.addresses ?? []);
-        await this.#enterIfListed(node, about);
+        const contact = await survey.ask(name, address, 2 ** this.#doublings);
+        if (contact === null) return;
+        cluster.reported(contact.about.configuration?.addresses ?? []);
+        await this.#enterIfListed(contact.node, contact.about);
       }),
     );
+    const { found } = survey;
+    const silent = describeMissing(survey.missing);
     // Distant contacts need a longer timeout, but with a long timeout, dead contacts would slow down every round. So
     // while some contact does not answer, successive rounds cycle through 1, 2 and 4 times the usual timeout.
-    if (silent.length > 0) this.#doublings = (this.#doublings + 1) % 3;
+    if (silent.length > 0) this.#doublings = (this.#doublings + 1) % (maxDoublings + 1);
     this.#known = new Set(found.map(({ node }) => node.hello.nodeId));
     const { clusterId } = cluster;
     const others = found.filter(({ node }) => node.hello.clusterId !== "");
-    const waiting = await this.#compareClusters(others);
+    const waiting = await this.#compareClusters(survey);
     if (waiting !== "") return waiting;
     if (clusterId !== "") {
       return await this.#describeRemoved(others.filter(({ node }) => node.hello.clusterId === clusterId));
@@ -238,7 +235,7 @@ export class Discovery {
       await this.#announceToLeader(others);
       return this.#describeJoining(others);
     }
-    return await this.#tryBootstrap(found.sort((one, other) => one.name < other.name ? -1 : 1), silent.sort());
+    return await this.#tryBootstrap(found.sort((one, other) => one.name < other.name ? -1 : 1), silent);
   }
 
   /**
@@ -258,43 +255,50 @@ export class Discovery {
    * Decides whether this member's cluster may serve clients. It may have to wait if a contact belongs to a successor or
    * a predecessor of the cluster (see `continued.ts`). Returns why the node must wait, or an empty string.
    */
-  async #compareClusters(contacts: readonly Contact[]): Promise<string> {
-    const { meta } = this.#cluster.options;
+  async #compareClusters(survey: Survey): Promise<string> {
+    const cluster = this.#cluster;
+    const { meta, directory } = cluster.options;
     const { clusterId, origin, successorId } = meta.meta;
     if (clusterId === "") return "";
-    const foreignNodes = contacts.map(({ address, node, about }) => {
-      const { nodeId, clusterId, origin } = node.hello;
-      return { node, about, nodeId, address, clusterId, origin, hasLeader: about.leader !== "" };
-    });
-    const next = foreignNodes.find((one) => continues(one, clusterId) && this.#cluster.isMembersAddress(one.address));
-    if (next !== undefined && !this.#hasFoundSuccessor) {
-      await meta.update(() => ({ successorId: next.clusterId }));
-      this.#cluster.disconnectPeers();
-      const { leader } = next.about;
-      const report = leader === "" ? null : await next.node.request({ kind: "report" }).catch(() => null);
-      const term = report?.kind === "report" ? ` term ${report.report.currentTerm}` : "";
-      const leads = leader === "" ? "" : `${nameOf(leader)} leads${term}`;
-      this.#hasFoundSuccessor = true;
-      this.#successorMessage = continuedText(meta.meta, next, leads, this.#cluster.address);
-      this.#lastLogged = this.#successorMessage;
-      this.#cluster.options.tell?.("twoClusters", this.#successorMessage);
-    } else if (successorId !== "" && this.#successorMessage === "") {
-      this.#successorMessage =
-        `${this.#name} waits: its cluster, ${clusterId}, was succeeded by cluster ${successorId}, whose nodes do not answer. Start ` +
-        `those nodes; if they are permanently lost, run: balsa disk adopt DIR, where DIR is the data directory of ${this.#name}`;
-    }
-    if (this.#successorMessage !== "") return this.#successorMessage;
-    if (origin?.isBegun !== false) return "";
-    const reason = reasonNotToStart(
-      meta.meta,
-      await Promise.all(foreignNodes.map(async (one) => {
-        const isLeader = one.about.leader === one.nodeId;
-        const reply = isLeader ? await one.node.request({ kind: "spare" }).catch(() => null) : null;
-        return { ...one, isConfirmed: reply?.kind === "done" };
-      })),
+    const next = survey.found.find(({ node, address }) =>
+      continues(node.hello, clusterId) && cluster.isMembersAddress(address)
     );
-    if (reason === "") await meta.update(() => ({ origin: { ...origin, isBegun: true } }));
+    if (next !== undefined && !this.#hasFoundSuccessor) await this.#yieldTo(next);
+    else if (successorId !== "") this.#successorMessage ||= silentSuccessorText(meta.meta, directory);
+    if (this.#successorMessage !== "") return this.#successorMessage;
+    if (origin?.isBegun !== false) return this.#describeReplacedVoters(survey.found);
+    const reason = await this.#activation.check(survey, (waiting) => this.#setWaiting(waiting, 0));
+    if (reason === "" && !this.#isStopped) await meta.update(() => ({ origin: { ...origin, isBegun: true } }));
     return reason;
+  }
+
+  /** Records that the cluster of `next` has replaced this node's cluster, and stops serving. */
+  async #yieldTo(next: Contact): Promise<void> {
+    const { meta, tell } = this.#cluster.options;
+    await meta.update(() => ({ successorId: next.node.hello.clusterId }));
+    this.#cluster.disconnectPeers();
+    const { leader } = next.about;
+    const report = leader === "" ? null : await next.node.request({ kind: "report" }).catch(() => null);
+    const term = report?.kind === "report" ? ` term ${report.report.currentTerm}` : "";
+    const leads = leader === "" ? "" : `${nameOf(leader)} leads${term}`;
+    this.#hasFoundSuccessor = true;
+    this.#successorMessage = continuedText(this.#cluster, foreignNodeOf(next), leads);
+    this.#lastLogged = this.#successorMessage;
+    tell?.("twoClusters", this.#successorMessage);
+  }
+
+  /**
+   * Returns a message if this non-voter's voters were restored from a backup that is older than its cluster, and ""
+   * otherwise. Their new cluster does not name this one as a predecessor, so nothing is persisted.
+   */
+  #describeReplacedVoters(contacts: readonly Contact[]): string {
+    const { id, configuration, options: { meta: { meta } } } = this.#cluster;
+    if (!isNonVoter(configuration, id)) return "";
+    const siblings = contacts.map(foreignNodeOf).filter((other) => other.hasLeader && isSibling(meta, other));
+    const mayRun = (voter: NodeId): boolean =>
+      !siblings.some(({ address }) => address === configuration.addresses.get(voter));
+    const [next] = siblings;
+    return next === undefined || hasQuorum(configuration, mayRun) ? "" : continuedText(this.#cluster, next, "");
   }
 
   /** Enters the cluster of a contact if the contact's configuration lists this node's member id. */
@@ -384,11 +388,16 @@ export class Discovery {
     if (this.#caller === null) return "";
     const { nodeId, address, clusterId } = this.#caller;
     const name = this.#name;
-    const asked = await this.#cluster.dial(address);
-    if (!(asked instanceof NodeClient)) return "";
-    using _asked = asked;
-    const { configuration = null } = await asked.about().catch(() => null) ?? {};
-    const rows = [...configuration?.addresses ?? []];
+    using survey = new Survey(this.#cluster);
+    const caller = await survey.ask(nameOf(nodeId), address, 2 ** this.#doublings);
+    if (caller === null) {
+      // A node that is alone in its `--peers` bootstraps next, which must not follow from one timeout.
+      const needsProof = this.#cluster.names.length === 1 && survey.silent.length > 0;
+      if (!needsProof || await staySilent(this.#cluster, survey.silent, this.#stop.signal)) return "";
+      this.#doublings = maxDoublings;
+      return `${name} waits: ${nameOf(nodeId)} at ${address} has contacted it, and is slow to answer`;
+    }
+    const rows = [...caller.about.configuration?.addresses ?? []];
     const own = this.#cluster.address;
     if (!rows.some(([id, place]) => nameOf(id) === name && place === own)) {
       this.#caller = null;
@@ -420,12 +429,12 @@ export class Discovery {
         `a member that still has its data: balsa disk recover DIR --accept-loss`;
     }
     if (former === undefined) {
-      return `${name} waits: ${cluster} does not know ${name}; ${addText(configuration, [name, address])}`;
+      return `${name} waits: ${cluster} does not know ${name}; ${addSelfText(this.#cluster, configuration.addresses)}`;
     }
     const formerAddress = configuration.addresses.get(former);
     return formerAddress === address
       ? `${name} waits: ${cluster} is adding it in place of the member that previously ran at ${address}`
-      : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address}`;
+      : `${name} waits: ${cluster} has ${name} at ${formerAddress}; if this is its new address, run: balsa member move ${name} ${address} --servers ${contact.address}`;
   }
 
   /**

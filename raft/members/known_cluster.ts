@@ -35,6 +35,8 @@ export interface MembersOptions
   extends Pick<OpenStorageOptions, "contacts" | "network" | "clock" | "electionTimeoutMs" | "tell" | "metrics"> {
   /** The meta file, which stores the identity of this node's data directory. */
   readonly meta: MetaFile;
+  /** The path of the data directory, for messages. */
+  readonly directory: string;
   /** The highest cluster version that this node supports. See `core/version.ts`. */
   readonly version: number;
   /** Addresses in `--peers` by name, including this node's; null for a node started with `--join`. */
@@ -75,12 +77,30 @@ export class KnownCluster {
   readonly #requestAddresses = new Map<NodeId, string>();
   /** Addresses in `--peers` at which a member did not answer although it was connected to this node. */
   readonly #unreachableAddresses = new Set<string>();
+  #lastRole: "voter" | "nonVoter" | null = null;
 
   /** The node's directory must be open. */
   constructor(options: MembersOptions) {
     this.options = options;
     this.names = Object.keys(options.peers ?? {}).sort();
     this.#run = Math.floor(options.random.next() * 2 ** 48);
+    this.recordRole(options.stored);
+  }
+
+  /** This node's role when it last was a member, or null if that is unknown. A learner counts as a voter. */
+  get lastRole(): "voter" | "nonVoter" | null {
+    return this.#lastRole;
+  }
+
+  /** Updates {@link lastRole}. */
+  protected recordRole(configuration: Configuration): void {
+    if (!membersOf(configuration).includes(this.id)) return;
+    this.#lastRole = isNonVoter(configuration, this.id) ? "nonVoter" : "voter";
+  }
+
+  /** Whether this node has stored any entry or snapshot. */
+  get hasLog(): boolean {
+    return this.#known.voters.length > 0;
   }
 
   /** This node's member id. */

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { rejoinAdvice, saveAdvice } from "../common/advice.ts";
 import { isJoint, isNonVoter, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import { nonVotersSince } from "../core/version.ts";
@@ -377,8 +378,13 @@ export class MembershipManager {
     }
     if (nameOf(nodeId) !== name) return refused(`the node at ${address} is ${nameOf(nodeId)}, not ${name}`);
     if (theirs === "" || theirs === cluster.clusterId) return nodeId;
+    const advised = { name, clusterId: theirs };
     return refused(
-      `${name} at ${address} is in another cluster called ${clusterName}. Start it with an empty directory to add it here`,
+      `${name} at ${address} is in another cluster called ${clusterName}. Start it with an empty directory only if that ` +
+        `cluster can do without it. ${saveAdvice(advised)}. To add it here, ${
+          rejoinAdvice(advised, cluster.address)
+        }. ` +
+        "Then repeat this command",
     );
   }
 

@@ -36,6 +36,8 @@
  */
 import { hasQuorum, isNonVoter, jointConfiguration, type Membership, membersOf } from "../core/configuration.ts";
 import { type Configuration, type LogIndex, nameOf, type NodeId } from "../core/types.ts";
+import { nonVotersSince } from "../core/version.ts";
+import type { KnownCluster } from "./known_cluster.ts";
 import type { MemberAction, MemberChange } from "./protocol.ts";
 
 /** The leader's view of the cluster. */
@@ -330,9 +332,25 @@ export function addText(
   { addresses }: Pick<Configuration, "addresses">,
   ...nodes: readonly (readonly [name: string, address: string])[]
 ): string {
-  const servers = [...addresses.values()].filter((address) => address !== "").sort().join() || "HOST:PORT";
-  const commands = nodes.map(([name, address]) => `balsa member add ${name} ${address} --servers ${servers}`);
+  const commands = nodes.map(([name, address]) => `balsa member add ${name} ${address} ${serversFlag(addresses)}`);
   return `run: ${commands.join("; ")} (in a program: MembersClient.add)`;
+}
+
+/** Returns the command that adds this node to the cluster at `addresses`, with the right to vote that it last had. */
+export function addSelfText(cluster: KnownCluster, addresses: Configuration["addresses"]): string {
+  const name = nameOf(cluster.id);
+  const address = cluster.address || "HOST:PORT";
+  if (cluster.lastRole === "nonVoter") {
+    return `run: balsa member add ${name} ${address} --non-voter ${serversFlag(addresses)} ` +
+      "(in a program: MembersClient.add with voter: false)";
+  }
+  const text = addText({ addresses }, [name, address]);
+  const hasChoice = cluster.lastRole === null && cluster.options.version >= nonVotersSince;
+  return hasChoice ? `${text}. If ${name} should not vote, add --non-voter` : text;
+}
+
+function serversFlag(addresses: Configuration["addresses"]): string {
+  return `--servers ${[...addresses.values()].filter((address) => address !== "").sort().join() || "HOST:PORT"}`;
 }
 
 /** Returns the names of all members, sorted. */

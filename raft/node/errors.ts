@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { rejoinAdvice } from "../common/advice.ts";
 import { nameOf, type NodeId } from "../core/types.ts";
 import type { RefusalReason } from "../core/message.ts";
 import { shareAcrossCopies } from "../common/ports/errors.ts";
@@ -147,8 +148,8 @@ export class LostDataError extends Error {
   constructor(id: NodeId, reason: string) {
     const name = nameOf(id);
     super(
-      `Cannot continue as ${name}: its data directory lacks data that it has acknowledged (${reason}). Move the directory ` +
-        `away and start ${name} with an empty one. It then catches up from the other members.`,
+      `Cannot continue as ${name}: its data directory lacks data that it has acknowledged (${reason}). ` +
+        `If the cluster still has a leader, and thus all writes, ${rejoinAdvice({ name })}. It then catches up.`,
     );
   }
 

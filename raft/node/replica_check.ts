@@ -57,9 +57,11 @@ export class DivergenceError extends Error {
         (verdict === "minority"
           ? "A majority has a different state, so this node stops serving. Restart it, so that it restores its " +
             "snapshot and replays its log. If it stops again, its snapshot is wrong too. In that case, move its data " +
-            "directory away and start the node with an empty one. The other members then bring it up to date."
+            "directory away and start the node with an empty one, and with --join in place of --peers. The other " +
+            "members then bring it up to date."
           : "No state has a majority, so the correct one is unknown, and every node stops. Keep copies of all data " +
-            "directories. Find out which node is correct, and start the other nodes with empty directories."),
+            "directories. Find out which node is correct, run `balsa disk recover DIR --accept-loss` on it, and " +
+            "follow the steps that it prints."),
     );
     this.index = index;
     this.verdict = verdict;

@@ -186,6 +186,7 @@ async function openMonitored<Request>(
   const members: Members = new Members({
     ...shared,
     meta: storage.meta,
+    directory: fileSystem.directory,
     version,
     peers,
     preferredLeaders: options.preferredLeaders,

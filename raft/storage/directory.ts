@@ -25,6 +25,7 @@
  *
  * @module
  */
+import { rejoinAdvice, shellWord } from "../common/advice.ts";
 import { emptyConfiguration } from "../core/configuration.ts";
 import type { EvictedEntries, EvictionLimits } from "../core/log_outline.ts";
 import { type Configuration, type Entry, nameOf, type NodeId, type SnapshotMeta, zeroEntryId } from "../core/types.ts";
@@ -321,13 +322,16 @@ function checkOwner(meta: Meta, { fileSystem, clusterName, newMemberId }: Owner)
  * The copy lacks them, so running a node on the copy could lose acknowledged writes. This is true even if the copy's
  * configuration has no other member, because members may have joined after the copy was made.
  */
-function copyError(directory: string, { memberId }: Meta): StorageError {
-  const name = nameOf(memberId);
+function copyError(directory: string, meta: Meta): StorageError {
+  const name = nameOf(meta.memberId);
+  const advised = { ...meta, name, directory };
+  const path = shellWord(directory);
   return new StorageError(
     "copied",
-    `Cannot open data directory ${directory}: it is a copy, and may lack what ${name} has acknowledged since. Start ${name} ` +
-      `with an empty directory, and it will catch up from the other members. If this copy is the newest state of ` +
-      `${name} and no process is using the original, run: balsa disk adopt ${directory}`,
+    `Cannot open data directory ${directory}: it is a copy, and may lack what ${name} has acknowledged since. ` +
+      `If this copy is the newest state of ${name} and no process is using the original, run \`balsa disk adopt ${path}\`. ` +
+      `If it is all that is left of the cluster, run \`balsa disk recover ${path} --accept-loss\`. ` +
+      `If the cluster still has a leader, and thus all writes, ${rejoinAdvice(advised)}`,
   );
 }
 

@@ -5,11 +5,10 @@
  *
  * @module
  */
-import { nameOf } from "../../raft/internal.ts";
+import { nameOf, shellWord } from "../../raft/internal.ts";
 import {
   adoptDataDirectory,
   chooseDirectory,
-  type DecidedDirectory,
   decidesAlone,
   type DirectoryReport,
   findForeignCommands,
@@ -21,6 +20,7 @@ import { CommandFailed, exitFailed, exitOk, exitUsage } from "../common/failure.
 import type { Output } from "../common/output.ts";
 import { counted, type Palette, palette, renderBytes, renderTable } from "../common/render.ts";
 import { diskExportCommand } from "./disk_export.ts";
+import { nextSteps } from "./disk_steps.ts";
 
 /** The `disk` commands. */
 export const diskCommands: readonly Command<Output>[] = [
@@ -194,12 +194,13 @@ async function recover(output: Output, flags: Flags, [directory = ""]: readonly 
   }
   const dropped = flags.isSet("dropForeign") ? (await findForeignCommands(directory))?.indexes ?? [] : null;
   const decided = await recoverWithout(directory, dropped ?? []);
-  const { name, lastIndex, nonVoters = [] } = decided;
+  const { name, lastIndex } = decided;
+  const report = await inspectDataDirectory(directory);
   if (dropped === null) await noteForeignCommands(output, directory);
   else output.result(`Dropped ${counted(dropped.length, "command")} of another kind of server.`);
   output.result(
     `${name} is now a single-node cluster. Everything up to entry ${lastIndex} of its log is kept; anything that other members ` +
-      `committed after that is lost.\n${lagWarning(name, nonVoters)}${nextSteps(decided)}`,
+      `committed after that is lost.\n${lagWarning(report)}${nextSteps(decided, report)}`,
   );
   return exitOk;
 }
@@ -210,7 +211,7 @@ async function noteForeignCommands(output: Output, directory: string): Promise<v
   output.note(
     `${directory} has the data of ${found.owner}, but another kind of server seems to have logged ` +
       `${counted(found.indexes.length, "command")}, from entry ${found.indexes[0]} on. If the node stops there, run: ` +
-      `balsa disk recover ${directory} --accept-loss --drop-foreign`,
+      `balsa disk recover ${shellWord(directory)} --accept-loss --drop-foreign`,
   );
 }
 
@@ -220,44 +221,41 @@ async function adopt(output: Output, _flags: Flags, [directory = ""]: readonly s
   const { name, others, lastIndex } = decided;
   const kept = `${directory} is now the directory of ${name}, and holds its log up to entry ${lastIndex}.`;
   const kind = others.length === 0 ? "member" : "voter";
-  output.result(
-    decidesAlone(decided)
-      ? `${kept} It lists no other ${kind}, so ${name} is now a single-node cluster.\n${nextSteps(decided)}`
-      : `${kept} Start ${name} on it, and never use the original directory again.`,
-  );
+  if (decidesAlone(decided)) {
+    const steps = nextSteps(decided, await inspectDataDirectory(directory));
+    output.result(`${kept} It lists no other ${kind}, so ${name} is now a single-node cluster.\n${steps}`);
+  } else output.result(`${kept} Start ${name} on it, and never use the original directory again.`);
   return exitOk;
 }
 
 /** Describes what a recovery would do. Throws if there is nothing to recover. */
 async function describeRecovery(directory: string): Promise<string> {
-  const { meta, state } = await inspectDataDirectory(directory);
+  const report = await inspectDataDirectory(directory);
+  const { meta, state } = report;
   const refuse = (reason: string): CommandFailed => new CommandFailed(`Cannot recover ${directory}: ${reason}`);
   if (meta === null) throw refuse("it is not the data directory of a node, or its meta file is damaged");
   const name = nameOf(meta.memberId);
   if (meta.clusterId === "") throw refuse(`${name} has never been in a cluster`);
-  if (state === null) throw refuse(`it is damaged; see: balsa disk verify ${directory}`);
-  const { voters, outgoing, learners, nonVoters = [] } = state.configuration;
+  if (state === null) throw refuse(`it is damaged; see: balsa disk verify ${shellWord(directory)}`);
+  if (state.last.index === 0) throw refuse("its log is empty. Use another member's directory, or a backup");
+  const { voters, outgoing, learners } = state.configuration;
   const others = [...new Set([...voters, ...outgoing, ...learners].map(nameOf))].filter((other) => other !== name)
     .sort();
-  const command = `balsa disk recover ${directory} --accept-loss`;
+  const command = `balsa disk recover ${shellWord(directory)} --accept-loss`;
   return `Nothing has been changed. Recovery would make ${name} a single-node cluster, with everything up to entry ` +
     `${state.last.index} of its log.\n` +
     `${
       others.length === 0 ? "Other members" : others.join(", ")
     } would no longer belong to the cluster, and anything they committed ` +
-    `after that entry would be LOST.\n${lagWarning(name, nonVoters.map(nameOf))}` +
+    `after that entry would be LOST.\n${lagWarning(report)}` +
     `If a majority of the members can still be started, start them instead. If not: ${command}`;
 }
 
-function lagWarning(name: string, nonVoters: readonly string[]): string {
-  if (!nonVoters.includes(name)) return "";
-  return `No write waited for the non-voter ${name}, so its log may lag by any amount.\n`;
-}
-
-function nextSteps({ name, others, nonVoters = [] }: DecidedDirectory): string {
-  const marked = others.filter((other) => nonVoters.includes(other));
-  const flag = marked.length === 0 ? "" : ` (with --non-voter for ${marked.join(", ")})`;
-  const who = others.length === 0 ? "other nodes, if there are any," : others.join(", ");
-  return `Next: start ${name} as before. Start ${who} with EMPTY directories, then add each of them with: ` +
-    `balsa member add NAME HOST:PORT${flag}`;
+function lagWarning({ meta, state }: DirectoryReport): string {
+  if (meta === null || state === null) return "";
+  const { voters, outgoing, nonVoters = [] } = state.configuration;
+  if ([...voters, ...outgoing].includes(meta.memberId)) return "";
+  const name = nameOf(meta.memberId);
+  const who = nonVoters.includes(meta.memberId) ? `the non-voter ${name}` : `${name}, which was being added or removed`;
+  return `No write waited for ${who}, so its log may lag by any amount.\n`;
 }

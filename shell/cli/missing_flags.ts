@@ -14,10 +14,15 @@ export function requireFlags<Context>(line: CommandLine, commands: readonly Comm
   if (command === undefined) return;
   const known = line.command.getOptions(true).flatMap(({ flags }) => flags);
   const given = line.rest.filter((word) => word.startsWith("-")).map((word) => word.replace(/=.*/s, ""));
+  const isServer = known.includes("--join");
+  if (isServer && given.includes("--non-voter")) {
+    throw new UsageError(
+      `Cannot run ${command.name} with --non-voter: start the node with --join, then run: balsa member add NAME HOST:PORT --non-voter`,
+    );
+  }
   // An unknown flag may be a misspelling of a required one, for which the parser has a suggestion.
   if (given.some((flag) => !known.includes(flag))) return;
 
-  const isServer = known.includes("--join");
   const settings = isServer ? requiredSettings((name) => given.includes(`--${name}`)) : [];
   const required = line.command.getOptions(true).filter(({ name, required }) => required || settings.includes(name));
   // Each requirement is met by any one of its flags.

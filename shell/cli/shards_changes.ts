@@ -295,10 +295,10 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
     case "usedNumber":
       return `Cannot add group ${refusal.group}: an earlier group had that number, so requests for the earlier ` +
         "group's shards could reach the new group. " +
-        "Start the new group with a number that was never used, and with empty directories";
+        "Start the new group with a number that was never used, and with new directories; keep the old ones";
     case "givenUp":
       return `Cannot add group ${refusal.group}: it was given up. Start a new group on its machines, with a number ` +
-        "that was never used, and with empty directories";
+        "that was never used, and with new directories; the old ones may hold the only copy of its keys";
     case "livingGroup":
       return `Cannot give up group ${refusal.group}: a majority of its servers is reachable. Remove it instead: ` +
         `balsa shards leave ${refusal.group}`;

@@ -25,6 +25,7 @@ import {
   FetchError,
   FetchRefusedError,
   isLoopback,
+  joinAdvice,
   parseAddress,
   readAddress,
   readPeers,
@@ -307,9 +308,9 @@ async function restore(output: Output, flags: Flags, [file = ""]: readonly strin
   const others = Object.keys(peers).filter((name) => name !== id);
   const next = others.length === 0
     ? ""
-    : `, and start ${
-      others.join(", ")
-    } with EMPTY directories: they copy the data from ${id}. Until they have done so, only ${id} holds new writes`;
+    : `. ${
+      joinAdvice(others.join(", "), peers[id])
+    }: they copy the data from ${id}. Until they have done so, only ${id} holds new writes`;
   output.result(
     `${dataDir} holds ${
       describe(backup.info)

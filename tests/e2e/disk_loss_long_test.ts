@@ -140,7 +140,7 @@ Deno.test("a node whose disk loses synced writes stops, and can rejoin with an e
   nodes.start(victim);
   const { code, log: output } = await nodes.exited(victim);
   assert(code !== 0);
-  assertMatch(output, /its data directory lacks data that it has acknowledged.*start n\d with an empty one/);
+  assertMatch(output, /its data directory lacks data that it has acknowledged.*Start n\d with an empty directory/);
   await Deno.remove(directory, { recursive: true });
   nodes.start(victim);
   await cluster.untilFollowing(victim);

@@ -76,7 +76,7 @@ Deno.test("nodes refuse to start from directory copies taken at different times,
     machines.start(name);
     const refused = await machines.exited(name);
     assertEquals(refused.code, 1);
-    assertMatch(refused.log, /it is a copy.*Start n\d with an empty directory.*balsa disk adopt/);
+    assertMatch(refused.log, /it is a copy.*balsa disk adopt.*Start n\d with an empty directory/);
   }
   // Recover from the newest backup, and start the other nodes empty.
   await machines.balsaOk("disk", "recover", machines.dataDir("n3"), "--accept-loss");

@@ -28,6 +28,7 @@
  *
  * @module
  */
+import { joinAdvice } from "../../common/advice.ts";
 import { createHash } from "node:crypto";
 import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
 import { simpleConfiguration } from "../../core/configuration.ts";
@@ -318,8 +319,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
   const [first = id] = Object.keys(peers).sort();
   if (id !== first) {
     throw new BackupError(
-      `Cannot restore ${id}: only ${first}, the first node of the new cluster, is restored. Start ${id} with an empty directory: ` +
-        `it gets the state from ${first}`,
+      `Cannot restore ${id}: only ${first}, the first node of the new cluster, is restored. ` +
+        `${joinAdvice(id, peers[first])}: it gets the state from ${first}`,
     );
   }
   const { random, clock } = platform;

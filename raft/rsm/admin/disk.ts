@@ -130,22 +130,26 @@ export interface DecidedDirectory {
   readonly lastIndex: number;
 }
 
-/** Whether the other members, if there are any, are all non-voters. */
-export function decidesAlone({ others, nonVoters = [] }: DecidedDirectory): boolean {
-  return others.every((name) => nonVoters.includes(name));
+/** Whether the node's log names it as the only member, apart from non-voters. An empty log names nobody. */
+export function decidesAlone({ others, nonVoters = [], lastIndex }: DecidedDirectory): boolean {
+  return lastIndex > 0 && others.every((name) => nonVoters.includes(name));
 }
 
 /**
  * Lets a node start from a copy of its data directory. A node normally refuses a copy, because the copy may lack votes
  * and entries that the node has acknowledged since. By calling this function, the operator confirms that the copy is
  * the node's newest state, and that no process uses the original or another copy. A non-voter stays a non-voter. If the
- * cluster has no other members, or only non-voters, this is the same as {@link recoverDataDirectory}.
+ * log lists this node and otherwise only non-voters, this is the same as {@link recoverDataDirectory}.
  */
 export async function adoptDataDirectory(
   directory: string,
   platform: DiskPlatform = realDisk,
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "adopt", platform);
+  // Such a copy would lead the original's cluster on its own, without any of its entries.
+  if (storage.decided.lastIndex === 0 && storage.opened.meta.meta.firstEntry?.configuration.voters.length === 1) {
+    throw new StorageError("io", `Cannot adopt data directory ${directory}: its log is empty. Use a later copy.`);
+  }
   // No other member can reveal that the copy is outdated. The original may since have issued ids, which must not be
   // issued again, and added members, which must not count the copy's votes. Non-voters cannot keep an outdated copy from
   // leading, and it would then write other entries under the terms and indexes that they hold.
@@ -166,7 +170,10 @@ export async function recoverDataDirectory(
 ): Promise<DecidedDirectory> {
   await using storage = await openOffline(directory, "recover", platform);
   if (storage.decided.lastIndex === 0) {
-    throw new StorageError("io", `Cannot recover data directory ${directory}: it has never been in a cluster.`);
+    const reason = storage.opened.meta.meta.clusterId === ""
+      ? "it has never been in a cluster"
+      : "its log is empty. Use another member's directory, or a backup";
+    throw new StorageError("io", `Cannot recover data directory ${directory}: ${reason}.`);
   }
   await startSingleNodeCluster(storage.opened, platform);
   return storage.decided;

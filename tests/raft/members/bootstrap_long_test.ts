@@ -207,7 +207,7 @@ Deno.test("if two of three disks are lost while one node holds a draft, the node
     assertEquals(world.leader(), null);
     assertStringIncludes(
       world.status("n1")?.waiting ?? "",
-      "n1 and n3 have since lost their disks. If n2 never served clients, start all nodes with empty directories",
+      "n1 and n3 have since lost their disks. If n2 never served clients, move all data directories aside, and start all nodes with empty ones",
     );
     world.kill("n2");
     world.empty("n2");

@@ -44,6 +44,7 @@ async function newNode(): Promise<NewNode> {
       new KnownCluster({
         stored: emptyConfiguration,
         meta,
+        directory: "n2",
         peers,
         network,
         clock,

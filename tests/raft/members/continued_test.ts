@@ -24,7 +24,7 @@ Deno.test("a recovered node waits if the former cluster has a leader, and advise
   const living = reasonNotToStart(own, [former, { ...former, nodeId: "n2#a", address: "a:2", isConfirmed: true }]);
   assertMatch(
     living,
-    /is still running\. n2 at a:2 is a member of that cluster\. To join that cluster, start n3 with an empty directory\. To use/,
+    /is still running\. n2 at a:2 is a member of that cluster\. To use [^.]*\. To join that cluster, .*`mv DIR DIR.old-new`.*`--join a:2`/,
   );
 });
 

@@ -31,7 +31,7 @@ async function untilStopped(world: MembersWorld, id: string): Promise<void> {
     error.message,
     /its data directory lacks data that it has acknowledged \(n\d#\w+ knows that entry \d+ was acknowledged, but the log/,
   );
-  assertStringIncludes(error.message, `Move the directory away and start ${id} with an empty one`);
+  assertStringIncludes(error.message, `\`mv DIR DIR.old\`. Start ${id} with an empty directory`);
 }
 
 Deno.test("a follower that has lost acknowledged entries stops, and rejoins once its directory is emptied", async () => {

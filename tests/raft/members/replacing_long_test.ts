@@ -29,7 +29,7 @@ const restored: Disaster = async (world, id, backup) => {
   assert(error instanceof StorageError && error.code === "copied", `${id} was not refused: ${error}`);
   assertStringIncludes(
     error.message,
-    `may lack what ${id} has acknowledged since. Start ${id} with an empty directory`,
+    `may lack what ${id} has acknowledged since. If this copy is the newest state`,
   );
   assertStringIncludes(error.message, `balsa disk adopt ${dataDir}`);
   assertEquals(withoutLock(world.image(id)), withoutLock(before), "nothing in a refused copy is changed");

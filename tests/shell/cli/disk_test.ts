@@ -115,7 +115,7 @@ slow.test("balsa disk recover: reports what would be lost, and recovers only wit
     assertMatch(recovered.results, /^n1 is now a single-node cluster\. Everything up to entry \d+ of its log is kept/);
     assertStringIncludes(
       recovered.results,
-      "Start n2 with EMPTY directories, then add each of them with: balsa member add NAME",
+      `balsa member add n2 ${peers.n2} --servers ${peers.n1}`,
     );
     await using _alone = await start("n1");
     await using clerk = new Clerk([peers.n1]);

@@ -125,6 +125,11 @@ export class RecoveryOperator {
       machines.start(name);
       return "";
     }
+    if (waiting.endsWith(`restart ${name}`)) {
+      machines.stop(name);
+      machines.start(name);
+      return "";
+    }
     const addresses = machines.addresses.join();
     const isOutdated = waiting.includes("no answer from") && addresses !== Object.values(machines.peers).join();
     if (this.#looksUpAddresses && isOutdated && this.#corrected.get(name) !== addresses) {

@@ -56,6 +56,13 @@ export class FetchError extends Error {
 /** Thrown if every address rejects the client, as for a wrong cluster name. */
 export class FetchRefusedError extends FetchError {}
 
+/** A node cannot confirm that its state is current. */
+class NoLeaderError extends FetchError {}
+
+const noLeaderAdvice =
+  ". A majority of the voters must be running. If they are permanently lost, stop a node that is " +
+  "left, save a store's keys with `balsa disk export DIR > DIR.jsonl`, and see `balsa disk recover DIR`";
+
 /** A view that is being fetched. */
 interface FetchedView {
   /** The node that holds the view. */
@@ -98,7 +105,8 @@ export async function fetchView(addresses: readonly string[], options: FetchOpti
     }
   }
   const reasons = failures.map(({ address, reason }) => `${address}: ${messageOf(reason)}`);
-  const message = `no node provides a copy of the state (${reasons.join("; ")})`;
+  const advice = failures.some(({ reason }) => reason instanceof NoLeaderError) ? noLeaderAdvice : "";
+  const message = `no node provides a copy of the state (${reasons.join("; ")})${advice}`;
   throw failures.every(isRefusal) ? new FetchRefusedError(message) : new FetchError(message);
 }
 
@@ -189,5 +197,6 @@ async function ask(
   if (outcome.kind !== "reply") throw new FetchError(`${server} stopped sending: ${outcome.reason}`);
   const { body } = outcome;
   if (body.kind === "done") return body.done;
+  if (body.kind === "notLeader") throw new NoLeaderError("it reaches no leader");
   throw new FetchError("message" in body ? body.message : `it answered ${body.kind}`, body.kind === "forbidden");
 }
