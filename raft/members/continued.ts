@@ -147,10 +147,7 @@ export function continuedText(cluster: KnownCluster, next: ForeignNode, leads: s
   ];
   // Both clusters go on with the same indexes and terms, so these cannot show that the new one has all of this log.
   if (cluster.hasLog) {
-    // Without a recorded successor, the cluster has stopped because its voters are gone.
-    const back = meta.successorId === ""
-      ? `stop ${name} and run \`balsa disk recover ${shellWord(directory)} --accept-loss\``
-      : returnAdvice(name, directory);
+    const back = returnAdvice(meta, directory);
     sentences.push(saveAdvice(advised), `To return to its data, stop the new cluster, then ${back}`);
   }
   sentences.push(
@@ -161,13 +158,20 @@ export function continuedText(cluster: KnownCluster, next: ForeignNode, leads: s
 }
 
 /** Returns the message for a member whose cluster has a successor that does not answer. */
-export function silentSuccessorText({ memberId, clusterId, successorId }: Meta, directory: string): string {
+export function silentSuccessorText(meta: Meta, directory: string): string {
+  const { memberId, clusterId, successorId } = meta;
   const name = nameOf(memberId);
   return `${name} waits: its cluster, ${clusterId}, was succeeded by cluster ${successorId}, whose nodes do not answer. ` +
-    `Start those nodes. If they are permanently lost, ${returnAdvice(name, directory)}`;
+    `Start those nodes. If they are permanently lost, ${returnAdvice(meta, directory)}`;
 }
 
-function returnAdvice(name: string, directory: string): string {
+function returnAdvice({ memberId, successorId, machineKind }: Meta, directory: string): string {
+  const name = nameOf(memberId);
+  // Adopting only forgets a recorded successor. That does not help a shard group, whose controller remembers it too.
+  if (successorId === "" || machineKind === "group") {
+    return `recover only the most recent member. For this one, stop ${name} and run ` +
+      `\`balsa disk recover ${shellWord(directory)} --accept-loss\``;
+  }
   return `stop ${name}, run \`balsa disk adopt ${shellWord(directory)}\` and start ${name} as before; ` +
     "do likewise on the other members";
 }

@@ -5,14 +5,16 @@
  * @module
  */
 import { sleep } from "../common/ports/clock.ts";
+import { longestDialMs } from "../wire/dial.ts";
+import { maxRoundTripMs, roundTripTimeoutMs } from "../wire/limits.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { type About, NodeClient } from "./protocol.ts";
 
 /** How long a node must stay silent to count as down, in milliseconds: a handshake and a request on the longest route. */
-export const silenceMs = 4_000;
+export const silenceMs: number = longestDialMs(roundTripTimeoutMs) + maxRoundTripMs;
 
 /** Pause between two dials of a silent node, in milliseconds. */
-const redialMs = 500;
+const redialMs = 600;
 
 /** A contact that has answered. */
 export interface Contact {

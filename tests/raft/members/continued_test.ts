@@ -28,6 +28,13 @@ Deno.test("a recovered node waits if the former cluster has a leader, and advise
   );
 });
 
+Deno.test("a recovered node advises saving its data if the running cluster may lack some of it", () => {
+  const leader = { ...former, isConfirmed: true };
+  const recoveredTwice = { ...own, origin: originFrom(["old", "between"]) };
+  assertEquals(reasonNotToStart(own, [leader]).includes("only copy"), false);
+  assertMatch(reasonNotToStart(recoveredTwice, [leader]), /only copy.*disk export.*To join/);
+});
+
 Deno.test("if a learner had no log when its cluster was recovered on another node, the learner waits and tells the operator what to do", async () => {
   const world = new MembersWorld(1);
   for (const name of world.names) world.versions.set(name, currentVersion);

@@ -61,7 +61,7 @@ class NoLeaderError extends FetchError {}
 
 const noLeaderAdvice =
   ". A majority of the voters must be running. If they are permanently lost, stop a node that is " +
-  "left, save a store's keys with `balsa disk export DIR > DIR.jsonl`, and see `balsa disk recover DIR`";
+  "left, save a store's keys with `balsa disk export DIR > DIR.jsonl`, and run `balsa disk recover DIR --accept-loss`";
 
 /** A view that is being fetched. */
 interface FetchedView {
