@@ -51,4 +51,4 @@ export { defaultAddress } from "./server/single_node.ts";
 export { stalledMs } from "./server/health.ts";
 export { realClock, sleep } from "./common/ports/clock.ts";
 export { FetchError, FetchRefusedError } from "./rsm/service/client/view_fetch.ts";
-export { joinAdvice, rejoinAdvice, saveAdvice, shellWord } from "./common/advice.ts";
+export { joinAdvice, shellWord } from "./common/ports/advice.ts";

@@ -41,7 +41,7 @@
  *
  * @module
  */
-import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../common/advice.ts";
+import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../common/ports/advice.ts";
 import { nameOf, type NodeId } from "../core/types.ts";
 import { type ClusterOrigin, maxFormerIds } from "../common/encoding/origin_codec.ts";
 import type { Meta } from "../storage/meta.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { rejoinAdvice, saveAdvice } from "../common/advice.ts";
+import { rejoinAdvice, saveAdvice } from "../common/ports/advice.ts";
 import { isJoint, isNonVoter, membersOf } from "../core/configuration.ts";
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import { nonVotersSince } from "../core/version.ts";

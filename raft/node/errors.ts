@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { rejoinAdvice } from "../common/advice.ts";
+import { rejoinAdvice } from "../common/ports/advice.ts";
 import { nameOf, type NodeId } from "../core/types.ts";
 import type { RefusalReason } from "../core/message.ts";
 import { shareAcrossCopies } from "../common/ports/errors.ts";

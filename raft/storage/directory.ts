@@ -25,7 +25,7 @@
  *
  * @module
  */
-import { rejoinAdvice, shellWord } from "../common/advice.ts";
+import { rejoinAdvice, shellWord } from "../common/ports/advice.ts";
 import { emptyConfiguration } from "../core/configuration.ts";
 import type { EvictedEntries, EvictionLimits } from "../core/log_outline.ts";
 import { type Configuration, type Entry, nameOf, type NodeId, type SnapshotMeta, zeroEntryId } from "../core/types.ts";

@@ -267,11 +267,12 @@ test("a copy is outdated", { voters: 3 }, async (site) => {
   await site.follow(passage(await site.refusalOfCopy("n2"), "If the cluster").replace("HOST:PORT", site.address("n1")));
 });
 
-test("a copy without a log is adopted", { voters: 1 }, async (site) => {
+test("a directory without a log is adopted", { voters: 1 }, async (site) => {
   await site.stop("n1");
   await site.lose("r1");
   await site.boot("r1");
-  await site.follow(await site.follow(passage(await site.refusalOfCopy("r1"), "If this copy", "If it is all")));
+  await site.stop("r1");
+  await site.follow(await site.balsaOk("disk", "adopt", site.dataDir("r1")));
   await site.boot("n1");
 });
 

@@ -28,7 +28,7 @@
  *
  * @module
  */
-import { joinAdvice } from "../../common/advice.ts";
+import { joinAdvice } from "../../common/ports/advice.ts";
 import { createHash } from "node:crypto";
 import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
 import { simpleConfiguration } from "../../core/configuration.ts";

@@ -106,6 +106,21 @@ for (const waitMs of [0, 2]) {
   });
 }
 
+testLayers("a diverged state that cannot be marked is rebuilt once it is moved aside", alone, async ({ cluster }) => {
+  const file = [];
+  const messages = [];
+  const commit = (position) => {
+    if (decodePosition(position).hasDiverged) throw new Error("disk full");
+    file.push({ position, lines: ["wrong"] });
+  };
+  const onEvent = ({ message }) => messages.push(message);
+  const program = await restart(cluster, file, { overrides: { commit }, onEvent, onStopped() {} });
+  await program.add("a");
+  program.node.fail(new DivergenceError(1, "minority", ""));
+  await cluster.until("the advice", () => messages.some((message) => message.includes("Move its files aside")));
+  assertEquals(await (await restart(cluster, [])).read(), ["a"]);
+});
+
 testLayers("a state that the log does not continue is rebuilt, with the reason", alone, async ({ cluster }) => {
   const file = [];
   await addAll(cluster, await restart(cluster, file), lines);
