@@ -22,7 +22,15 @@ import { Announcer } from "../repl/repl.ts";
 import { interruptible, unlessAborted } from "../process/signals.ts";
 import { checkOption, maxRaftStateOption, runOrCheck } from "./node.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
-import { findServers, localShards, readIdentity, readTarget, readTimeout, timeoutOption } from "../common/target.ts";
+import {
+  findServers,
+  localShards,
+  readIdentity,
+  readShellTarget,
+  readTarget,
+  readTimeout,
+  timeoutOption,
+} from "../common/target.ts";
 import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
 import { shardSnapshotCommands } from "./snapshot.ts";
 import { runShell, stopOnSignal } from "./start.ts";
@@ -110,7 +118,8 @@ export const shardCommands: readonly Command<Output>[] = [
     name: "shards shell",
     description: "Open a shell connected to a sharded store.",
     options: [serversOption],
-    run: async (output, flags) => await runShell({ ...await readTarget(flags, output, localShards), isSharded: true }),
+    run: async (output, flags) =>
+      await runShell({ ...await readShellTarget(flags, output, localShards), isSharded: true }),
   },
   {
     name: "shards status",
@@ -214,10 +223,10 @@ function onShards({ name, run, ...command }: ShellCommand): Command<Output> {
 }
 
 async function controllerOf(output: Output, flags: Flags): Promise<ControllerTarget> {
-  const servers = await findServers(flags, localShards);
+  const { servers, timeoutMs } = await findServers(flags, localShards);
   return {
     servers,
-    timeoutMs: readTimeout(flags),
+    timeoutMs,
     asJson: flags.isSet("json"),
     ...readIdentity(flags, servers),
     output,

@@ -16,7 +16,7 @@ import { withShell } from "../common/session.ts";
 import {
   type ClusterTarget,
   readIdentity,
-  readTarget,
+  readShellTarget,
   readTimeout,
   targetOptions,
   timeoutOption,
@@ -56,7 +56,7 @@ export const shellCommand: Command<Output> = {
   name: "shell",
   description: "Open a shell connected to a running cluster.",
   options: targetOptions,
-  run: async (output, flags) => await runShell(await readTarget(flags, output)),
+  run: async (output, flags) => await runShell(await readShellTarget(flags, output)),
 };
 
 /**

@@ -92,14 +92,19 @@ export const targetOptions: readonly Option[] = [
 
 /** Reads {@link targetOptions}; `local` is the default server. Throws {@link UsageError} for invalid options. */
 export async function readTarget(flags: Flags, output: Output, local: string = localCluster): Promise<ClusterTarget> {
-  const addresses = await findServers(flags, local);
+  const { servers, timeoutMs } = await findServers(flags, local);
   return {
-    servers: addresses,
+    servers,
     clusterName: flags.text("cluster") ?? "",
-    timeoutMs: readTimeout(flags),
-    ...readIdentity(flags, addresses),
+    timeoutMs,
+    ...readIdentity(flags, servers),
     output,
   };
+}
+
+/** Like {@link readTarget}, for a shell: each of its commands has the whole timeout. */
+export async function readShellTarget(flags: Flags, output: Output, local?: string): Promise<ClusterTarget> {
+  return { ...await readTarget(flags, output, local), timeoutMs: readTimeout(flags) };
 }
 
 /** How long a command waits at most for a local node to start, and how often it checks, in milliseconds. */
@@ -108,22 +113,25 @@ const startupPollMs = 50;
 
 /**
  * Returns the servers given with `--servers`. Without that flag, returns `local` if a server is listening at that
- * address. With `--timeout`, waits for one, which a script may have started a moment ago.
+ * address. With `--timeout`, waits for one, which a script may have started a moment ago, and returns the time left.
  */
-export async function findServers(flags: Flags, local: string): Promise<readonly string[]> {
+export async function findServers(flags: Flags, local: string): Promise<Pick<ClusterTarget, "servers" | "timeoutMs">> {
   const servers = flags.text("servers");
-  if (servers !== null) return readServers(servers);
-  // Fail fast: a call would wait forever for a missing server, and the user may have forgotten --servers.
-  const deadlineMs = performance.now() + Math.min(readTimeout(flags) ?? 0, maxStartupMs);
+  const timeoutMs = readTimeout(flags);
+  if (servers !== null) return { servers: readServers(servers), timeoutMs };
+  const startedMs = performance.now();
+  let waitedMs = 0;
   while (!await isListening(local)) {
-    if (performance.now() >= deadlineMs) {
+    // Fail fast: a call would wait forever for a missing server, and the user may have forgotten --servers.
+    if (waitedMs >= Math.min(timeoutMs ?? 0, maxStartupMs)) {
       throw new UsageError(
         `Cannot find the cluster: --servers is missing, and nothing listens on ${local}; add --servers HOST:PORT,HOST:PORT,…`,
       );
     }
     await sleep(realClock, startupPollMs);
+    waitedMs = Math.round(performance.now() - startedMs);
   }
-  return [local];
+  return { servers: [local], timeoutMs: timeoutMs === null ? null : Math.max(1, timeoutMs - waitedMs) };
 }
 
 async function isListening(address: string): Promise<boolean> {

@@ -74,7 +74,7 @@ testNeeding("bash")("completions for bash offer commands, options, and values fo
 Deno.test("without --servers, the local cluster is used if it is running", async () => {
   const listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const local = `127.0.0.1:${listener.addr.port}`;
-  assertEquals(await findServers(new Flags({}), local), [local]);
+  assertEquals((await findServers(new Flags({}), local)).servers, [local]);
   listener.close();
   await assertRejects(
     () => findServers(new Flags({}), local),
