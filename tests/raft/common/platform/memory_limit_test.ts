@@ -28,3 +28,13 @@ Deno.test("memory limit: the last of Node's flags sets the old generation, and 0
   assertEquals(nodeOldGenerationLimit("--max-old-space-size=0"), Infinity);
   assertEquals(nodeOldGenerationLimit("--max-semi-space-size=4"), Infinity);
 });
+
+Deno.test("memory limit: Node's flags count only on Node", () => {
+  using stack = new DisposableStack();
+  process.execArgv.push("--max-old-space-size=64");
+  stack.defer(() => process.execArgv.pop());
+  assertEquals(nodeOldGenerationLimit(), Infinity);
+  Object.defineProperty(navigator, "userAgent", { value: "Node.js/24", configurable: true });
+  stack.defer(() => Reflect.deleteProperty(navigator, "userAgent"));
+  assertEquals(nodeOldGenerationLimit(), 64 * 2 ** 20);
+});
