@@ -42,6 +42,7 @@ import type { BodyReader } from "../wire/rpc.ts";
 import { type RequestFailure, type RpcHandler, RpcServer } from "../wire/rpc_server.ts";
 import { TcpTransport, type TcpTransportOptions } from "../wire/tcp_transport.ts";
 
+export { countMonitoringServers } from "../common/monitoring/http.ts";
 export { checkNode, type NodeFindings } from "./check.ts";
 export { invalidNodeOption, nodeKinds, type NodeOptions, NodeOptionsError, validateNodeOptions } from "./options.ts";
 export type { OperatorRefusal } from "../members/known_cluster.ts";

@@ -11,6 +11,9 @@ interface Case {
   readonly late?: string;
   /** A request is in flight, and takes this long. */
   readonly requestMs?: number;
+  /** A request is in flight, and calls the node after the grace period. */
+  readonly callsLate?: boolean;
+  readonly usesNodeHttp?: boolean;
   readonly shutdownTimeoutMs?: number;
   /** Whether the server goes on accepting requests, which must then succeed. */
   readonly keepsServing?: boolean;
@@ -26,6 +29,7 @@ const endlessMs = 1e9;
 const cases: Record<string, Case> = {
   "no listener": { keepsServing: true, code: 143 },
   "no listener, all permissions": { command: "run -A", keepsServing: true, code: 143 },
+  "no listener, node:http": { usesNodeHttp: true, keepsServing: true, code: 143 },
   "a listener stops the server": { early: stops, code: 0 },
   "a listener stops the server, all permissions": { command: "run -A", early: stops, code: 0 },
   "a one-time listener only logs": { early: `process.once("SIGTERM", console.log);`, keepsServing: true, code: 143 },
@@ -44,6 +48,7 @@ const cases: Record<string, Case> = {
   },
   "deno serve": { command: "serve -RWNES", code: 0 },
   "deno serve -A": { command: "serve -A", code: 0 },
+  "deno serve; a request that needs the node": { command: "serve -RWNES", callsLate: true, code: 0 },
   "deno serve; an interval": { command: "serve -RWN", early: interval, code: 143 },
   "deno serve -A; a stream": { command: "serve -A", requestMs: endlessMs, code: 143 },
   "a long drain under deno serve": { command: "serve -RWNES", requestMs: 6_000, code: 0 },
@@ -53,12 +58,15 @@ const cases: Record<string, Case> = {
   "a drain beyond the default timeout": { early: stopsOnce, requestMs: 13_000, shutdownTimeoutMs: Infinity, code: 0 },
 };
 
-function sourceOf({ command = "run", early = "", late = "", requestMs, shutdownTimeoutMs }: Case): string {
+function sourceOf(
+  { command = "run", early = "", late = "", requestMs, shutdownTimeoutMs, usesNodeHttp }: Case,
+): string {
   return `
+    import { createServer } from "node:http";
     import process from "node:process";
     import { replicate } from "${import.meta.resolve("../../raft/rsm/replicate/replicate.ts")}";
     const node = await replicate({
-      listen: "127.0.0.1:0", dataDir: "data", shutdownTimeoutMs: ${shutdownTimeoutMs},
+      listen: "127.0.0.1:0", http: "127.0.0.1:0", dataDir: "data", shutdownTimeoutMs: ${shutdownTimeoutMs},
       state: () => ({ visits: 0 }), commands: { visit: (state) => ++state.visits },
     });
     async function* slowBody() {
@@ -69,11 +77,16 @@ function sourceOf({ command = "run", early = "", late = "", requestMs, shutdownT
     const app = {
       async fetch({ url }) {
         if (url.endsWith("/slow")) return new Response(ReadableStream.from(slowBody()).pipeThrough(new TextEncoderStream()));
+        console.log(url);
         if (url.endsWith("/late")) await new Promise((resolve) => setTimeout(resolve, 1000));
         return Response.json(await node.call.visit());
       },
     };
-    const web = ${command.startsWith("run")} && Deno.serve({ hostname: "127.0.0.1", port: +Deno.args[0] }, app.fetch);
+    const { fetch } = app;
+    const answer = async (request, response) => response.end(await fetch(request).then((got) => got.text(), String));
+    const web = ${command.startsWith("run")} && (${usesNodeHttp}
+      ? createServer(answer).listen(+Deno.args[0], "127.0.0.1")
+      : Deno.serve({ hostname: "127.0.0.1", port: +Deno.args[0] }, app.fetch));
     const { addSignalListener } = Deno;
     ${early}
     Deno.addSignalListener = (...values) => {
@@ -97,10 +110,17 @@ async function start(stack: AsyncDisposableStack, given: Case, port: number): Pr
   return app;
 }
 
-async function terminate(app: Program, { requestMs, keepsServing, code }: Case, port: number): Promise<void> {
+async function terminate(
+  app: Program,
+  { requestMs, callsLate, keepsServing, code }: Case,
+  port: number,
+): Promise<void> {
   const slow = requestMs === undefined ? null : await fetch(`http://127.0.0.1:${port}/slow`);
   const body = slow?.text().catch(() => "cut");
+  const late = callsLate ? app.fetch("/late") : null;
+  if (late !== null) await app.prints("/late");
   app.signal("SIGTERM");
+  if (late !== null) assertEquals((await late).text, "2");
   if (keepsServing) assertEquals((await app.fetch("/late")).text, "2");
   assertEquals(await app.exit(30_000), code, app.printed);
   if (slow !== null) assertEquals(await body, code === 0 ? "begun, drained" : "cut");

@@ -4,10 +4,12 @@
  *
  * @module
  */
+import process from "node:process";
 import { realClock } from "../../common/ports/clock.ts";
+import { PendingRequests, type WebApp } from "./pending_requests.ts";
 import { gracePeriodMs, pause, shutDown, type TerminatedProcess } from "./shutdown.ts";
 import { StateError } from "./state/copy.ts";
-import type { NodeOptions } from "../../server/open.ts";
+import { countMonitoringServers, type NodeOptions } from "../../server/open.ts";
 
 /** The nodes of this process by data directory. The map is global, so that it survives a hot reload of this module. */
 const nodes: Map<string, string> = Reflect.get(globalThis, Symbol.for("balsa.nodes")) ?? new Map();
@@ -45,15 +47,15 @@ const pollMs = 100;
  */
 export function closeWithServer(node: AsyncDisposable, timeoutMs: number): void {
   if (typeof Deno === "undefined") return;
-  isServed().then((isServed) => {
-    if (!isServed) return;
-    if (servedNodes.length === 0) listenForSigterm();
+  exportedApp().then((app) => {
+    if (app === null) return;
+    if (servedNodes.length === 0) listenForSigterm(new PendingRequests(app));
     servedNodes.push({ node, timeoutMs });
   }, () => {});
 }
 
 /** Shuts down at the first SIGTERM, and finds out whether the program or `deno serve` has handled it too. */
-function listenForSigterm(): void {
+function listenForSigterm(requests: PendingRequests): void {
   // Both checks are needed, because an earlier listener may remove itself before this one runs.
   const isFirst = changesCaughtSignals(() => Deno.addSignalListener("SIGTERM", onSignal));
   let wasUnhandled = false;
@@ -61,7 +63,7 @@ function listenForSigterm(): void {
   function onSignal(): void {
     signals++;
     if (signals > 1) return;
-    shutDownNodes(() => wasUnhandled);
+    shutDownNodes(requests, () => wasUnhandled);
     // An earlier listener may have sent the signal again to end the process, as the npm package signal-exit does.
     if (isFirst) stopListening();
     else setTimeout(stopListening, gracePeriodMs);
@@ -72,12 +74,13 @@ function listenForSigterm(): void {
   }
 }
 
-function shutDownNodes(wasUnhandled: () => boolean): void {
+function shutDownNodes(requests: PendingRequests, wasUnhandled: () => boolean): void {
   const served = servedNodes.splice(0);
   const host: TerminatedProcess = {
     wasUnhandled,
     hasListener,
-    isAccepting: () => countResources("http") > 0,
+    isAccepting,
+    isAnswering: () => requests.count > 0,
     closeNodes: () => Promise.all(served.map(({ node }) => node[Symbol.asyncDispose]())),
     repeatSignal: () => Deno.kill(Deno.pid, "SIGTERM"),
     exit() {
@@ -88,6 +91,12 @@ function shutDownNodes(wasUnhandled: () => boolean): void {
     },
   };
   void shutDown(host, Math.max(...served.map(({ timeoutMs }) => timeoutMs)), realClock);
+}
+
+/** Older versions of Deno build `node:http` on `Deno.serve`, so each server is in one of the two counts. */
+function isAccepting(): boolean {
+  const nodeServers = process.getActiveResourcesInfo?.().filter((kind) => kind === "TCPServerWrap") ?? [];
+  return countResources("http") + nodeServers.length > countMonitoringServers();
 }
 
 function hasListener(): boolean {
@@ -116,12 +125,12 @@ function countResources(kind: "signal" | "http"): number {
   return Object.values(internals?.core?.resources?.() ?? {}).filter((found) => found === kind).length;
 }
 
-/** Whether the main module exports a `fetch` handler. */
-async function isServed(): Promise<boolean> {
+/** Returns the main module's default export if it has a `fetch` handler. */
+async function exportedApp(): Promise<WebApp | null> {
   const main = await import(/* webpackIgnore: true */ /* @vite-ignore */ Deno.mainModule);
   for (;;) {
     try {
-      return typeof main.default?.fetch === "function";
+      return typeof main.default?.fetch === "function" ? main.default : null;
     } catch (error) {
       // The main module is still in a top-level await, possibly waiting for this node to start.
       if (!(error instanceof ReferenceError)) throw error;

@@ -1,6 +1,6 @@
 /**
- * What happens to a web app with `replicate()` after SIGTERM. Its nodes stay open while its server accepts requests, and
- * close soon after the server has stopped. The process then usually ends by itself. If not, a timeout ends it.
+ * What happens to a web app with `replicate()` after SIGTERM. Its nodes stay open while its server accepts or answers
+ * requests, and close soon afterwards. The process then usually ends by itself. If not, a timeout ends it.
  *
  * @module
  */
@@ -26,6 +26,8 @@ const pollMs = 50;
 export interface TerminatedProcess {
   /** Whether a web server still accepts requests. */
   isAccepting(): boolean;
+  /** Whether a request is known to be waiting for its response. */
+  isAnswering(): boolean;
   /** Whether it is known that only Balsa's listener has kept the signal from ending the process. */
   wasUnhandled(): boolean;
   /** Whether the program would handle another SIGTERM. */
@@ -42,12 +44,16 @@ export interface TerminatedProcess {
 export async function shutDown(host: TerminatedProcess, timeoutMs: number, clock: Clock): Promise<void> {
   const startedMs = clock.monotonicMs();
   const limitMs = (): number => host.wasUnhandled() ? Math.min(timeoutMs, unhandledTimeoutMs) : timeoutMs;
-  let lastAcceptingMs = startedMs;
+  let lastNeededMs = startedMs;
   let closed: Promise<unknown> | undefined;
   do {
     await pause(clock, pollMs);
-    if (host.isAccepting()) lastAcceptingMs = clock.monotonicMs();
-    if (clock.monotonicMs() - lastAcceptingMs >= gracePeriodMs) closed ??= host.closeNodes();
+    const nowMs = clock.monotonicMs();
+    // A long poll may end only when its node closes, so leave it the time to do so before the timeout.
+    const hasTimeToAnswer = nowMs - startedMs <= limitMs() - gracePeriodMs - closeTimeoutMs;
+    const isDraining = host.isAnswering() && hasTimeToAnswer;
+    if (host.isAccepting() || isDraining) lastNeededMs = nowMs;
+    if (nowMs - lastNeededMs >= gracePeriodMs) closed ??= host.closeNodes();
   } while (clock.monotonicMs() - startedMs < limitMs());
 
   // A program that has stopped its server and still listens is in charge of its own drain.

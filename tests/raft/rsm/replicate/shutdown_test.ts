@@ -7,6 +7,7 @@ import { ManualClock } from "../../../support/manual_clock.ts";
 
 interface Program {
   readonly acceptsForMs?: number;
+  readonly answersForMs?: number;
   readonly listener?: "none" | "once" | "lasting";
   readonly timeoutMs?: number;
   readonly closeHangs?: boolean;
@@ -15,6 +16,8 @@ interface Program {
 const timelines: Record<string, readonly [Program, steps: string, log: RegExp]> = {
   "a stopped server": [{}, "close 500, exit 10000", /10 s after SIGTERM, so it ends now. A request.*shutdownTimeoutMs/],
   "a server that stops late": [{ acceptsForMs: 3_000 }, "close 3500, exit 10000", /ends now/],
+  "a slow request": [{ answersForMs: 3_000 }, "close 3500, exit 10000", /ends now/],
+  "a long poll": [{ answersForMs: Infinity }, "close 9000, exit 10000", /ends now/],
   "a server that never stops": [
     { acceptsForMs: Infinity, listener: "lasting" },
     "close 10000, exit 10000",
@@ -33,7 +36,7 @@ const timelines: Record<string, readonly [Program, steps: string, log: RegExp]> 
 
 for (const [name, [program, expected, expectedLog]] of Object.entries(timelines)) {
   Deno.test(`shutdown with ${name}: ${expected}`, async () => {
-    const { acceptsForMs = 0, listener = "once", timeoutMs = defaultShutdownTimeoutMs } = program;
+    const { acceptsForMs = 0, answersForMs = 0, listener = "once", timeoutMs = defaultShutdownTimeoutMs } = program;
     const clock = new ManualClock();
     const startedMs = clock.monotonicMs();
     const steps: string[] = [];
@@ -42,6 +45,7 @@ for (const [name, [program, expected, expectedLog]] of Object.entries(timelines)
     using _warn = stub(console, "warn", (line: string) => void (log += line));
     const host = {
       isAccepting: () => clock.monotonicMs() - startedMs <= acceptsForMs,
+      isAnswering: () => clock.monotonicMs() - startedMs <= answersForMs,
       wasUnhandled: () => listener === "none",
       hasListener: () => listener === "lasting",
       closeNodes() {
