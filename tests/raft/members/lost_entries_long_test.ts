@@ -108,7 +108,7 @@ Deno.test("a voter whose disk has lost everything but its member id also stops, 
       await world.until(`${victim} to stop`, () => world.failures.has(victim));
       assertMatch(
         world.failures.get(victim)?.message ?? "",
-        /\(n\d knows it as a voter, but the directory is empty\)\. Move the dir/,
+        /\(n\d knows it as a voter, but the directory is empty\)\. If the cluster/,
       );
       world.empty(victim);
       await world.start(victim);

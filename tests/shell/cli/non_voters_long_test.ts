@@ -58,5 +58,5 @@ Deno.test("a non-voter appears as such in commands and metrics, and takes schedu
   const warning = "No write waited for the non-voter r1, so its log may lag by any amount.";
   assertStringIncludes(await balsa("disk", "recover", `${dir}/r1`), warning);
   assertStringIncludes(await balsa("disk", "recover", `${dir}/r1`, "--accept-loss"), warning);
-  assertMatch(await balsa("disk", "adopt", `${dir}/n1`), /It lists no other voter.*\(with --non-voter for r1\)/s);
+  assertMatch(await balsa("disk", "adopt", `${dir}/n1`), /It lists no other voter.*member add r1 \S+ --non-voter/s);
 });
