@@ -1,6 +1,6 @@
 /**
- * Tests what a cluster on 127.0.0.1 cannot show: host names, `0.0.0.0`, `--join`, TLS, dropped packets, a DNS outage
- * and recovery. The steps are in `hosts/scenario.ts`.
+ * Tests what a cluster on 127.0.0.1 cannot show: host names, `0.0.0.0`, `--join`, TLS, dropped packets, a DNS outage,
+ * distance and recovery. The steps are in `hosts/scenario.ts`.
  */
 import { assert } from "@std/assert";
 import { fileURLToPath } from "node:url";
@@ -12,7 +12,7 @@ const skipReason = await whyNoSandbox();
 if (skipReason !== null) console.warn(`Skipping the test on separate hosts, because ${skipReason}`);
 
 Deno.test({
-  name: "separate hosts: a cluster with names and TLS survives lost packets, a DNS outage and a recovery",
+  name: "separate hosts: a cluster with names and TLS survives lost packets, a DNS outage, distance and a recovery",
   ignore: skipReason !== null,
   async fn() {
     const directory = await Deno.makeTempDir();

@@ -33,7 +33,7 @@ replace() {
 replace resolv.conf 'nameserver ${bridgeIp}\\noptions timeout:${lookupTimeoutSeconds} attempts:1\\n'
 replace nsswitch.conf 'hosts: files dns\\n'
 ip link set lo up
-ip link add bridge0 type bridge
+ip link add bridge0 address 02:00:00:00:00:01 type bridge
 ip address add ${bridgeIp}/24 dev bridge0
 ip link set bridge0 up
 ${
@@ -57,9 +57,10 @@ export function inSandbox(...program: string[]): Deno.Command {
 /** Returns why this machine cannot create a sandbox, or null if it can. */
 export async function whyNoSandbox(): Promise<string | null> {
   if (Deno.build.os !== "linux" || Deno.uid() !== 0) return "it needs root on Linux";
-  const { success, stderr } = await Promise.try(() => inSandbox("true").output())
+  const canDelay = "hash vde_switch wirefilter; ip tuntap add probe mode tap";
+  const { success, stderr } = await Promise.try(() => inSandbox("sh", "-ec", canDelay).output())
     .catch((error) => ({ success: false, stderr: new TextEncoder().encode(String(error)) }));
-  return success ? null : `it needs namespaces, iproute2 and nftables: ${new TextDecoder().decode(stderr).trim()}`;
+  return success ? null : `it needs namespaces, iproute2, nftables and VDE: ${new TextDecoder().decode(stderr).trim()}`;
 }
 
 /** Returns the command line that runs a program on a host. Works only inside a sandbox. */
@@ -80,4 +81,19 @@ export async function dropPackets(host: Host, percent: number): Promise<void> {
   const chance = percent === 100 ? "" : `numgen random mod 100 < ${percent}`;
   const rule = percent === 0 ? "" : `add rule inet test input ip saddr != ${bridgeIp} ${chance} drop`;
   await run(onHost(host, "nft", `flush chain inet test input; ${rule}`));
+}
+
+/** Delays every packet from and to a host, for good. It uses VDE, because not every kernel has netem. */
+export async function delayPackets(host: Host, roundTripMs: number): Promise<void> {
+  const script = `
+ip link add site-${host} up type bridge
+ip tuntap add far-${host} mode tap
+ip tuntap add near-${host} mode tap
+ip link set to-${host} master site-${host}
+ip link set far-${host} master site-${host} up
+ip link set near-${host} master bridge0 up
+exec >/run/wire-${host}.log 2>&1
+vde_switch --daemon --hub --tap far-${host} --sock /run/wire-${host}
+setsid -f sh -c 'sleep infinity | wirefilter -v /run/wire-${host}:tap://near-${host} -d ${roundTripMs / 2}'`;
+  await run(["sh", "-ec", script]);
 }

@@ -1,15 +1,32 @@
 /**
- * Takes a cluster on separate hosts through bootstrap, network, disk and DNS faults, and recovery.
+ * Takes a cluster on separate hosts through bootstrap, network, disk and DNS faults, recovery, and a distant non-voter.
  * `separate_hosts_long_test.ts` runs this program in a sandbox. Its arguments are a directory with certificates,
  * followed by Deno's arguments for running `balsa`.
  *
  * @module
  */
-import { assert, assertEquals, assertLessOrEqual, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertEquals,
+  assertGreater,
+  assertLessOrEqual,
+  assertRejects,
+  assertStringIncludes,
+} from "@std/assert";
+import { readFile } from "node:fs/promises";
 import { Clerk, type KvStatus } from "../../../mod.ts";
 import { until } from "../../support/until.ts";
 import { NameServer } from "./name_server.ts";
-import { bridgeIp, dropPackets, type Host, hostIps, lookupTimeoutSeconds, onHost, run } from "./sandbox.ts";
+import {
+  bridgeIp,
+  delayPackets,
+  dropPackets,
+  type Host,
+  hostIps,
+  lookupTimeoutSeconds,
+  onHost,
+  run,
+} from "./sandbox.ts";
 
 assertEquals(Deno.pid, 1, "this program changes the network, so it runs only in a sandbox");
 const [directory = "", ...balsaArguments] = Deno.args;
@@ -64,10 +81,44 @@ async function stop(host: Host, signal: Deno.Signal = "SIGKILL"): Promise<number
   return (await nodes.get(host)?.status)?.code;
 }
 
+/** The flags for the operator's access token, once the cluster has one. */
+const tokenFlags: string[] = [];
+
+function commandLine(servers: readonly Host[], words: readonly string[]): string[] {
+  const target = ["--servers", servers.map(addressOf).join(), ...tlsFlags("client"), ...tokenFlags];
+  return [Deno.execPath(), ...balsaArguments, ...words, ...target];
+}
+
 /** Runs a `balsa` command. It is a new process, so it remembers no DNS answers. */
 function balsa(servers: readonly Host[], ...words: string[]): Promise<string> {
-  const target = ["--servers", servers.map(addressOf).join(), ...tlsFlags("client")];
-  return run([Deno.execPath(), ...balsaArguments, ...words, ...target]);
+  return run(commandLine(servers, words));
+}
+
+/** The round-trip time between n2 and all else in the last steps, in milliseconds. */
+const distanceMs = 350;
+
+/** Runs a `balsa` command on the distant host. */
+function balsaFromAfar(servers: readonly Host[], ...words: string[]): Promise<string> {
+  return run(onHost("n2", ...commandLine(servers, words)));
+}
+
+/** Moves a stopped node's data directory aside, and starts the node with `--join`. */
+async function startEmpty(host: Host, contact: Host): Promise<void> {
+  await Deno.rename(`${directory}/${host}`, `${directory}/${host}.old`);
+  start(host, [...joining(contact), "--advertise", addressOf(host)]);
+  await until(`${host} to listen`, () => logs[host].includes("httpListening"));
+}
+
+/** Changes one byte of `text` in a stopped node's log. */
+async function damageLog(host: Host, text: string): Promise<void> {
+  for await (const { name } of Deno.readDir(`${directory}/${host}`)) {
+    if (!name.startsWith("wal-")) continue;
+    const path = `${directory}/${host}/${name}`;
+    const bytes = await readFile(path);
+    const at = bytes.indexOf(text);
+    if (at >= 0) return await Deno.writeFile(path, bytes.fill("?", at, at + 1));
+  }
+  throw new Error(`The log of ${host} does not contain "${text}"`);
 }
 
 async function append(word: string): Promise<void> {
@@ -219,6 +270,50 @@ const steps: Record<string, () => Promise<void>> = {
     await recovered.append("journal", "recovered;");
     assertEquals(await recovered.get("journal"), `${journal}recovered;`);
     assert(await recovered.get("large") === "x".repeat(600_000));
+  },
+
+  async "a distant non-voter is added to a cluster with tokens"() {
+    tokenFlags.push("--token", (await balsa(["n3"], "token", "add", "ops", "--admin", "--read", "--write")).trim());
+    await delayPackets("n2", distanceMs);
+    await startEmpty("n2", "n3");
+    await until("the delayed link to carry packets", () => logs.n2.includes("member add n2"));
+    await balsaFromAfar(["n3"], "member", "add", "n2", addressOf("n2"), "--non-voter");
+    const startedMs = performance.now();
+    assertStringIncludes(await balsa(["n2"], "status", "--json"), `"isNonVoter":true`);
+    assertGreater(performance.now() - startedMs, 4 * distanceMs, "TCP, TLS, the hello and the request are delayed");
+    const { members } = await (await fetch(`http://${hostIps.n3}:7080/status.json`)).json();
+    assertEquals(members.map(({ kind }: { kind: string }) => kind), ["up", "up", "up"]);
+  },
+
+  async "the distant non-voter repairs its log"() {
+    await balsa(["n3"], "put", "region", "far away");
+    assertEquals(await balsaFromAfar(["n2"], "get", "region"), "far away\n");
+    await stop("n2", "SIGTERM");
+    await damageLog("n2", "far away");
+    start("n2", lastFlags.get("n2") ?? []);
+    await until("n2 to repair its log", () => logs.n2.includes("repaired with copies"));
+    await until("n2 to be ready", () => isReady("n2"));
+  },
+
+  async "a backup is saved from afar"() {
+    await balsaFromAfar(["n2"], "snapshot", "save", `${directory}/backup`);
+    await run([Deno.execPath(), ...balsaArguments, "snapshot", "verify", `${directory}/backup`]);
+  },
+
+  async "the voters are lost, and the distant non-voter recovers with its keys and tokens"() {
+    for (const host of hosts) await stop(host);
+    await run([Deno.execPath(), ...balsaArguments, "disk", "recover", `${directory}/n2`, "--accept-loss"]);
+    start("n2", lastFlags.get("n2") ?? []);
+    for (const host of ["n1", "n3"] as const) {
+      await startEmpty(host, "n2");
+      await balsaFromAfar(["n2"], "member", "add", host, addressOf(host));
+    }
+    await balsaFromAfar(["n2"], "member", "remove", "n2");
+    await balsa(["n1", "n3"], "member", "add", "n2", addressOf("n2"), "--non-voter");
+    assertEquals(await balsa(["n1", "n3"], "get", "journal"), `${journal}recovered;\n`);
+    assertEquals(await balsa(["n1", "n3"], "get", "region"), "far away\n");
+    tokenFlags.length = 0;
+    await assertRejects(() => balsa(["n1", "n3"], "get", "region"), Error, "token");
   },
 };
 
