@@ -65,3 +65,21 @@ testLayers("a client adds a non-voter that only the members can reach", alone, a
   context.simulation.network.block("client", "n2");
   await add(context, false);
 });
+
+testLayers(
+  "a learner must apply what preceded its addition, but may lag behind later commands",
+  alone,
+  async (context) => {
+    const { simulation, cluster, leader } = context;
+    const { promise: released, resolve: release } = Promise.withResolvers<void>();
+    const added = await startNewNode(context, {
+      beforeApply: (line) => line === "last" ? simulation.sleep(2_000) : released,
+    });
+    const adding = add(context, true);
+    await cluster.until("the replay", () => added.calls.includes("apply last"));
+    await leader.add("later");
+    await adding;
+    assertEquals(added.lines, [snapshotLine, "last"]);
+    release();
+  },
+);
