@@ -11,7 +11,8 @@ import type { SnapshotMeta } from "../core/types.ts";
  *
  * The state is a cache of the data directory. If the log does not continue it, the node calls {@link reset}, restores
  * its snapshot and replays its log. So **never pass a database whose contents did not come from this cluster**, and
- * delete the state if the node has run without `durable` in between.
+ * delete the state if the node has run without `durable` in between, or if you put back an older copy of its data
+ * directory: a cluster that was rolled back can reach the same position by other commands.
  *
  * Each method may return a promise. No two calls overlap, with each other or with `apply` and `restore`. If one of them
  * throws, the node stops.
