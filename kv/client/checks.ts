@@ -61,6 +61,7 @@ export const clerkKinds: Kinds<ClerkOptions> = {
   clock: "object",
   random: "object",
   connect: "unchecked",
+  ownAddresses: "unchecked",
 };
 
 /** The expected type of each of the {@link CallOptions}. */

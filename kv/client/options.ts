@@ -76,6 +76,12 @@ export interface ClerkOptions {
    * @internal
    */
   readonly connect?: Connect;
+  /**
+   * The addresses of the node that the Clerk lives in, which serves its stale reads and watches.
+   *
+   * @internal
+   */
+  readonly ownAddresses?: readonly string[] | undefined;
   /** The clock to use. Defaults to the system clock. */
   readonly clock?: Clock;
   /** The source of random numbers for backoff jitter. Defaults to the system's generator. */

@@ -103,7 +103,7 @@ export class StoreCalls extends KeyCalls {
       onWaiting,
       sessions: this.#hasSessions,
       explain: callFailure,
-      ...{ routes: options.routes } satisfies Routing,
+      ...{ routes: options.routes, ownAddresses: options.ownAddresses } satisfies Routing,
     });
   }
 

@@ -84,14 +84,14 @@ export class HttpApi implements AsyncDisposable {
   constructor(addresses: readonly string[], options: HttpApiOptions = {}) {
     checkOptions(options);
     const { sharded, hosts: _hosts, origins: _origins, requireTokens: _required, maxClerks = 64, ...others } = options;
-    const { ownAddresses = addresses, ...rest } = others;
+    const { ownAddresses = addresses } = options;
     this.#options = options;
     // Use `noToken` only with TLS. Without TLS, the Clerk has no node certificate, so it gets no extra rights that
     // `noToken` would have to remove. Using `noToken` would also make calls fail, because a Clerk refuses to send a
     // token to another machine unencrypted.
     const anonymous = options.tls === undefined ? undefined : noToken;
     const connect = (token: string): Clerk | ShardClerk =>
-      new (sharded ? ShardClerk : Clerk)(addresses, { ...rest, token: token || anonymous });
+      new (sharded ? ShardClerk : Clerk)(addresses, { ...others, token: token || anonymous });
     this.#callers = new Callers(connect, maxClerks);
     this.#tokenRequirement = new TokenRequirement(this.#callers);
     // Create one Clerk now, so that invalid addresses or certificates fail here and not at the first request.

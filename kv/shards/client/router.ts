@@ -29,6 +29,8 @@ interface ShardRouterOptions {
   readonly configurations: ConfigurationReader;
   /** The addresses of the controller. */
   readonly controllers: readonly string[];
+  /** The addresses of the node that the client lives in. */
+  readonly ownAddresses?: readonly string[] | undefined;
   readonly settings: ClientSettings;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
@@ -156,8 +158,9 @@ export class ShardRouter {
       }
     };
     const settings = { ...this.settings, clusterName, connect };
+    const members = new KnownMembers(servers, true, this.#options.ownAddresses);
     // The link's own reads have no queries, so any shard will do.
-    const link = new GroupLink(new KnownMembers(servers, true), settings, (request) => forShard(0, request));
+    const link = new GroupLink(members, settings, (request) => forShard(0, request));
     this.#links.set(group, link);
     return link;
   }

@@ -123,6 +123,8 @@ export class Batch implements Linked<Batch> {
   isUrgent = false;
   /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
   mayHaveRun = false;
+  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
+  upgradedAt: number | null = null;
   /** Whether the batch has been sent and awaits its reply. */
   isInFlight = false;
   /** When the batch was last sent, in monotonic milliseconds. */
@@ -180,6 +182,11 @@ export class Batch implements Linked<Batch> {
     let deadlineMs = Infinity;
     for (const call of this.calls) if (!call.isSettled) deadlineMs = Math.min(deadlineMs, call.deadlineMs);
     return deadlineMs;
+  }
+
+  /** The kind of the request that carries the batch. */
+  get requestKind(): BatchKind {
+    return this.upgradedAt === null ? this.kind : "linearizable";
   }
 
   /** Whether only a server in contact with a leader can answer. */

@@ -67,13 +67,18 @@ const overloadedMessage = "the cluster is overloaded, and would not answer in ti
 /** A scan of this many calls delays the next one by a millisecond, so that scans take a small share of the time. */
 const callsPerScanMs = 500;
 
+/** How long polls stay away from the client's home after a server has refused one, in milliseconds. */
+const refusedPollAwayMs = 60_000;
+
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
 
-/** The unpublished options of a client that shares its links with other clients. */
+/** The unpublished options that say where a client sends its requests. */
 export interface Routing {
   /** Replaces the addresses. */
   readonly routes?: Routes | undefined;
+  /** The addresses of the node that the client lives in. */
+  readonly ownAddresses?: readonly string[] | undefined;
   /** Default: "calls". */
   readonly purpose?: Purpose;
 }
@@ -123,13 +128,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     protocol: Protocol<Command, Result, Query, Answer>,
     options: ServiceClientOptions,
   ) {
-    const { routes, purpose = "calls" } = options as Routing;
+    const { routes, ownAddresses, purpose = "calls" } = options as Routing;
     if (routes === undefined) expectAddresses(addresses);
     this.#protocol = protocol;
     this.#options = settingsOf(options);
     this.#clock = this.#options.clock;
     this.#codec = new BatchCodec(protocol, this.#options.sendsTokenCommands === true);
-    this.#routes = routes ?? directRoutes(new GroupLink(new KnownMembers(addresses), this.#options));
+    this.#routes = routes ??
+      directRoutes(new GroupLink(new KnownMembers(addresses, false, ownAddresses), this.#options));
     this.#route = this.#routes(purpose, {
       isWaiting: () => this.#pendingCount > 0,
       onReady: () => this.#connected(),
@@ -343,23 +349,22 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   #sendAll(): void {
     if (this.#pendingCount === 0 || this.#isClosed) return;
-    const link = this.#route.current;
-    if (link === null) return this.#route.channel.want();
+    const { current: link, channel } = this.#route;
+    if (link === null) channel.want();
+    if (link === null && channel.staleReads.link === null) return;
     // A closing connection remains the current one until all its requests have an outcome.
-    if (!link.client.isOpen) return;
+    if (link?.client.isOpen === false) return;
     const nowMs = this.#clock.monotonicMs();
-    for (let batch = this.#next(link, nowMs); batch !== null; batch = this.#next(link, nowMs)) {
-      this.#send(link, batch, nowMs);
-    }
+    while (this.#sendNext(link, nowMs));
     for (const lane of lanes) {
       const flow = this.#flows[lane];
       flow.isBacklogged = this.#queue.has(lane) && !flow.isOpen(nowMs);
     }
   }
 
-  /** Returns the next batch to send; null if none can be sent now. */
-  #next(link: Link, nowMs: number): Batch | null {
-    const isProbing = this.#isProbing(link);
+  /** Sends the next batch. Returns false if none can be sent now. Only stale reads can do without the `main` link. */
+  #sendNext(main: Link | null, nowMs: number): boolean {
+    const isProbing = main !== null && this.#isProbing(main);
     for (const list of this.#queue.lists) {
       for (let next = list.oldest; next !== null;) {
         const batch = next;
@@ -367,11 +372,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         const isHeldBack = !batch.isUrgent && !this.#flows[batch.lane].isOpen(nowMs);
         if (isHeldBack) break;
         if (isProbing && batch.needsLeader) continue;
+        const link = batch.kind === "stale" ? this.#route.channel.staleReads.route(batch, main, nowMs) : main;
+        if (link === null) continue;
         const ready = this.#dequeue(list, batch, link, nowMs);
-        if (ready !== null) return ready;
+        if (ready === null) continue;
+        this.#send(link, ready, nowMs);
+        return true;
       }
     }
-    return null;
+    return false;
   }
 
   /**
@@ -399,8 +408,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   #isProbing(link: Link): boolean {
     const isConfirmed = link.isServing && !this.#route.isRefused;
-    const awaitsConfirmation = !isConfirmed && this.#inFlight.newest?.link === link;
+    const awaitsConfirmation = !isConfirmed && this.#lastUsedLink === link;
     return awaitsConfirmation || link.channel.defers(link);
+  }
+
+  /** The link of the newest batch in flight, apart from the home link of stale reads. */
+  get #lastUsedLink(): Link | undefined {
+    let sent = this.#inFlight.newest;
+    while (sent !== null && sent.link === sent.link.channel.staleReads.link) sent = sent.previous;
+    return sent?.link;
   }
 
   /** Fails the calls of a queued batch that have outlived their session or their cluster, or have too little time. */
@@ -434,7 +450,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   }
 
   #send(link: Link, batch: Batch, nowMs: number): void {
-    const { kind } = batch;
+    const kind = batch.requestKind;
     batch.isInFlight = true;
     batch.sentAtMs = nowMs;
     const sent: Sent = { batch, link, previous: null, next: null };
@@ -492,6 +508,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void, nowMs: number): void {
     link.channel.answered(link, nowMs);
+    if (reply.kind !== "done" && link === link.channel.staleReads.link) {
+      this.#retry(batch);
+      return link.channel.staleReads.leave();
+    }
     if (this.#route.intercept(link, batch, reply)) return this.#retry(batch);
     if (reply.kind === "done") {
       // Any server can answer a stale read, so such an answer does not prove that the server is in contact with a
@@ -500,6 +520,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         link.channel.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
         link.isServing = true;
       }
+      link.channel.served(link, batch, nowMs);
       this.#lastProgressMs = nowMs;
       return done(reply.done);
     }
@@ -548,6 +569,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   #tryOtherServers(link: Link, batch: Batch, refusal: unknown): void {
     const { all: servers, unreachable } = link.channel.group.members;
+    link.channel.homing.postpone(refusedPollAwayMs);
     for (const call of batch.calls) {
       call.search ??= new PollSearch();
       const { search } = call;
@@ -720,8 +742,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   #checkServers(nowMs: number, oldestMs: number): void {
     // The oldest batch may still be at the former group of a shard.
     const former = this.#inFlight.oldest?.link.channel;
-    if (former !== this.#route.channel) former?.silence.check(nowMs);
-    this.#route.channel.silence.check(nowMs);
+    if (former !== this.#route.channel) former?.check(nowMs);
+    this.#route.channel.check(nowMs);
     const { waiting, current, tries } = this.#route.channel;
     if (oldestMs < nowMs) waiting.notify(current, tries, nowMs, oldestMs, this.#lastProgressMs);
   }

@@ -85,7 +85,7 @@ export class FlowControl {
 
   /** Records the kind of reply that a request got; null for none. */
   ended(batch: Batch, end: Reply<never>["kind"] | null, nowMs: number): void {
-    const { kind, calls, writer, sentAtMs, priorLatencyMs, load } = batch;
+    const { requestKind: kind, calls, writer, sentAtMs, priorLatencyMs, load } = batch;
     if (kind === "wait") return;
     this.#inFlightCalls -= calls.length;
     const cost = costOf(calls.length, writer.length);

@@ -46,10 +46,31 @@ export class KnownMembers {
    * members.
    */
   skipped: Set<string> = new Set();
+  readonly #ownAddresses: readonly string[];
 
-  constructor(given: readonly string[], isComplete = false) {
+  /** `ownAddresses` are those of the node that the client lives in. */
+  constructor(given: readonly string[], isComplete = false, ownAddresses: readonly string[] = []) {
+    this.#ownAddresses = ownAddresses;
     this.given = given;
     this.isComplete = isComplete;
+  }
+
+  /** Whether the client lives in one of the given servers. */
+  get isEmbedded(): boolean {
+    return this.#ownAddresses.some((address) => this.given.includes(address));
+  }
+
+  /** Where stale reads and long polls belong: at the node that the client lives in, or else at the given servers. */
+  get home(): readonly string[] {
+    return this.isEmbedded ? this.given.filter((address) => this.#ownAddresses.includes(address)) : this.given;
+  }
+
+  /** Whether a server belongs to {@link home}. */
+  isHome(address: string): boolean {
+    if (this.isEmbedded) return this.#ownAddresses.includes(address);
+    // The application may have listed all members, but under other names than they report.
+    const listsAll = this.isComplete || this.given.length >= this.reported.length;
+    return listsAll || this.given.includes(address);
   }
 
   /** The given servers, followed by the other members. */

@@ -7,7 +7,8 @@
 import { nameOf } from "../../../core/types.ts";
 import type { CborValue } from "../../../common/encoding/cbor_value.ts";
 import { slowestBytesPerMs } from "../../../node/timing.ts";
-import type { BodyWriter } from "../../../wire/rpc.ts";
+import { type Reply, replyReader } from "../../../wire/reply.ts";
+import type { BodyReader, BodyWriter } from "../../../wire/rpc.ts";
 import { readRequest } from "../protocol.ts";
 import { askStatus } from "../../../server/status.ts";
 import type { LinkState } from "./link_state.ts";
@@ -19,6 +20,9 @@ import { timeoutScanMs } from "./timeout_scanner.ts";
 
 /** A server answers this request once it is in contact with a leader. */
 export const emptyRead: BodyWriter = readRequest("linearizable", 0, new Uint8Array());
+
+/** Reads a reply of which only the kind matters. */
+export const readAnyReply: BodyReader<Reply<unknown>> = replyReader((reader) => reader.skip());
 
 /**
  * The client disconnects from a completely silent server after `AdaptiveTimeout.disconnectMs`. If a server keeps
@@ -85,6 +89,8 @@ export class SilenceDetector {
       if (silentMs < limitMs && lateMs < silencesPerAnswer * limitMs) continue;
       this.#channel.waiting.set("noReply", link.address, `no answer for ${Math.round(lateMs)} ms`);
       this.timeout.recordDisconnect();
+      // A stuck server still accepts connections, and each further poll there would be lost for its whole wait time.
+      if (oldest.kind === "wait") this.#servers.failed(link.address, lateMs);
       link.isConfirmed = false;
       link.client.close(`no answer for ${Math.round(limitMs)} ms`);
     }

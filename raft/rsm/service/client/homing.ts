@@ -1,0 +1,134 @@
+/**
+ * Decides when stale reads and long polls leave a server, and when they return to the client's *home*
+ * (`KnownMembers.home`).
+ *
+ * A server is *current* if it answers a linearizable read. A client only moves to a server that has just done so. In a
+ * region that is cut off, no server does, and stale reads stay where they are. Answers drive all checks, so an idle
+ * client makes none.
+ *
+ * @module
+ */
+import type { CborValue } from "../../../common/encoding/cbor_value.ts";
+import type { BodyWriter } from "../../../wire/rpc.ts";
+import type { Connector } from "./connector.ts";
+import type { LinkState } from "./link_state.ts";
+import type { ClientSettings, ServerConnection } from "./options.ts";
+import type { KnownMembers, ServerList } from "./server_choice.ts";
+import { emptyRead, readAnyReply } from "./silence.ts";
+
+/** How often a server that answers stale reads is asked to show that it is current, in milliseconds. */
+const checkMs = 2_000;
+/** A server that has failed to do so for this many milliseconds is stuck. An election takes less. */
+const stuckMs = 4_000;
+/** How often a client that is away tries its home, in milliseconds. */
+const returnMs = 5_000;
+
+/** What this module needs of a `ChannelGroup`. */
+interface Group {
+  readonly members: KnownMembers;
+  readonly wrap: (request: BodyWriter) => CborValue | BodyWriter;
+}
+
+/** Receives a new connection, and must close it in the end. */
+type OnOpened = (address: string, client: ServerConnection) => void;
+
+/** Probes servers for one channel, one at a time. Times are in monotonic milliseconds. */
+export class Homing {
+  readonly #group: Group;
+  readonly #settings: ClientSettings;
+  readonly #servers: ServerList;
+  readonly #connector: Connector;
+  #probe: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
+  #returnAtMs = -Infinity;
+  /** How often home was tried. It selects the address, and the IP address of a host name. */
+  #returns = 0;
+  /** The link that last answered a stale read, its last check, and the first check that has not succeeded. */
+  #watched: { readonly link: LinkState; checkedMs: number; doubtedMs: number | null } | null = null;
+  #isClosed = false;
+
+  constructor(group: Group, settings: ClientSettings, servers: ServerList, connector: Connector) {
+    this.#group = group;
+    this.#settings = settings;
+    this.#servers = servers;
+    this.#connector = connector;
+  }
+
+  /** Whether home has neither been tried nor failed. */
+  get isUntried(): boolean {
+    return this.#returnAtMs === -Infinity;
+  }
+
+  /** Stays away from home for at least `delayMs`. */
+  postpone(delayMs: number = returnMs): void {
+    this.#returnAtMs = Math.max(this.#returnAtMs, this.#settings.clock.monotonicMs() + delayMs);
+  }
+
+  /** Connects to a home server, if another attempt is due. */
+  tryHome(nowMs: number, need: "current" | "reachable", onOpened: OnOpened): void {
+    if (nowMs < this.#returnAtMs) return;
+    this.postpone();
+    const { home } = this.#group.members;
+    this.#start(home[this.#returns % home.length] ?? null, need, onOpened);
+    this.#returns++;
+  }
+
+  /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of a current one. */
+  watch(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
+    if (this.#watched?.link !== link) this.#watched = { link, checkedMs: nowMs, doubtedMs: null };
+    const watched = this.#watched;
+    if (nowMs - watched.checkedMs < checkMs) return;
+    watched.checkedMs = nowMs;
+    watched.doubtedMs ??= nowMs;
+    void this.#isCurrent(link.client).then((isCurrent) => {
+      if (isCurrent) watched.doubtedMs = null;
+    });
+    if (nowMs - watched.doubtedMs < stuckMs) return;
+    this.#start(this.#servers.nextOther(link.address), "current", (other, client) => {
+      client.close("the probe has ended");
+      if (watched.doubtedMs === null) return;
+      this.postpone();
+      onStuck(other);
+    });
+  }
+
+  /** Aborts the probe, and starts no more. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#probe?.abort.abort(new Error("the client was closed"));
+    await this.#probe?.ended;
+  }
+
+  #start(address: string | null, need: "current" | "reachable", onOpened: OnOpened): void {
+    if (address === null || this.#probe !== null || this.#isClosed) return;
+    const { clock, attemptTimeoutMs } = this.#settings;
+    const abort = new AbortController();
+    // One attempt for the dial, and one for the read.
+    const timer = clock.after(2 * attemptTimeoutMs, () => abort.abort(new Error("the probe has timed out")));
+    const ended = this.#open(address, need, abort.signal, onOpened).finally(() => {
+      timer.cancel();
+      this.#probe = null;
+    });
+    this.#probe = { abort, ended };
+  }
+
+  async #open(address: string, need: "current" | "reachable", signal: AbortSignal, onOpened: OnOpened): Promise<void> {
+    const attempt = { firstIp: this.#returns, signal, onReached(): void {}, onClosed(): void {} };
+    const client = await this.#connector.open(address, attempt).catch(() => null);
+    if (client === null) return;
+    const close = (): void => client.close("the probe has ended");
+    if (signal.aborted) return close();
+    signal.addEventListener("abort", close);
+    const isUsable = need === "reachable" || await this.#isCurrent(client);
+    if (isUsable && client.isOpen) onOpened(address, client);
+    else close();
+  }
+
+  #isCurrent(client: ServerConnection): Promise<boolean> {
+    return new Promise((resolve) => {
+      client.call(this.#group.wrap(emptyRead), (outcome) => {
+        // A shard group says "elsewhere" only after it has confirmed the read.
+        resolve(outcome.kind === "reply" && ["done", "elsewhere"].includes(outcome.body.kind));
+      }, readAnyReply);
+    });
+  }
+}
