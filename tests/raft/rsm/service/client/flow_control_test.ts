@@ -117,3 +117,16 @@ test("calls need a margin only for one timeout after a shed call, and only in a 
   sender.flow.isBacklogged = false;
   assertEquals(sender.neededMs, 0);
 });
+
+test("a route that takes most of the timeout throttles only once requests queue", (sender) => {
+  const answerFirst = (tookMs: number): boolean => {
+    const batches = Array.from({ length: initialWidth / 2 }, () => sender.send("commands"));
+    const end = (batch: Batch, afterMs: number) => sender.flow.ended(batch, "done", sender.nowMs + afterMs);
+    end(batches[0]!, 800);
+    end(batches[1]!, tookMs);
+    const isOpen = sender.flow.isOpen(sender.nowMs);
+    for (const batch of batches.slice(2)) end(batch, tookMs);
+    return isOpen;
+  };
+  assertEquals([800, 900, 901].map(answerFirst), [true, true, false]);
+});
