@@ -24,6 +24,7 @@ import { catchUp, pauses, start } from "./sections/nodes.ts";
 import { nonVoters } from "./sections/non_voters.ts";
 import { overload } from "./sections/overload.ts";
 import { paste } from "./sections/paste.ts";
+import { leaderStall } from "./sections/leader_stall.ts";
 import { reconnects } from "./sections/reconnects.ts";
 import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
@@ -64,6 +65,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "overload": overload,
   "commands": commands,
   "reconnects": reconnects,
+  "leader-stall": leaderStall,
   "distance": distance,
   "shard-join": shardJoin,
   "mapreduce": mapReduce,

@@ -2,6 +2,9 @@
  * Detects a silent server. When a host crashes, the connections to it stay open, but no replies arrive. The client first
  * asks another server who the leader is, and disconnects if there is a new one, or if the silence lasts.
  *
+ * That question costs a connection. If a thousand clients asked it after a short stall, they would cause the next one.
+ * So the clients of a busy server ask later, each at another time (`crowding.ts`), and stop as soon as it answers.
+ *
  * @module
  */
 import { nameOf } from "../../../core/types.ts";
@@ -14,6 +17,7 @@ import { askStatus } from "../../../server/status.ts";
 import type { LinkState } from "./link_state.ts";
 import type { WaitReport } from "./wait_report.ts";
 import { askTimeoutMs } from "./connector.ts";
+import { Crowding } from "./crowding.ts";
 import type { ClientSettings } from "./options.ts";
 import type { ServerList } from "./server_choice.ts";
 import { timeoutScanMs } from "./timeout_scanner.ts";
@@ -49,15 +53,18 @@ export class SilenceDetector {
   readonly #channel: WatchedChannel;
   readonly #settings: ClientSettings;
   readonly #servers: ServerList;
-  readonly #closing = new AbortController();
+  readonly #crowding: Crowding;
   /** The pending request that asks another server for the leader. */
-  #asking: Promise<void> | null = null;
+  #question: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
+  #isClosed = false;
   /** When {@link check} last ran, in monotonic milliseconds. */
   #checkedMs = 0;
   /** When it last ran after a gap, in monotonic milliseconds. */
   #resumedMs = 0;
 
-  constructor(channel: WatchedChannel, settings: ClientSettings, servers: ServerList) {
+  /** `jitter` is a random number from 0 to 1. */
+  constructor(channel: WatchedChannel, settings: ClientSettings, servers: ServerList, jitter: number) {
+    this.#crowding = new Crowding(jitter);
     this.timeout = new AdaptiveTimeout(settings.attemptTimeoutMs);
     this.#channel = channel;
     this.#settings = settings;
@@ -96,10 +103,18 @@ export class SilenceDetector {
     }
   }
 
+  /** Records an answer of the current server. `tookMs` is 0 if it was not expected at once. */
+  answered(tookMs: number, nowMs: number): void {
+    this.timeout.answered(tookMs, nowMs);
+    if (tookMs > 0) this.#crowding.answered(tookMs);
+    this.#question?.abort.abort("the server has answered");
+  }
+
   /** Aborts the request to another server. */
   async close(): Promise<void> {
-    this.#closing.abort(new Error("the client was closed"));
-    await this.#asking;
+    this.#isClosed = true;
+    this.#question?.abort.abort(new Error("the client was closed"));
+    await this.#question?.ended;
   }
 
   /**
@@ -108,18 +123,20 @@ export class SilenceDetector {
    */
   #suspect(link: LinkState, silentMs: number, nowMs: number): void {
     const { server } = link.client;
-    if (silentMs < this.timeout.suspicionMs(nowMs) || link !== this.#channel.current) return;
+    if (this.#isClosed || this.#question !== null || link !== this.#channel.current) return;
+    if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.#crowding.delayMs)) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
-    this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => {
-      this.#asking = null;
+    const abort = new AbortController();
+    const ended = this.#askAnother(link, nameOf(server.nodeId), silentMs, abort.signal).finally(() => {
+      this.#question = null;
     });
+    this.#question = { abort, ended };
   }
 
-  async #askAnother(link: LinkState, silent: string, silentMs: number): Promise<void> {
+  async #askAnother(link: LinkState, silent: string, silentMs: number, signal: AbortSignal): Promise<void> {
     const address = this.#servers.nextOther(link.address);
     if (address === null) return;
-    const { signal } = this.#closing;
     const { lastProgressMs } = link;
     const options = {
       ...this.#settings,

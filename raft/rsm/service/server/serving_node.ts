@@ -14,7 +14,14 @@ import { Admission, type Demand } from "./admission.ts";
 import { AuditLog } from "./audit.ts";
 import { failureReply, refusalOf } from "../replies.ts";
 import { type Refusal, refusalReply } from "../../../wire/reply.ts";
-import { askCluster, type ClusterStatus, type ServiceStatus, serviceStatusOf } from "../../../server/status.ts";
+import {
+  askCluster,
+  type ClusterStatus,
+  type MemberList,
+  memberListOf,
+  type ServiceStatus,
+  serviceStatusOf,
+} from "../../../server/status.ts";
 import type { BodyReader } from "../../../wire/rpc.ts";
 import type { Caller, RpcHandler } from "../../../wire/rpc_server.ts";
 import { type Kinds, tolerantNumber } from "../../../common/arguments.ts";
@@ -176,6 +183,11 @@ export class ServingNode<Command, Result, Query, Answer> implements AsyncDisposa
   /** The node's status. */
   status(): ServiceStatus {
     return serviceStatusOf(this.opened, this.replica.status(), { ...this.#statistics(), calls: this.#calls });
+  }
+
+  /** Returns the part of the status that lists the members. */
+  memberList(): MemberList {
+    return memberListOf(this.opened, this.replica.node.status());
   }
 
   /** Asks all members for their status. */

@@ -1,5 +1,6 @@
 /** A client whose leader falls silent, or whose cluster is replaced. */
 import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
+import { MembersClient } from "../../../../../mod.ts";
 import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
 import { ClusterScope } from "../../../../../raft/rsm/service/client/cluster_scope.ts";
 import { FetchError, fetchView } from "../../../../../raft/rsm/service/client/view_fetch.ts";
@@ -62,6 +63,53 @@ test("keeps a slow leader after asking another server, and then stops asking", a
   assert(asked.length > 0 && asked.length <= 2 && !asked.includes(cluster.address(leader)), asked.join());
   assertEquals([await client.execute("c"), dials], ["3", []]);
 });
+
+test("asks nobody about a short stall of a leader at which requests queue", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  await client.read("a");
+  for (const delayMs of [...Array(20).fill(80), 380]) {
+    simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+    await client.read("a");
+  }
+  assertEquals(dials, [cluster.address(leader)]);
+});
+
+test("drops its question to another server when the leader answers", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  await client.execute("a");
+  const others = cluster.ids.filter((id) => id !== leader).map((id) => cluster.server(id));
+  const connections = () => others.map((server) => server.status().connections);
+  const before = connections();
+  for (const server of others) server.answerRequest = () => {};
+  simulation.network.setLinkLatency(leader, "client", { minMs: 400, maxMs: 400 });
+  await client.execute("b");
+  await simulation.sleep(50);
+  assertEquals([dials.length, connections()], [2, before]);
+});
+
+for (const isOld of [false, true]) {
+  test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
+    const { simulation, cluster, leader, client } = stage;
+    const server = cluster.server(leader);
+    const { answerRequest } = server;
+    const asked: string[] = [];
+    await client.execute("a");
+    await cluster.start("r1", { join: cluster.addresses });
+    const { network, clock } = cluster.platform();
+    await new MembersClient(cluster.addresses, { network, clock }).add("r1", cluster.address("r1"), { voter: false });
+    server.answerRequest = (served, request, ...rest) => {
+      if (request.kind === "status") asked.push(request.isBrief ? "brief" : "whole");
+      const isUnknown = isOld && request.kind === "status" && request.isBrief;
+      answerRequest(served, isUnknown ? { kind: "badRequest", problem: "unknown request" } : request, ...rest);
+    };
+    for (let refresh = 0; refresh < 2; refresh++) {
+      await simulation.sleep(5_000);
+      for (const word of ["b", "c", "d"]) await client.execute(word);
+      assertEquals(client.servers, [...cluster.addresses, cluster.address("r1")]);
+    }
+    assertEquals(asked, isOld ? ["brief", "whole", "whole"] : ["brief", "brief"]);
+  });
+}
 
 test("carries no session, scope or sent command into a rebuilt cluster", async ({ simulation, cluster, client, leader }) => {
   const scope = new ClusterScope();
