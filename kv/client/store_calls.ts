@@ -62,6 +62,7 @@ export interface StoreCallsOptions
    * @internal
    */
   readonly routes?: Routes | undefined;
+  readonly ownAddresses?: Routing["ownAddresses"];
 }
 
 /** The operations that a Clerk without sessions may resend. */

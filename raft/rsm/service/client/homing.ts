@@ -20,6 +20,8 @@ import { emptyRead, readAnyReply } from "./silence.ts";
 const checkMs = 2_000;
 /** A server that has failed to do so for this many milliseconds is stuck. An election takes less. */
 const stuckMs = 4_000;
+/** The same after an idle poll, which may itself have hidden the fault for five seconds. */
+const stuckAfterPollMs = 1_500;
 /** How often a client that is away tries its home, in milliseconds. */
 const returnMs = 5_000;
 
@@ -44,6 +46,7 @@ export class Homing {
   #returns = 0;
   /** The link that last answered a stale read, its last check, and the first check that has not succeeded. */
   #watched: { readonly link: LinkState; checkedMs: number; doubtedMs: number | null } | null = null;
+  #pollCheckedMs = -Infinity;
   #isClosed = false;
 
   constructor(group: Group, settings: ClientSettings, servers: ServerList, connector: Connector) {
@@ -73,7 +76,7 @@ export class Homing {
   }
 
   /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of a current one. */
-  watch(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
+  afterStaleRead(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
     if (this.#watched?.link !== link) this.#watched = { link, checkedMs: nowMs, doubtedMs: null };
     const watched = this.#watched;
     if (nowMs - watched.checkedMs < checkMs) return;
@@ -83,11 +86,23 @@ export class Homing {
       if (isCurrent) watched.doubtedMs = null;
     });
     if (nowMs - watched.doubtedMs < stuckMs) return;
-    this.#start(this.#servers.nextOther(link.address), "current", (other, client) => {
-      client.close("the probe has ended");
-      if (watched.doubtedMs === null) return;
-      this.postpone();
-      onStuck(other);
+    this.#findOther(link, () => watched.doubtedMs !== null, onStuck);
+  }
+
+  /**
+   * Like {@link afterStaleRead}, for a poll that was held for `heldMs`. A stuck server ends the poll that it holds as if
+   * nothing had changed, and the next one would only be late after its whole wait time.
+   */
+  afterPoll(link: LinkState, heldMs: number, nowMs: number, onStuck: (other: string) => void): void {
+    if (heldMs < checkMs || nowMs - this.#pollCheckedMs < checkMs) return;
+    this.#pollCheckedMs = nowMs;
+    const { progressBytes } = link.client;
+    let isAnswered = false;
+    const isSilent = (): boolean => !isAnswered && link.client.progressBytes === progressBytes;
+    const timer = this.#settings.clock.after(stuckAfterPollMs, () => this.#findOther(link, isSilent, onStuck));
+    void this.#isCurrent(link.client).then(() => {
+      isAnswered = true;
+      timer.cancel();
     });
   }
 
@@ -96,6 +111,15 @@ export class Homing {
     this.#isClosed = true;
     this.#probe?.abort.abort(new Error("the client was closed"));
     await this.#probe?.ended;
+  }
+
+  #findOther(link: LinkState, isStillStuck: () => boolean, onFound: (other: string) => void): void {
+    this.#start(this.#servers.nextOther(link.address), "current", (other, client) => {
+      client.close("the probe has ended");
+      if (!isStillStuck()) return;
+      this.postpone();
+      onFound(other);
+    });
   }
 
   #start(address: string | null, need: "current" | "reachable", onOpened: OnOpened): void {

@@ -68,9 +68,13 @@ export class KnownMembers {
   /** Whether a server belongs to {@link home}. */
   isHome(address: string): boolean {
     if (this.isEmbedded) return this.#ownAddresses.includes(address);
-    // The application may have listed all members, but under other names than they report.
-    const listsAll = this.isComplete || this.given.length >= this.reported.length;
-    return listsAll || this.given.includes(address);
+    return this.isHomeEverywhere || this.given.includes(address);
+  }
+
+  /** Whether the client was given all members. They are only counted, because they may report other names. */
+  get isHomeEverywhere(): boolean {
+    if (this.isEmbedded) return false;
+    return this.isComplete || this.given.length >= this.reported.length;
   }
 
   /** The given servers, followed by the other members. */

@@ -47,3 +47,23 @@ Deno.test("shards: a group joins and fetches its shards although a dial takes lo
     await controller.settled(2, { timeoutMs: 5_000 });
   });
 });
+
+Deno.test("shards: a client inside a group's node reads there after a write", async () => {
+  await inWorld({ groups: [1], shardCount: 2 }, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1));
+    await controller.settled();
+    const servers = world.groups(1)[1] ?? [];
+    for (const [at, own] of servers.entries()) {
+      const { network, clock, random } = simulation.process(`api${at}`).start();
+      for (const other of servers.keys()) {
+        if (other !== at) simulation.network.setLinkLatency(`api${at}`, `g1-${other + 1}`, { minMs: 100, maxMs: 100 });
+      }
+      await using clerk = new ShardClerk(world.controllers, { network, clock, random, ownAddresses: [own] });
+      await clerk.put("k", own);
+      const startedMs = simulation.nowMs;
+      assertEquals(await clerk.get("k", { consistency: "stale" }), own);
+      assertLess(simulation.nowMs - startedMs, 100);
+    }
+  });
+});

@@ -1,6 +1,7 @@
 /** Stale reads and watches of clients beside a non-voter, far from the only voter. */
 import { assert, assertEquals, assertLess } from "@std/assert";
 import { type Clerk, MembersClient } from "../../../../../mod.ts";
+import { HttpApi } from "../../../../../kv/http/mod.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 
@@ -92,6 +93,15 @@ test("an embedded Clerk reads at its node, also after a write", async (region) =
   assertEquals(await region.connections(), [0, 0]);
 });
 
+test("a node's HTTP API reads at that node after a write", async ({ cluster }) => {
+  const { network, clock, random } = cluster.platform();
+  const ownAddresses = [cluster.address("r1")];
+  await using api = new HttpApi([...cluster.addresses, ...ownAddresses], { network, clock, random, ownAddresses });
+  assert((await api.fetch(new Request("http://localhost/v1/kv/k", { method: "DELETE" }))).ok);
+  const { status } = await api.fetch(new Request("http://localhost/v1/kv/k?consistency=stale"));
+  assertEquals([status, cluster.server("r1").status().calls], [404, 1]);
+});
+
 test("a node that lags hides nothing that the client has written or read", async (region) => {
   const clerk = region.client();
   await clerk.put("k", "old");
@@ -159,13 +169,23 @@ test("a watch leaves a stuck node, and returns", async (region) => {
   const watch = region.client().watch({ key: "k" });
   await watch.started;
   const first = watch.next();
+  // The worst case: the node has only just begun to hold the poll.
+  await simulation.sleep(2 * roundTripMs);
   await region.stall();
   const startMs = simulation.nowMs;
   await first;
-  assertLess(simulation.nowMs - startMs, 7_500);
+  assertLess(simulation.nowMs - startMs, 7_200);
   const second = watch.next();
   await simulation.sleep(25_000);
   assertEquals(await region.connections(), [0, 1]);
   await region.put("last");
-  assertEquals((await second).value?.value, "last");
+  const { value: event } = await second;
+  assertEquals(event?.kind === "put" && event.value, "last");
+});
+
+test("a watch whose first poll gets no answer does not try that node again", async (region) => {
+  await region.stall();
+  const startMs = region.simulation.nowMs;
+  await region.client().watch({ key: "k" }).started;
+  assertLess(region.simulation.nowMs - startMs, 3_000);
 });
