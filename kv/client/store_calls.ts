@@ -62,6 +62,7 @@ export interface StoreCallsOptions
    * @internal
    */
   readonly routes?: Routes | undefined;
+  /** @internal */
   readonly ownAddresses?: Routing["ownAddresses"];
 }
 
