@@ -37,6 +37,11 @@ Deno.test("a small swarm finds no violation, and injects every kind of fault", a
       "process paused",
       "fsync failed",
       "links cut in a healthy cluster",
+      "apply awaited",
+      "evicted entry applied",
+      "command refused as overloaded",
+      "state resumed from its file",
+      "state file rebuilt",
     ] as const
   ) {
     assert(counters.of(name) > 0, `never happened: ${name}`);
@@ -89,7 +94,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     locks: "lock passed on by a release",
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
-    layers: "state resumed from its file",
+    layers: "command forwarded",
     recoveries: "cluster recovered from a directory",
     deploys: "state migrated",
     replicate: "state loaded in several chunks",
