@@ -74,7 +74,7 @@ class Site extends Operator {
     const line = this.#shape.isGroup
       ? ["shards", ...words, ...this.serversFlag("c1")]
       : [...words, ...this.serversFlag(...this.voters)];
-    return this.balsaOk(...line, "--timeout", "30s");
+    return this.balsaOk(...line);
   }
 
   recover(name: string): Promise<string> {
@@ -381,4 +381,40 @@ test("--non-voter is given to the node", { voters: 1 }, async (site) => {
       `r1 ${site.address("r1")} --servers ${site.address("n1")}`,
     ),
   );
+});
+
+test("the guide's restore of the shard controller", { voters: 1, isGroup: true }, async (site) => {
+  const backup = `${site.directory}/backup`;
+  await site.balsaOk("snapshot", "save", backup, ...site.serversFlag("c1"));
+  await site.lose("c1");
+  const command = passage(guide, "balsa snapshot restore FILE", "\n")
+    .replace("FILE", backup).replace("10.0.0.1:7001", site.address("c1")).replace(
+      "./data/c1",
+      `'${site.dataDir("c1")}'`,
+    );
+  await site.follow(await site.follow(command));
+});
+
+test("the shard controller is lost without a backup", { voters: 1, isGroup: true }, async (site) => {
+  await site.lose("c1");
+  await site.boot("c1");
+  site.defaultServers = site.address("c1");
+  await site.follow(passage(guide, "Without a backup", "\n\n"));
+});
+
+test("a member is started as a single node", { voters: 2 }, async (site) => {
+  await site.stop("n1");
+  const { message } = await assertRejects(
+    () => KvServer.start({ dataDir: site.dataDir("n1"), listen: site.address("n1") }),
+    Error,
+  );
+  await site.bootWith(passage(message, "--id"));
+});
+
+test("member add finds no node", { voters: 2 }, async (site) => {
+  await site.operate().remove("n2");
+  await site.lose("n2");
+  const add = ["member", "add", "n2", site.address("n2"), ...site.serversFlag("n1")];
+  await site.bootWith(passage((await site.balsa(...add)).err, "--id", " --data DIR"));
+  await site.balsaOk(...add);
 });

@@ -7,6 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { existsSync } from "node:fs";
 import { KvServer, type KvServerOptions } from "../../mod.ts";
+import { fromArguments } from "../../shell/process/node_settings.ts";
 import { runProgram } from "../../shell/program.ts";
 import { RecordedOutput } from "../shell/fakes.ts";
 import { type CommandOutcome, Machines } from "./machines.ts";
@@ -75,6 +76,13 @@ export class Operator extends Machines {
     this.servers.set(name, await this.startServer({ ...options, onEvent: ({ message }) => log.push(message) }));
   }
 
+  /** Starts a node on its machine's directory, with flags from a message. */
+  async bootWith(flags: string): Promise<void> {
+    const { id, listen, peers, join } = fromArguments([...flags.split(" "), "--data", "DIR"]);
+    this.peers[id] = listen;
+    await this.boot(id, { ...peers && { peers }, ...join && { join } });
+  }
+
   override async stop(...names: string[]): Promise<void> {
     await Promise.all(names.map((name) => this.servers.get(name)?.[Symbol.asyncDispose]()));
     for (const name of names) this.servers.delete(name);
@@ -90,7 +98,10 @@ export class Operator extends Machines {
 
   override async balsa(...args: string[]): Promise<CommandOutcome> {
     const output = new RecordedOutput();
-    const variables = new Map([["BALSA_TOKEN", this.token], ["BALSA_SERVERS", this.defaultServers]]);
+    const variables = new Map([["BALSA_TOKEN", this.token], ["BALSA_TIMEOUT", "30s"], [
+      "BALSA_SERVERS",
+      this.defaultServers,
+    ]]);
     const variable = (name: string): string | undefined => variables.get(name);
     const code = await runProgram(args, output, { variable, readFile: Deno.readTextFileSync });
     return { code, out: [...output.results, ...output.raws].join("\n"), err: output.notes.join("\n") };
