@@ -13,8 +13,8 @@ import type { Content, Link } from "./site_markdown.ts";
 const groups: Readonly<Record<string, readonly string[]>> = {
   "Start": ["install", "shell", "playground"],
   "Keys and values": ["store", "locks", "frameworks", "http", "deno_kv"],
-  "Your own state": ["embedding", "timers", "migrations", "state_machine", "raft", "mapreduce"],
-  "Operations": ["tls", "deploy", "access", "members", "monitoring", "backups", "recovery", "upgrades", "shards"],
+  "Your own state": ["replicate", "timers", "migrations", "state_machine", "raft", "mapreduce"],
+  "Operations": ["tls", "deploy", "access", "cluster", "monitoring", "backups", "recovery", "upgrades", "shards"],
   "Reference": [
     "guarantees",
     "reference/limits",
@@ -31,11 +31,11 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "reference/shards",
     "reference/metrics",
     "reference/platforms",
-    "figures",
+    "benchmarks",
     "compatibility",
     "glossary",
   ],
-  "Internals": ["architecture", "proof"],
+  "Internals": ["architecture", "testing"],
 };
 
 const topLinks: readonly Link[] = [

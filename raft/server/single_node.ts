@@ -16,7 +16,7 @@ export const defaultAddress = "127.0.0.1:7001";
 
 /**
  * A node's options, as a program passes them to `start()` or `replicate()`. Without `id`, `peers` and `join`, the node
- * is a cluster of one, and needs only `dataDir`. It can grow later; see docs/members.md.
+ * is a cluster of one, and needs only `dataDir`. It can grow later; see docs/cluster.md.
  */
 export type StartOptions<Options extends NodeOptions = NodeOptions> = Omit<Options, "id" | "listen"> & {
   /** See {@link NodeOptions.id}. It is required with `peers` or `join`. Without them, omit it: the node is "n1". */

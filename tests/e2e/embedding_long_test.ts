@@ -1,5 +1,5 @@
 /**
- * Runs the first program of docs/embedding.md as a new user would: in an empty directory, importing Balsa from a URL.
+ * Runs the first program of docs/replicate.md as a new user would: in an empty directory, importing Balsa from a URL.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import { serveSources } from "./serve_sources.ts";
 import { until } from "../support/until.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
-const guide = await Deno.readTextFile(new URL("../../docs/embedding.md", import.meta.url));
+const guide = await Deno.readTextFile(new URL("../../docs/replicate.md", import.meta.url));
 const program = guide.split("```ts\n")[1]?.split("```")[0] ?? "";
 
 const names = ["n1", "n2", "n3"];

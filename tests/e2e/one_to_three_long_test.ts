@@ -1,5 +1,5 @@
 /**
- * Grows a cluster from one node to three, as docs/members.md describes. A program that has run alone is restarted with
+ * Grows a cluster from one node to three, as docs/cluster.md describes. A program that has run alone is restarted with
  * two more peers. The program has no event handler, so the console output must tell the operator what to do next.
  *
  * @module

@@ -1,6 +1,6 @@
 /**
  * Tests `testMachine` with a state machine that implements its own snapshots. The machine is the bank from
- * docs/embedding.md, written without `replicate()`.
+ * docs/replicate.md, written without `replicate()`.
  */
 import { assert, assertRejects } from "@std/assert";
 import type { Protocol, Restoring, ServedMachine, Shape } from "../../../raft/mod.ts";
