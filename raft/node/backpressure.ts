@@ -31,6 +31,9 @@ const thresholds = defineThresholds("backpressure", {
  */
 const backlogShares = { leader: 1 / 2, follower: 3 / 4 } as const;
 
+/** A backlog of up to this many milliseconds is no overload, however short a timeout is. */
+const minBacklogMs = 10;
+
 /** The share of a timeout that a held command may use up. The rest is for replication and estimation errors. */
 const timeoutShare = 9 / 10;
 
@@ -73,11 +76,10 @@ export class Backpressure {
 
   #isBacklogTooLong(remainingMs: number, share: number): boolean {
     const backlog = this.#backlog();
-    // An idle machine always gets a command. Otherwise, a wrong estimate would never be corrected.
-    if (backlog === 0) return false;
     if (backlog >= Math.max(thresholds.coldBacklog, thresholds.extrapolation * this.#pace.entries)) return true;
     // Reads wait for the backlog too, so a command with a long timeout must not lengthen it.
-    return backlog * this.#pace.meanMs > share * Math.min(remainingMs, this.#timeoutMs);
+    const allowedMs = share * Math.min(remainingMs, this.#timeoutMs);
+    return backlog * this.#pace.meanMs > Math.max(minBacklogMs, allowedMs);
   }
 
   #shed(nowMs: number): void {

@@ -1,6 +1,7 @@
 /** Backpressure from a slow `apply`, on both layers, in virtual time. */
 import { assertEquals, assertGreater, assertLess } from "@std/assert";
 import { sleep } from "../../../raft/common/ports/clock.ts";
+import { frameHeaderBytes } from "../../../raft/wire/frame.ts";
 import { snapshotLine, testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { numbered, outcomeOf } from "./support/outcomes.ts";
@@ -83,6 +84,29 @@ test("an idle machine takes a command with any timeout", {}, async ({ leader }) 
   await addAll(leader, numbered(8, "200ms "));
   await leader.add("a", { timeoutMs: 20 });
 });
+
+test("a short backlog is no overload, even for a timeout of 0", {}, async ({ leader }) => {
+  await leader.add("1ms");
+  await addAll(leader, numbered(20), { timeoutMs: 0 });
+});
+
+test(
+  "a follower counts the commands whose entries are still on their way",
+  { size: 3, forward: true },
+  async (context) => {
+    const { simulation, leader, followers: [follower] } = context;
+    await follower.add("first");
+    const isAppendEntries = (frame) => frame[frameHeaderBytes + 1] === 5;
+    simulation.network.intercept(({ to, bytes }) =>
+      to === follower.options.id && isAppendEntries(bytes) ? { kind: "drop" } : null
+    );
+    const calls = addAll(follower, numbered(100));
+    await simulation.sleep(100);
+    assertEquals(leader.lines.length, 1 + 32);
+    simulation.network.intercept(null);
+    await calls;
+  },
+);
 
 test("a restore and a replay refuse nothing", {
   afterChunk: ({ options }) => sleep(options.platform.clock, 500),
