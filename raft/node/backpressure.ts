@@ -21,8 +21,6 @@ import type { NodeCommands, Queued } from "./commands.ts";
 const thresholds = defineThresholds("backpressure", {
   /** The largest backlog of a machine whose pace is not known yet, in entries. */
   coldBacklog: { normal: 32, tiny: 1 },
-  /** Beyond that, the backlog is at most this many times the number of measured entries. */
-  extrapolation: { normal: 8, tiny: 1 },
 });
 
 /**
@@ -76,7 +74,8 @@ export class Backpressure {
 
   #isBacklogTooLong(remainingMs: number, share: number): boolean {
     const backlog = this.#backlog();
-    if (backlog >= Math.max(thresholds.coldBacklog, thresholds.extrapolation * this.#pace.entries)) return true;
+    // Each step of this limit costs a burst one round trip, so it grows steeply with the number of measured entries.
+    if (backlog >= Math.max(thresholds.coldBacklog, this.#pace.entries ** 2)) return true;
     // Reads wait for the backlog too, so a command with a long timeout must not lengthen it.
     const allowedMs = share * Math.min(remainingMs, this.#timeoutMs);
     return backlog * this.#pace.meanMs > Math.max(minBacklogMs, allowedMs);

@@ -94,6 +94,7 @@ export class Replica<Result, Command = never> {
   /** The default timeout of calls, in milliseconds. */
   readonly timeoutMs: number;
   readonly #maxCommandBytes: number;
+  readonly #hasBackpressure: boolean;
   readonly #forwards: boolean;
   readonly #clock: Clock;
   readonly #commands: Commands<Result, Command>;
@@ -105,6 +106,7 @@ export class Replica<Result, Command = never> {
     this.timeoutMs = timeoutMs;
     this.#maxCommandBytes = maxCommandBytes;
     const flow = parts.isService ? undefined : flowOf(ports, options, timeoutMs);
+    this.#hasBackpressure = flow !== undefined;
     this.#forwards = flow !== undefined && flow.channel !== null;
     this.#clock = ports.clock;
     this.#commands = commands;
@@ -201,10 +203,16 @@ export class Replica<Result, Command = never> {
 
   /** Transfers leadership, waits briefly for pending commands, and stops the node, which settles all pending calls. */
   async stop(): Promise<void> {
+    // The transfer would refuse the commands that backpressure holds.
+    if (this.#hasBackpressure && this.#commands.hasWaiting) await this.#drainWhile(() => this.#commands.hasWaiting);
     await this.node.handOver();
-    const deadlineMs = this.#clock.monotonicMs() + drainMs;
-    while (this.#commands.size > 0 && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
+    if (this.#commands.size > 0) await this.#drainWhile(() => this.#commands.size > 0);
     await this.node.stop();
+  }
+
+  async #drainWhile(isPending: () => boolean): Promise<void> {
+    const deadlineMs = this.#clock.monotonicMs() + drainMs;
+    while (isPending() && this.#clock.monotonicMs() < deadlineMs) await sleep(this.#clock, drainPollMs);
   }
 
   /** If the node has failed, its failure is the cause of a call's error. */

@@ -159,3 +159,25 @@ testLayer(
     await leader.node.stop();
   },
 );
+
+slow(test)("a burst on a cold, fast machine costs one more round trip", { size: 2 }, async ({ simulation, leader }) => {
+  simulation.network.setLinkLatency("n1", "n2", { minMs: 100, maxMs: 100 });
+  simulation.network.setLinkLatency("n2", "n1", { minMs: 100, maxMs: 100 });
+  await simulation.sleep(500);
+  await addAll(leader, numbered(400), { timeoutMs: 500 });
+});
+
+test("a leader that closes completes the commands that it holds", { size: 2 }, async ({ simulation, leader }) => {
+  const calls = addAll(leader, numbered(100, "1ms "));
+  await simulation.sleep(1);
+  await Promise.all([calls, leader.server.close()]);
+});
+
+test("a long queue does not keep a leader from closing", {}, async ({ simulation, leader }) => {
+  const calls = numbered(80, "20ms ").map((line) => outcomeOf(leader.add(line)));
+  await simulation.sleep(1);
+  const startMs = simulation.nowMs;
+  await leader.server.close();
+  assertLess(simulation.nowMs - startMs, 500);
+  assertEquals(await calls.at(-1), "notDone stopped");
+});
