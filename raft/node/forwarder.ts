@@ -26,6 +26,7 @@ import { defineThresholds } from "../common/hooks/thresholds.ts";
 import { countWork } from "../common/hooks/work.ts";
 import type { Random } from "../common/ports/clock.ts";
 import type { ForwardAnswer, ForwardedCommand, ForwardReply } from "../wire/forward_messages.ts";
+import { maxRoundTripMs } from "../wire/limits.ts";
 import type { Backpressure } from "./backpressure.ts";
 import type { AnySubmitted, Queued } from "./commands.ts";
 import type { ForwardContext } from "./context.ts";
@@ -58,8 +59,8 @@ export class Forwarder {
   #term: Term = 0;
   #stream = 0;
   #isOpen = false;
-  /** When the last stream ended, in monotonic milliseconds; null once none of its commands is in transit. */
-  #drainingSinceMs: number | null = null;
+  /** When the commands of an ended stream are given up, in monotonic milliseconds; null once none is in transit. */
+  #drainEndMs: number | null = null;
   /** The commands in transit, by ascending sequence number. All were sent on the same stream. */
   readonly #sent = new Map<number, AnySubmitted>();
   #sentBytes = 0;
@@ -69,6 +70,10 @@ export class Forwarder {
   #lastMessageMs = -Infinity;
   /** Number of polls that have asked for a stream since the last one ended. */
   #unansweredPolls = 0;
+  /** When the first of those was sent, in monotonic milliseconds. */
+  #askedMs = 0;
+  /** How long the last grant took, which estimates how long an answer takes. */
+  #roundTripMs = 0;
 
   constructor(node: ForwardContext, backpressure: Backpressure, random: Random) {
     this.#node = node;
@@ -79,18 +84,18 @@ export class Forwarder {
   /** Whether queued commands must not go to this node's own log now. During a transfer, they wait for the new leader. */
   get holdsQueue(): boolean {
     const { raft } = this.#node;
-    return raft.role !== "leader" || raft.isTransferring || this.#drainingSinceMs !== null;
+    return raft.role !== "leader" || raft.isTransferring || this.#drainEndMs !== null;
   }
 
   /** Sends what can be sent. Called in each turn. */
   step(): void {
     const { raft, host, channel, commands } = this.#node;
     if (raft.currentTerm !== this.#term) this.#enterTerm(raft.currentTerm);
-    if (this.#drainingSinceMs !== null) this.#drain(this.#drainingSinceMs);
+    if (this.#drainEndMs !== null) this.#drain(this.#drainEndMs);
     const leader = host.activeLeader;
     if (leader === null || raft.role === "leader") return;
     // A command that is sent without a connection would be dropped, and have an unknown outcome.
-    const canSend = this.#isOpen && this.#drainingSinceMs === null && channel.isConnected(leader);
+    const canSend = this.#isOpen && this.#drainEndMs === null && channel.isConnected(leader);
     if (canSend && commands.hasWaiting) this.#sendQueued(leader);
     if (!this.#isOpen || this.#sent.size > 0) this.#poll(leader);
     if (this.#isIgnored) commands.refuseWaiting("notLeader", () => true);
@@ -118,6 +123,7 @@ export class Forwarder {
       this.#endStream();
       this.#stream = stream;
       this.#isOpen = true;
+      this.#roundTripMs = Math.min(maxRoundTripMs, this.#node.clock.monotonicMs() - this.#askedMs);
     } else if (stream === this.#stream) {
       this.#giveUpBelow(settledBelow);
     }
@@ -144,18 +150,19 @@ export class Forwarder {
   }
 
   #endStream(): void {
+    const { clock, timing } = this.#node;
     this.#isOpen = false;
     this.#unansweredPolls = 0;
-    this.#drainingSinceMs ??= this.#node.clock.monotonicMs();
+    this.#drainEndMs ??= clock.monotonicMs() + this.#roundTripMs + electionTimeoutMs(timing);
   }
 
-  /** Waits an election timeout for the last answers of a stream, and then queues the refused commands again. */
-  #drain(sinceMs: number): void {
-    const { clock, timing, commands } = this.#node;
-    if (clock.monotonicMs() - sinceMs >= electionTimeoutMs(timing)) this.#giveUpBelow(Infinity);
+  /** Waits for the last answers of a stream, and then queues the refused commands again. */
+  #drain(endMs: number): void {
+    const { clock, commands } = this.#node;
+    if (clock.monotonicMs() >= endMs) this.#giveUpBelow(Infinity);
     if (this.#sent.size > this.#returned.size) return;
     commands.requeue([...this.#sent.keys()].flatMap((sequence) => this.#take(sequence) ?? []));
-    this.#drainingSinceMs = null;
+    this.#drainEndMs = null;
   }
 
   /** Only a leader can serve `RaftNode.propose`, and the commands that other members have forwarded. */
@@ -198,6 +205,7 @@ export class Forwarder {
     const nowMs = this.#node.clock.monotonicMs();
     if (nowMs - this.#lastMessageMs < pollMs) return;
     if (!this.#isOpen) this.#unansweredPolls++;
+    if (this.#unansweredPolls === 1) this.#askedMs = nowMs;
     this.#send(leader, [], nowMs);
   }
 
@@ -220,7 +228,7 @@ export class Forwarder {
     if (answer.kind === "refused" && answer.reason === "notLeader") {
       this.#returned.add(answer.sequence);
       // If the command's stream has ended already, the open stream is a newer one.
-      if (this.#drainingSinceMs === null) this.#endStream();
+      if (this.#drainEndMs === null) this.#endStream();
       return;
     }
     this.#take(answer.sequence);

@@ -261,3 +261,17 @@ for (const seed of [1, 2, 3]) {
     }
   });
 }
+
+test("a transfer of leadership fails no command of a member 600 ms away", async (context) => {
+  const { cluster, simulation, leader, followers: [{ options: { id } }, successor] } = context;
+  await cluster.stop(id);
+  for (const { options } of [leader, successor]) {
+    simulation.network.setLinkLatency(id, options.id, { minMs: 300, maxMs: 300 });
+    simulation.network.setLinkLatency(options.id, id, { minMs: 300, maxMs: 300 });
+  }
+  const distant = await cluster.start(id);
+  await distant.add("a");
+  leader.node.transferLeadership(successor.node.id);
+  await Promise.all(numbered(10).map((line, at) => simulation.sleep(50 * at).then(() => distant.add(line))));
+  assertEquals(distant.lines, ["a", ...numbered(10)]);
+});
