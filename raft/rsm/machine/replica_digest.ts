@@ -29,7 +29,8 @@
  * instead of its value, and their snapshots preserve that, so correct replicas could differ. From then on the replica
  * reports a digest of the *interval* since the last multiple of {@link checkpointEntries}, which those releases ignore.
  * It is the same whether or not a command has waited. It forgets a wrong result after one comparison, and is unknown
- * for the interval in which a snapshot was restored.
+ * for the interval in which a snapshot was restored. A replica also reports it after it has restored a snapshot without
+ * a history, so the comparison goes on if `apply` stops waiting.
  *
  * @module
  */
@@ -46,13 +47,15 @@ const kindWords: Readonly<Record<Entry["kind"], number>> = { command: 1, noop: 2
 /** The running digest of one replica. */
 export class ReplicaDigest {
   readonly #hashesCommands: boolean;
+  readonly #isService: boolean;
   /** The two digests, as signed 32-bit integers; null if unknown. */
   #history: number | null = emptyDigest;
   #interval: number | null = null;
   #version: number = digestVersions.history;
 
   /** Set `hashesCommands` if the machine has no `digest()` method. */
-  constructor(hashesCommands: boolean) {
+  constructor(hashesCommands: boolean, { isService = false }: { readonly isService?: boolean | undefined } = {}) {
+    this.#isService = isService;
     this.#hashesCommands = hashesCommands;
   }
 
@@ -100,6 +103,8 @@ export class ReplicaDigest {
   restored(history: number | null): void {
     this.#history = history === null ? null : history | 0;
     this.#interval = null;
+    // A service never waits. Its upgrade may need an agreement, which older members cannot give for an interval.
+    if (history === null && !this.#isService) this.#version = digestVersions.interval;
   }
 
   /** Continues from an earlier {@link progress}. */

@@ -61,7 +61,6 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
   readonly node: RaftNode;
   readonly #replica: Replica<Result, Command>;
   readonly #codec: CommandCodec<Command>;
-  /** Returns the bytes that the log may keep of a caller's encoded command. */
   readonly #sharesBytes: boolean;
   readonly #commands: Commands<Result, Command>;
   readonly #driver: StateMachineDriver<Command, Result, Query, Answer>;
@@ -81,6 +80,7 @@ export class ReplicatedStateMachine<Command, Result, Query = never, Answer = nev
     this.#driver = new StateMachineDriver({
       machine: options.machine,
       codec: this.#codec,
+      isService: options.isService,
       commands: this.#commands,
       ...policy,
       clock: ports.clock,

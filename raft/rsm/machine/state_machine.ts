@@ -78,7 +78,7 @@ export interface StateMachine<Command, Result, Query = never, Answer = never> {
   readonly commandCodec?: CommandCodec<Command>;
   /**
    * Executes a command. If this method throws, the node stops. The same command then fails on every node. To wait in it,
-   * see {@link AsyncStateMachine}.
+   * see {@link AsyncStateMachine}. The caller receives the result itself, so return a copy of any part of the state.
    */
   apply(command: Command, context: ApplyContext): Result;
   /** For a state on disk: a restart resumes it, without `restore` and without repeating a command. */

@@ -32,6 +32,8 @@ interface DrivenMachine<Command, Result, Query, Answer> extends MachineContext {
   readonly machine: AsyncStateMachine<Command, Result, Query, Answer>;
   /** Encodes and decodes the machine's commands. */
   readonly codec: CommandCodec<Command>;
+  /** See `MachineOptions.isService`. */
+  readonly isService?: boolean | undefined;
   /** The commands in flight. */
   readonly commands: Commands<Result, Command>;
   /** Returns the node whose entries are applied. */
@@ -54,7 +56,7 @@ export class StateMachineDriver<Command, Result, Query, Answer> implements Appli
   constructor(options: DrivenMachine<Command, Result, Query, Answer>) {
     this.#options = options;
     this.#timeline = new Timeline(options.machine);
-    this.#digest = new ReplicaDigest(options.machine.digest === undefined);
+    this.#digest = new ReplicaDigest(options.machine.digest === undefined, options);
     this.#snapshotter = new Snapshotter(options, this);
     this.logQuota = options.maxRaftStateBytes < 0 ? undefined : new LogPace(options, this.#snapshotter);
     const state = durableStateOf(options.machine);

@@ -1,7 +1,7 @@
 /** The comparison of replicas whose `apply` waits. */
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { ReplicaDigest } from "../../../../raft/rsm/machine/replica_digest.ts";
-import { testLayer } from "../../../support/layers.ts";
+import { snapshotLine, testLayer } from "../../../support/layers.ts";
 
 const layer = "ReplicatedStateMachine";
 const addMany = (leader) => Promise.all(Array.from({ length: 256 }, (_, at) => leader.add(`${at}`)));
@@ -64,4 +64,28 @@ Deno.test("a digest continues from its progress", () => {
     resumed.resume(digest.progress);
     assertEquals([resumed.word, resumed.version, resumed.history], [digest.word, digest.version, digest.history]);
   }
+});
+
+testLayer(
+  layer,
+  "replicas are still compared once apply no longer waits",
+  { beforeApply: async () => {} },
+  async (context) => {
+    const { cluster, leader, followers } = context;
+    await leader.add(snapshotLine);
+    await cluster.until("snapshots", () => [leader, ...followers].every((one) => one.status().snapshot.last.index > 0));
+    await cluster.stopAll();
+    const [right, wrong] = await cluster.startAll({ beforeApply: () => {}, forward: true });
+    await addMany(right);
+    wrong.apply = () => -1;
+    await Promise.allSettled([addMany(right)]);
+    await cluster.until("the stop", () => wrong.status().state === "diverged");
+  },
+);
+
+Deno.test("the replica of a service reports no digest without a history", () => {
+  const digest = new ReplicaDigest(false, { isService: true });
+  digest.restored(null);
+  digest.entry(noop(257));
+  assertEquals(digest.word, null);
 });
