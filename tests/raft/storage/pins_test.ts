@@ -1,7 +1,7 @@
 /**
  * Snapshots and entries that are kept for a follower, and reading entries back from the log.
  */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Entry } from "../../../raft/core/types.ts";
 import { readDirectory } from "../../../raft/storage/directory.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
@@ -90,4 +90,11 @@ Deno.test("entries that are damaged, or deleted during the read, are unavailable
   };
   assertEquals(await storage.readEntries(21, { index: 70, term: 1 }), null);
   await storage.write(batch(commands(101, 101, 1)));
+});
+
+Deno.test("an I/O error is not mistaken for deleted entries", async () => {
+  const fileSystem = new CrashFileSystem();
+  await using storage = await pinnedStorage(fileSystem);
+  fileSystem.open = () => Promise.reject(new Error("EIO"));
+  await assertRejects(() => storage.readEntries(21, { index: 70, term: 1 }), Error, "EIO");
 });
