@@ -11,7 +11,10 @@
  *
  * Every node executes each write, so writes must be deterministic. These are not: `random()`, `randomblob()`, the current
  * or local time (`CURRENT_TIMESTAMP`, `'now'`, `date()`), `changes()`, `last_insert_rowid()`, `LIMIT` without `ORDER BY`,
- * and whatever differs between the nodes' versions of SQLite. Pass such values as parameters.
+ * and whatever differs between the nodes' builds of SQLite (Deno's lacks `sqrt()`). Pass such values as parameters.
+ *
+ * Send only SQL that you trust. A write that never ends, or that exhausts memory or an `AUTOINCREMENT`, stays in the log,
+ * and stops every node at each start.
  */
 import { createReadStream } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
@@ -130,7 +133,8 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
     if (this.#prepared.size > 100) this.#prepared.clear();
     const statement = this.#prepared.get(sql) ?? this.#db.prepare(sql);
     if (statement.sourceSQL.trim() !== sql.trim()) throw new Error("Give each statement its own array");
-    this.#prepared.set(sql, statement);
+    // On Deno, a reused `SELECT *` keeps its old column names after the table has changed.
+    if (!sql.includes("*")) this.#prepared.set(sql, statement);
     return statement.all(...parameters);
   }
 }
@@ -140,7 +144,7 @@ function checked(body: unknown): Statement[] {
   if (!Array.isArray(body) || !body.every(Array.isArray)) throw new Error("Send [[sql, ...parameters], ...]");
   for (const [sql, ...parameters] of body) {
     const isOrdinary = /^\s*(select|insert|update|delete|replace|with|create|alter|drop)\b/i.test(sql);
-    const isUnsafe = /\b(rollback|deferred|create\s+temp(orary)?|_balsa\w*)\b|\btemp\./i.test(sql);
+    const isUnsafe = /\b(rollback|deferred|create\s+(temp|temporary|virtual)|_balsa\w*)\b|\btemp\W?\./i.test(sql);
     if (!isOrdinary || isUnsafe) throw new Error(`Cannot replicate this statement: ${sql}`);
     const arePlain = parameters.every((value) => value === null || ["string", "number"].includes(typeof value));
     if (!arePlain) throw new Error("A parameter must be a string, a number or null");
@@ -159,6 +163,11 @@ const database = await ReplicatedStateMachine.start({
   dataDir: `./data/sqlite/${id}`,
   machine: new Sqlite(`./data/sqlite/${id}.db`),
   forward: true,
+  onStopped(error): void {
+    if (error === null) return;
+    console.error(error.message);
+    process.exit(1);
+  },
 });
 process.once("SIGTERM", () => database.close().then(() => process.exit()));
 

@@ -153,7 +153,7 @@ export class Resumption {
 function fail(method: string, cause: unknown): never {
   throw new Error(
     `Cannot use the state on disk: \`durable.${method}\` failed: ${messageOf(cause)}. The log is intact; ` +
-      "fix that and restart",
+      "fix that and restart. If the state is damaged, delete its files, and the node rebuilds it",
     { cause },
   );
 }

@@ -1,8 +1,8 @@
 /** Runs `examples/sqlite.ts` on Deno and Node in one cluster. `SQLITE_KILLS=30` makes a longer campaign of it. */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { readdirSync, statSync } from "node:fs";
+import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { MembersClient } from "../../mod.ts";
-import { SqliteExample } from "../support/sqlite_example.ts";
+import { postSql, SqliteExample } from "../support/sqlite_example.ts";
 import { until } from "../support/until.ts";
 
 const kills = Number(Deno.env.get("SQLITE_KILLS") ?? 3);
@@ -31,6 +31,8 @@ Deno.test("example sqlite", async (test) => {
       [["SELECT ?", true], "A parameter"],
       [["INSERT OR ROLLBACK INTO users VALUES ('ann')"], "Cannot replicate"],
       [["CREATE TEMP TABLE scratch (a)"], "Cannot replicate"],
+      [['CREATE TABLE "temp".scratch (a)'], "Cannot replicate"],
+      [["CREATE VIRTUAL TABLE words USING fts5 (a)"], "Cannot replicate"],
       [["DROP TABLE _balsa"], "Cannot replicate"],
       [["COMMIT"], "Cannot replicate"],
       ["SELECT 1", "Send [["],
@@ -48,6 +50,25 @@ Deno.test("example sqlite", async (test) => {
     for (const node of [1, 2]) {
       assertEquals((await execute(node, ["SELECT ? AS a", 1], ["SELECT ? AS a"])).rows, [{ a: null }]);
     }
+  });
+
+  await test.step("a repeated statement sees a changed table", async () => {
+    await execute(1, ["CREATE TABLE pairs AS SELECT 1 AS a, 2 AS b"], ["SELECT * FROM pairs"]);
+    await execute(1, ["ALTER TABLE pairs DROP a"]);
+    for (const node of [1, 2]) assertEquals(await rowsAt(node, "SELECT * FROM pairs"), [{ b: 2 }]);
+  });
+
+  await test.step("a corrupt database is reported, and rebuilt once it is deleted", async () => {
+    const path = `${example.dataDir(1)}.db`;
+    await example.kill(1);
+    rmSync(`${path}-wal`);
+    writeFileSync(path, "no database");
+    start(1);
+    await until("the advice", () => example.nodes.get(1).printed.includes("delete its files"));
+    await example.kill(1);
+    rmSync(path);
+    start(1);
+    assertEquals(await rowsAt(1, "SELECT * FROM users"), [{ name: "ann" }]);
   });
 
   await test.step("kills, a lost disk and a new member lose and double nothing", async () => {
@@ -102,5 +123,15 @@ Deno.test("example sqlite", async (test) => {
     for (const node of [1, 2, 3, 4]) {
       assertEquals(await rowsAt(node, "SELECT rowid, id FROM writes ORDER BY rowid"), acknowledged);
     }
+  });
+
+  await test.step("a node that stops ends its process, and says why", async () => {
+    await postSql(`${example.url(1)}/execute`, [
+      ["CREATE TABLE ids (id INTEGER PRIMARY KEY AUTOINCREMENT)"],
+      ["INSERT INTO ids VALUES (9223372036854775807), (NULL)"],
+    ]);
+    const stopped = () => [1, 2, 3, 4].find((node) => example.nodes.get(node).printed.includes("disk is full"));
+    await until("the reason", () => stopped() !== undefined);
+    await until("the exit", async () => (await postSql(example.url(stopped()), [])).status === 0);
   });
 });
