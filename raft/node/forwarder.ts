@@ -26,7 +26,6 @@ import { defineThresholds } from "../common/hooks/thresholds.ts";
 import { countWork } from "../common/hooks/work.ts";
 import type { Random } from "../common/ports/clock.ts";
 import type { ForwardAnswer, ForwardedCommand, ForwardReply } from "../wire/forward_messages.ts";
-import { maxRoundTripMs } from "../wire/limits.ts";
 import type { Backpressure } from "./backpressure.ts";
 import type { AnySubmitted, Queued } from "./commands.ts";
 import type { ForwardContext } from "./context.ts";
@@ -123,7 +122,7 @@ export class Forwarder {
       this.#endStream();
       this.#stream = stream;
       this.#isOpen = true;
-      this.#roundTripMs = Math.min(maxRoundTripMs, this.#node.clock.monotonicMs() - this.#askedMs);
+      this.#roundTripMs = Math.min(minGrantMs, this.#node.clock.monotonicMs() - this.#askedMs);
     } else if (stream === this.#stream) {
       this.#giveUpBelow(settledBelow);
     }
