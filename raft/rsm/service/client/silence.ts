@@ -3,7 +3,7 @@
  * asks another server who the leader is, and disconnects if there is a new one, or if the silence lasts.
  *
  * That question costs a connection. If a thousand clients asked it after a short stall, they would cause the next one.
- * So the clients of a busy server ask later, each at another time (`crowding.ts`), and stop as soon as it answers.
+ * So the clients of a busy server ask later, each at another time (`crowding.ts`).
  *
  * @module
  */
@@ -54,9 +54,9 @@ export class SilenceDetector {
   readonly #settings: ClientSettings;
   readonly #servers: ServerList;
   readonly #crowding: Crowding;
+  readonly #closing = new AbortController();
   /** The pending request that asks another server for the leader. */
-  #question: { readonly abort: AbortController; readonly ended: Promise<void> } | null = null;
-  #isClosed = false;
+  #asking: Promise<void> | null = null;
   /** When {@link check} last ran, in monotonic milliseconds. */
   #checkedMs = 0;
   /** When it last ran after a gap, in monotonic milliseconds. */
@@ -107,14 +107,12 @@ export class SilenceDetector {
   answered(tookMs: number, nowMs: number): void {
     this.timeout.answered(tookMs, nowMs);
     if (tookMs > 0) this.#crowding.answered(tookMs);
-    this.#question?.abort.abort("the server has answered");
   }
 
   /** Aborts the request to another server. */
   async close(): Promise<void> {
-    this.#isClosed = true;
-    this.#question?.abort.abort(new Error("the client was closed"));
-    await this.#question?.ended;
+    this.#closing.abort(new Error("the client was closed"));
+    await this.#asking;
   }
 
   /**
@@ -123,20 +121,19 @@ export class SilenceDetector {
    */
   #suspect(link: LinkState, silentMs: number, nowMs: number): void {
     const { server } = link.client;
-    if (this.#isClosed || this.#question !== null || link !== this.#channel.current) return;
+    if (link !== this.#channel.current) return;
     if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.#crowding.delayMs)) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
-    const abort = new AbortController();
-    const ended = this.#askAnother(link, nameOf(server.nodeId), silentMs, abort.signal).finally(() => {
-      this.#question = null;
+    this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => {
+      this.#asking = null;
     });
-    this.#question = { abort, ended };
   }
 
-  async #askAnother(link: LinkState, silent: string, silentMs: number, signal: AbortSignal): Promise<void> {
+  async #askAnother(link: LinkState, silent: string, silentMs: number): Promise<void> {
     const address = this.#servers.nextOther(link.address);
     if (address === null) return;
+    const { signal } = this.#closing;
     const { lastProgressMs } = link;
     const options = {
       ...this.#settings,

@@ -74,19 +74,6 @@ test("asks nobody about a short stall of a leader at which requests queue", asyn
   assertEquals(dials, [cluster.address(leader)]);
 });
 
-test("drops its question to another server when the leader answers", async (stage) => {
-  const { simulation, cluster, leader, client, dials } = stage;
-  await client.execute("a");
-  const others = cluster.ids.filter((id) => id !== leader).map((id) => cluster.server(id));
-  const connections = () => others.map((server) => server.status().connections);
-  const before = connections();
-  for (const server of others) server.answerRequest = () => {};
-  simulation.network.setLinkLatency(leader, "client", { minMs: 400, maxMs: 400 });
-  await client.execute("b");
-  await simulation.sleep(50);
-  assertEquals([dials.length, connections()], [2, before]);
-});
-
 for (const isOld of [false, true]) {
   test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
     const { simulation, cluster, leader, client } = stage;
