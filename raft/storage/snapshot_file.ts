@@ -41,7 +41,10 @@ import type { SnapshotChunk } from "./storage.ts";
 
 /** Size of a block's payload, in bytes. It must be a multiple of 8. */
 const blockBytes = 64 * 1024;
-/** Number of blocks per read when a snapshot is verified or streamed. */
+/**
+ * Number of blocks per write, and per read when a snapshot is verified or streamed. Each call waits for a turn of the
+ * event loop, in which a busy node accepts far more than one block of commands.
+ */
 const windowBlocks = 8;
 const footerPayloadBytes = 16;
 const footerBytes = recordHeaderBytes + footerPayloadBytes;
@@ -70,6 +73,7 @@ export function parseSnapshotName(name: string): EntryId | null {
 export class SnapshotFileWriter {
   readonly #file: StorageFile;
   readonly #directory: string;
+  /** The records that have not been written yet: at most `windowBlocks`. */
   readonly #records: RecordWriter;
   readonly #block = new Uint8Array(blockBytes);
   /** Number of bytes in `#block`. Between calls it is less than `blockBytes`. */
@@ -98,7 +102,10 @@ export class SnapshotFileWriter {
     return await createFile(fileSystem, name, async (file) => {
       const writer = new SnapshotFileWriter(file, directory, snapshotFileId(directoryId, snapshot.last));
       await writer.#write(encodePreamble(magics.snapshot));
-      await writer.#append(recordTypes.snapshotHeader, 0, encode(headerLayout, { directoryId, snapshot, blockBytes }));
+      const header = encode(headerLayout, { directoryId, snapshot, blockBytes });
+      writer.#records.start(writer.#offset, 0);
+      writer.#records.append(recordTypes.snapshotHeader, 0, header);
+      await writer.#flush();
       return writer;
     });
   }
@@ -116,7 +123,7 @@ export class SnapshotFileWriter {
       this.#block.set(bytes.subarray(taken, taken + count), this.#filled);
       this.#filled += count;
       taken += count;
-      if (this.#filled === blockBytes) await this.#flushBlock();
+      if (this.#filled === blockBytes) await this.#endBlock();
     }
     this.#received += bytes.length;
   }
@@ -124,12 +131,13 @@ export class SnapshotFileWriter {
   /** Writes the footer, makes the file durable and closes it. */
   async finish(): Promise<void> {
     try {
-      if (this.#filled > 0) await this.#flushBlock();
+      if (this.#filled > 0) await this.#endBlock();
       const footer = new Uint8Array(footerPayloadBytes);
       const view = new DataView(footer.buffer);
       view.setBigUint64(0, BigInt(this.#received));
       view.setBigUint64(8, BigInt(this.#blocks));
-      await this.#append(recordTypes.snapshotFooter, this.#blocks, footer);
+      this.#records.append(recordTypes.snapshotFooter, this.#blocks, footer);
+      await this.#flush();
       await this.#file.sync();
     } finally {
       this.#file.close();
@@ -141,21 +149,17 @@ export class SnapshotFileWriter {
     this.#file.close();
   }
 
-  async #flushBlock(): Promise<void> {
+  async #endBlock(): Promise<void> {
     const block = this.#block.subarray(0, this.#filled);
-    await this.#append(recordTypes.snapshotBlock, this.#blocks, block);
+    this.#records.append(recordTypes.snapshotBlock, this.#blocks, block);
     this.#filled = 0;
     this.#blocks++;
+    if (this.#blocks % windowBlocks === 0) await this.#flush();
   }
 
-  async #append(
-    type: (typeof recordTypes)["snapshotHeader" | "snapshotBlock" | "snapshotFooter"],
-    sequence: number,
-    payload: Uint8Array,
-  ): Promise<void> {
-    this.#records.start(this.#offset, this.#records.checksum);
-    this.#records.append(type, sequence, payload);
+  async #flush(): Promise<void> {
     await this.#write(this.#records.view());
+    this.#records.start(this.#offset, this.#records.checksum);
   }
 
   async #write(bytes: Uint8Array): Promise<void> {

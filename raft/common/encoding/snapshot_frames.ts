@@ -6,7 +6,7 @@
  * @module
  */
 import { type CborValue, decodeCbor } from "./cbor.ts";
-import type { CborWriter } from "./cbor_writer.ts";
+import { CborWriter } from "./cbor_writer.ts";
 import { ShapeError } from "./fields.ts";
 
 const headBytes = 4;
@@ -34,8 +34,11 @@ export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
 export class FrameReader {
   readonly #onFrame: (item: CborValue) => void;
   readonly #onRest: (bytes: Uint8Array) => void;
-  /** The received part of an incomplete frame, including the frame's length prefix. */
-  #rest = new Uint8Array(0);
+  /**
+   * The received part of an incomplete frame, including the frame's length prefix. The buffer is reused, because a new
+   * one for each chunk would leave more garbage than the snapshot has bytes.
+   */
+  readonly #partial = new CborWriter();
   #hasEnded = false;
   /**
    * Byte offset at which the current frame ends, counted from the start of the sequence. Read it from within `onFrame`.
@@ -43,8 +46,8 @@ export class FrameReader {
   end = 0;
 
   /**
-   * `onFrame` receives the item of each frame. `onRest` receives the bytes after the end of the sequence. The bytes
-   * passed to either callback are valid only during the call.
+   * `onFrame` receives the item of each frame. `onRest` receives the bytes after the end of the sequence. Byte strings
+   * in an item are valid only during the call. The bytes for `onRest` are valid for as long as the pushed chunk is.
    */
   constructor(
     onFrame: (item: CborValue) => void,
@@ -70,10 +73,9 @@ export class FrameReader {
     if (chunk.length === 0) return;
     if (this.#hasEnded) return this.#onRest(chunk);
     let bytes = chunk;
-    if (this.#rest.length > 0) {
-      bytes = new Uint8Array(this.#rest.length + chunk.length);
-      bytes.set(this.#rest);
-      bytes.set(chunk, this.#rest.length);
+    if (this.#partial.length > 0) {
+      this.#partial.raw(chunk);
+      bytes = this.#partial.view();
     }
     let at = 0;
     while (bytes.length - at >= headBytes) {
@@ -91,6 +93,7 @@ export class FrameReader {
       at += length;
     }
     // Copy the bytes, because the caller may reuse the chunk after this call.
-    this.#rest = bytes.slice(at);
+    this.#partial.reset();
+    this.#partial.raw(bytes.subarray(at));
   }
 }

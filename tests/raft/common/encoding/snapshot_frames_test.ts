@@ -70,3 +70,20 @@ Deno.test("frames: an empty chunk after the end does not count as trailing bytes
   assert(reader.hasEnded);
   assertThrows(() => reader.push(Uint8Array.of(0)), ShapeError, "bytes after the last frame");
 });
+
+Deno.test("frames: frames that span chunks share a buffer, and the bytes after them are not overwritten", () => {
+  const values = Array.from({ length: 100 }, (_, at) => new Uint8Array(200).fill(at));
+  const tail = Uint8Array.from({ length: 250 }, (_, at) => at);
+  const bytes = join(...values.map(frame), endFrame, tail);
+  const buffers = new Set<ArrayBufferLike>();
+  const rest: Uint8Array[] = [];
+  const reader = new FrameReader((item) => {
+    assert(item instanceof Uint8Array);
+    assertEquals(item, values.shift());
+    buffers.add(item.buffer);
+  }, (more) => rest.push(more));
+  for (let at = 0; at < bytes.length; at += 150) reader.push(bytes.slice(at, at + 150));
+  assertEquals(values, []);
+  assert(buffers.size <= 3, `${buffers.size} buffers`);
+  assertEquals(join(...rest), tail);
+});
