@@ -23,6 +23,7 @@ import {
 import { folderOf, RealFileSystem, whyNotWritable } from "../common/platform/real_file_system.ts";
 import { nameIn, TlsFiles, type TlsOptions } from "../common/platform/tls_files.ts";
 import { namesHosts, problemOfHost } from "../common/platform/tls_verification.ts";
+import { limitsOf } from "../node/log_reader.ts";
 import { checkDirectory, configurationOf, readDirectory } from "../storage/directory.ts";
 import type { Meta } from "../storage/meta.ts";
 import { isError } from "../common/ports/errors.ts";
@@ -162,7 +163,9 @@ async function checkDataDirectory(options: NodeOptions): Promise<string> {
 
 /** Throws if the directory has other members. Finds nothing if it is damaged, or a running node changes it meanwhile. */
 async function checkSingleNode(fileSystem: RealFileSystem, meta: Meta): Promise<void> {
-  const content = await readDirectory(fileSystem, meta).catch(() => null);
+  // Only the configuration is needed, so neither load a long log nor read the snapshots.
+  const options = { eviction: limitsOf({}), defersVerification: true };
+  const content = await readDirectory(fileSystem, meta, options).catch(() => null);
   if (content === null) return;
   for (const file of content.found.intact) file.close();
   checkOnlyMember(fileSystem.directory, meta, configurationOf(content));
