@@ -2,7 +2,7 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import * as current from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
-import { NonVoterWorld } from "../raft/members/non_voter_world.ts";
+import { NonVoterWorld } from "../support/non_voter_world.ts";
 import { dataDir } from "../support/simulated_cluster.ts";
 import { unpackBundle } from "./bundle.ts";
 

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertMatch, assertRejects, assertStringIncludes 
 import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { NonVoterWorld } from "./non_voter_world.ts";
+import { NonVoterWorld } from "../../support/non_voter_world.ts";
 
 class World extends NonVoterWorld {
   /** Stops a node, and runs an offline command on its directory. */

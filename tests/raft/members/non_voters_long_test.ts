@@ -9,8 +9,8 @@ import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { syncMarkerName } from "../../../raft/storage/sync_marker.ts";
 import { maxListedNonVoters } from "../../../raft/wire/limits.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { entryPlaces } from "./entry_damage.ts";
-import { type NonVoterWorld, testWorld as test } from "./non_voter_world.ts";
+import { entryPlaces } from "../../support/entry_damage.ts";
+import { type NonVoterWorld, testWorld as test } from "../../support/non_voter_world.ts";
 
 const four = ["r1", "r2", "r3", "r4"];
 

@@ -7,7 +7,7 @@
  */
 import type { LogIndex } from "../../../raft/core/types.ts";
 import type { DirectoryImage } from "../../../raft/testing/mod.ts";
-import { type EntryPlace, entryPlaces, withDamagedEntries } from "./entry_damage.ts";
+import { type EntryPlace, entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 

@@ -8,7 +8,7 @@ import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/as
 import { dial } from "../../../raft/wire/dial.ts";
 import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
-import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";
+import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
 import { addPatterns, runPatterns } from "./patterns.ts";
 import { MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";

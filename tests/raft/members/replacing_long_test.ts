@@ -9,7 +9,7 @@ import { assert, assertEquals, assertMatch, assertNotEquals, assertStringInclude
 import { StorageError } from "../../../raft/mod.ts";
 import { flushDelayMs } from "../../../raft/storage/sync_marker.ts";
 import type { DirectoryImage } from "../../../raft/testing/mod.ts";
-import { entryPlaces, withDamagedEntries } from "./entry_damage.ts";
+import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
 import { at, MembersWorld } from "./world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 

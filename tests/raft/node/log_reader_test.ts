@@ -6,7 +6,7 @@ import { type LayerContext, testLayers } from "../../support/layers.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { startNode } from "../core/single.ts";
-import { entryPlaces } from "../members/entry_damage.ts";
+import { entryPlaces } from "../../support/entry_damage.ts";
 import { contextWith } from "./support/context.ts";
 
 const lines = Array.from({ length: 20 }, (_, at) => `line ${at}`);

@@ -6,8 +6,8 @@
  */
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { maxRoundTripMs } from "../../../raft/wire/limits.ts";
-import { entryPlaces, withDamagedEntries } from "../../raft/members/entry_damage.ts";
-import { NonVoterWorld } from "../../raft/members/non_voter_world.ts";
+import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
+import { NonVoterWorld } from "../../support/non_voter_world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { Counters } from "../counters.ts";
 import { runScenario } from "../scenario.ts";

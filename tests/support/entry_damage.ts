@@ -3,12 +3,12 @@
  *
  * @module
  */
-import type { EntryId, LogIndex } from "../../../raft/core/types.ts";
-import { CborReader } from "../../../raft/common/encoding/cbor_reader.ts";
-import { readEntry } from "../../../raft/common/encoding/entry_codec.ts";
-import { recordHeaderBytes, recordTypes } from "../../../raft/storage/record.ts";
-import { scanSegment } from "../../../raft/storage/wal_recovery.ts";
-import type { DirectoryImage } from "../../../raft/testing/mod.ts";
+import type { EntryId, LogIndex } from "../../raft/core/types.ts";
+import { CborReader } from "../../raft/common/encoding/cbor_reader.ts";
+import { readEntry } from "../../raft/common/encoding/entry_codec.ts";
+import { recordHeaderBytes, recordTypes } from "../../raft/storage/record.ts";
+import { scanSegment } from "../../raft/storage/wal_recovery.ts";
+import type { DirectoryImage } from "../../raft/testing/mod.ts";
 
 /** The location of an entry on disk. */
 export interface EntryPlace {

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { assertEquals } from "@std/assert";
-import { type KvServerOptions, MembersClient } from "../../../mod.ts";
-import { nonVoterProblem } from "../../../raft/core/configuration.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
-import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "../../support/simulated_cluster.ts";
+// Not @std/assert, because the workers of the swarm load this module without an import map.
+import { strictEqual } from "node:assert";
+import { type KvServerOptions, MembersClient } from "../../mod.ts";
+import { nonVoterProblem } from "../../raft/core/configuration.ts";
+import { Simulation } from "../../raft/testing/mod.ts";
+import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "./simulated_cluster.ts";
 
 /** The voters are n1, n2 and so on. */
 export class NonVoterWorld extends KvCluster {
@@ -69,7 +70,7 @@ export function testWorld(
       await world.until("a leader", () => world.leader() !== null);
       await body(world, simulation);
       for (const server of world.servers.values()) {
-        assertEquals(nonVoterProblem(server.service.node.status().configuration), null);
+        strictEqual(nonVoterProblem(server.service.node.status().configuration), null);
       }
     }, { timeoutMs: 600_000 });
   });
