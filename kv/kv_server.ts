@@ -152,6 +152,14 @@ export class KvServer implements AsyncDisposable {
    * keys, leases and locks whose time has ended are gone. The clock jumps, as if the process had been suspended: calls in
    * flight may time out, and a lock or lease that lasts less than `byMs` is lost even if a Clerk was renewing it.
    *
+   * Calls work under fake timers, whether or not the test advances them. Balsa's timeouts count both real and fake
+   * time. To expire keys, prefer `advanceClock`: it skips the node's periodic timers, and resolves when the keys are
+   * gone. Do not run all timers until none is left, because a node always has one. In Deno, `mock.timers` of
+   * `node:test` also captures a node's own timers, so calls to that node can hang: fake only `Date` there.
+   *
+   * Under Bun's fake timers, a test with a node on disk and a Clerk over TCP can time out. Use `KvServer.inMemory()`
+   * there.
+   *
    * @example Testing an expiry without waiting for it
    * ```ts
    * import { KvServer } from "@balsa/balsa";

@@ -4,6 +4,20 @@
  * cannot rely on, are defined where they are used (see `raft/common/hooks/thresholds.ts`). *Cluster time* is the time
  * according to the timestamps that leaders put in log entries.
  *
+ * Locks, leases and sessions have budgets beside the quota:
+ *
+ * - Locks and waiters get 1/8 of the quota, and number at most 100,000 each. A lock counts 256 bytes plus four times
+ *   its name, and a waiter 512.
+ * - Leases get 1/16, and number at most 100,000. Each counts 384 bytes.
+ * - The stored results of sessions get 1/8, from 4 to 256 MiB. Beyond that, the least recently used session expires.
+ *
+ * Sessions that were used in the last 30 s may still owe results to their clients. They expire only above four times
+ * that limit, or above 256 MiB.
+ *
+ * In a sharded store, the shards of a group share its memory limits for locks and leases. One shard may use whatever
+ * the others leave free. Even if they leave nothing, it may use an equal share, such as a quarter of the limit in a
+ * group with four shards. That share is never less than 64 KiB.
+ *
  * @module
  */
 import { defineThresholds } from "../raft/common/hooks/thresholds.ts";

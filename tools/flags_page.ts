@@ -45,9 +45,6 @@ const models: Readonly<Record<string, string>> = {
   "shards start": "start",
 };
 
-/** Commands whose detailed help repeats a guide, to which the page links instead. */
-const guides: Readonly<Record<string, string>> = { txn: "reference/store.md#transactions" };
-
 /** Escapes the characters that Markdown would interpret in a paragraph or a table cell. */
 function escape(text: string): string {
   return text.replace(/[\\`*_<>[\]|]/g, "\\$&");
@@ -134,7 +131,7 @@ function commandRows(command: Command<Output>): string[] {
   const text = [
     escape(sentence(description)),
     escape(command.inputHelp ?? ""),
-    guides[name] && `[Syntax](${guides[name]}).`,
+    command.details !== undefined && `[Details](#balsa-${name.replaceAll(" ", "-")}).`,
     others.length > 0 && `Takes ${others.join("; ")}.`,
   ].filter(Boolean).join(" ");
   return [`| **${code(`${name} ${usage}`.trim())}** | ${text} |`, ...rows];
@@ -152,7 +149,9 @@ function section(heading: string, members: readonly Command<Output>[]): string[]
   const own = members.filter((command) => listed.includes(command));
   const derived = members.filter((command) => isDerived(command) && command.run !== undefined)
     .map(({ name }) => code(name.replace("shards ", "")));
-  const details = own.flatMap(({ name, details = [] }) => name in guides ? [] : details);
+  const details = own.flatMap(({ name, details = [] }) =>
+    details.length === 0 ? [] : [`### balsa ${name}`, ["```text", ...details, "```"].join("\n")]
+  );
   return [
     `## ${heading}`,
     ...(derived.length === 0 ? [] : [
@@ -160,7 +159,7 @@ function section(heading: string, members: readonly Command<Output>[]): string[]
       `These work as for one cluster, as in \`balsa shards get\`: ${derived.join(", ")}.`,
     ]),
     table("Command", own.flatMap(commandRows)),
-    ...(details.length === 0 ? [] : [["```text", ...details, "```"].join("\n")]),
+    ...details,
   ];
 }
 

@@ -11,30 +11,22 @@ import type { Content, Link } from "./site_markdown.ts";
 
 /** The order of the pages, by their path in `docs/`. A page that is not named here is listed under "Project". */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  "Start": ["install", "shell", "playground"],
+  "Start": ["start", "install", "shell", "playground", "faq"],
   "Keys and values": ["store", "locks", "frameworks", "http", "deno_kv"],
   "Your own state": ["replicate", "timers", "migrations", "state_machine", "raft", "mapreduce"],
-  "Operations": ["tls", "deploy", "access", "cluster", "monitoring", "backups", "recovery", "upgrades", "shards"],
-  "Reference": [
-    "guarantees",
-    "reference/limits",
+  "Operations": [
+    "cluster",
+    "security",
+    "deploy",
+    "kubernetes",
     "memory",
-    "errors",
-    "reference/store",
-    "reference/replicate",
-    "reference/http",
-    "reference/adapters",
-    "flags",
-    "reference/shell",
-    "reference/nodes",
-    "reference/security",
-    "reference/shards",
-    "reference/metrics",
-    "reference/platforms",
-    "benchmarks",
-    "compatibility",
-    "glossary",
+    "monitoring",
+    "backups",
+    "recovery",
+    "upgrades",
+    "shards",
   ],
+  "Reference": ["guarantees", "limits", "errors", "flags", "metrics", "benchmarks"],
   "Internals": ["architecture", "testing"],
 };
 

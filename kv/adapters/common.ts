@@ -11,7 +11,11 @@ import type { Value } from "../values.ts";
 
 /** Options of an adapter. */
 export interface AdapterOptions {
-  /** The start of all its keys. Use it for nothing else, because clearing the adapter deletes every key with it. */
+  /**
+   * The start of all its keys. Use it for nothing else, because clearing the adapter deletes every key with it.
+   *
+   * It counts towards a key's size limit.
+   */
   readonly prefix?: string | undefined;
 }
 

@@ -14,7 +14,12 @@ export interface KeyvStore {
   namespace: string | undefined;
 }
 
-/** Returns the `store` for `new Keyv({ store })`. The default prefix is "keyv/". */
+/**
+ * Returns the `store` for `new Keyv({ store })`. The default prefix is "keyv/".
+ *
+ * Call `keyvStore` once for each Keyv instance. Its `deleteMany` reports whether all keys existed, and Keyv 6 repeats
+ * that answer for each key.
+ */
 export function keyvStore(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): KeyvStore {
   const { prefix: root, ttlMs } = checkedOptions("keyvStore()", clerk, options, "keyv/");
   const write = writerOf(clerk, ttlMs);

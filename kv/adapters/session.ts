@@ -35,6 +35,9 @@ export function sessionStore<Store extends { readonly compareAndSet: unknown }>(
 /**
  * Returns the `store` for `session({ store })`. `session` is the default export of express-session, whose class a store
  * must extend. The default prefix is "sessions/".
+ *
+ * A session expires with its cookie. If the cookie has no expiry time, it expires after a day without use, or after the
+ * adapter's `ttlMs`. Without a callback, the session store's methods return promises.
  */
 export function sessionStore<Store extends object>(
   clerk: KeyCalls,

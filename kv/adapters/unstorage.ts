@@ -19,7 +19,13 @@ export interface UnstorageDriver {
   getKeys(base?: string): Promise<string[]>;
 }
 
-/** Returns the `driver` for `createStorage({ driver })`. The default prefix is "unstorage/". */
+/**
+ * Returns the `driver` for `createStorage({ driver })`. The default prefix is "unstorage/".
+ *
+ * `setItemRaw` takes a string or a `Uint8Array`. `getItemRaw` returns bytes as a `Uint8Array`; use `Buffer.from(bytes)`
+ * where you need a `Buffer`. If unstorage's `watch` falls so far behind that the servers have discarded its changes, it
+ * reports every key as updated, and continues. It misses the removals in that gap.
+ */
 export function unstorageDriver(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): UnstorageDriver {
   const { prefix, ttlMs } = checkedOptions("unstorageDriver()", clerk, options, "unstorage/");
   const write = writerOf(clerk, ttlMs);

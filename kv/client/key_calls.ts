@@ -225,6 +225,11 @@ export abstract class KeyCalls {
    * key, so returning null deletes the key. If another client writes the key meanwhile, `change` is called again with
    * the new value, until the call times out. Only one of its results is written. If it throws, nothing is written.
    * Fails with "wrongType" if the key holds bytes. Needs cluster version 8.
+   *
+   * `update` and `updateJson` keep the key's TTL or lease. A Clerk's updates of one key take turns, so a key sustains
+   * about one update for each round trip. A busy Clerk leaves gaps for other clients, until its own calls wait for half
+   * of their timeout. The excess fails with `timeout`, and so may other clients' updates of that key. `increment` and
+   * `append` have no such limit.
    */
   async update(
     key: string,
@@ -422,6 +427,9 @@ export abstract class KeyCalls {
    * Replaces a key's value if it equals `expected`, and returns whether the value was replaced. Pass null to expect a
    * missing key. Unlike {@link putIfVersion}, this method does not detect that a value was changed and then changed
    * back.
+   *
+   * Like `putIfVersion`, it takes `ttlMs` but no `lease`. To claim a free key under a lease, use a {@link transaction}
+   * with `{ key, absent: true }`.
    */
   compareAndSet(
     key: string,
@@ -619,13 +627,21 @@ export abstract class KeyCalls {
   /**
    * Returns the milliseconds until a key expires, through its TTL or its lease. Returns null if the key is missing or
    * does not expire. Returns 1 if the key has expired but has not been deleted yet.
+   *
+   * A write in flight may have renewed an expired key in time, so any read that finds one waits for the next commit.
+   * A stale read does not wait, nor does a read while the cluster commits nothing for long: the key is then missing,
+   * but may reappear (`kv/machine/preflight.ts`).
    */
   ttl(key: string, options: GetOptions = {}): Promise<number | null> {
     return checks.get.rejection("ttl()", options) ??
       this.ask({ kind: "ttl", key }, options, (answer) => expectAnswer("ttl", answer).remainingMs || null);
   }
 
-  /** Returns a key's value (a string or bytes) and its version. A missing key has the value "" and version 0. */
+  /**
+   * Returns a key's value (a string or bytes) and its version. A missing key has the value "" and version 0.
+   *
+   * Unlike in etcd, a new key starts above the version of every deleted key, so not always at 1.
+   */
   getWithVersion(key: string, options: GetOptions = {}): Promise<ReadResult> {
     return checks.get.rejection("getWithVersion()", options) ?? this.getValue(key, options);
   }
@@ -633,6 +649,8 @@ export abstract class KeyCalls {
   /**
    * Returns the value and version of up to 1,000 keys, in the order of `keys`, all from one state of the store. A
    * missing key has the value "" and version 0. Fails with "resultTooLarge" if the values exceed 4 MiB.
+   *
+   * In a sharded store, the keys come from one state of each shard.
    */
   async getMany<const Keys extends readonly string[]>(
     keys: Keys,
@@ -696,6 +714,19 @@ export abstract class KeyCalls {
    * The iteration rejects with "aborted" when the signal is aborted, and with "closed" when the Clerk is closed.
    * The watch may miss changes that are made before its `started` promise resolves.
    *
+   * Every event has a log `index`, the counterpart of etcd's revision. The changes of one transaction share an index,
+   * and the last change with an index has `isLast`. To resume after your program restarts, save the `index` of such an
+   * event, and pass `{ fromIndex: index + 1 }`.
+   *
+   * A watch takes up to about seven seconds to notice that its server has gone silent.
+   *
+   * After a restart, a node's history begins at its loaded snapshot. A node that has not yet served a watch saves
+   * memory: its history reaches back over only 2 MiB of large values (256 KiB or more each).
+   *
+   * Busy keys do not push rarely written keys out of the history, because the changes of those are kept for at least a
+   * minute. A watch therefore survives a failover, unless its keys, or their neighbours in key order, change thousands
+   * of times, or by megabytes, before it reconnects.
+   *
    * @example A local copy of some keys, kept up to date
    * ```ts
    * import { Clerk, KvServer, type Value } from "@balsa/balsa";
@@ -756,6 +787,8 @@ export abstract class KeyCalls {
 
   /**
    * Reads all keys with a prefix into a local map, which then follows the store until it is closed.
+   *
+   * A mirror's `isStale` becomes true within about 12 seconds of losing the cluster, and false when contact returns.
    *
    * @example A configuration cache
    * ```ts

@@ -52,6 +52,13 @@ const defaultLeaseMs = 10_000;
  * A named lock. Each {@link acquire} returns a {@link HeldLock}. Lock names have the same limits as keys, but a
  * separate namespace.
  *
+ * Waiters get the lock in their order of arrival. The queue survives failovers, restarts and shard moves. `tryAcquire`
+ * does not overtake it. If calls keep arriving several times faster than the lock changes hands, most reach the front
+ * just as they time out, and few succeed. Limit the number of concurrent callers then.
+ *
+ * A waiter that times out, is aborted or closes its Clerk leaves the queue; the call waits up to 500 ms to confirm
+ * that. One that dies or is cut off is skipped after its `leaseMs`, and rejoins at the end if it returns.
+ *
  * @example Mutual exclusion, with a fencing token that a resource can check
  * ```ts
  * import { Clerk, KvServer, Lock } from "@balsa/balsa";

@@ -116,6 +116,13 @@ export interface WriteOptions extends CallOptions {
    * Identifies a request across processes and retries: 1 to 256 characters, or null for none. A later call with the
    * same key and access token is not executed, and gets the first call's result or error. If its arguments differ, it
    * fails with "idempotencyKeyReused". See `ClerkOptions.idempotency`. Needs cluster version 8.
+   *
+   * - The error "storeFull" is not stored. Results count towards the quota, so if a full store refuses a delete, omit
+   *   the key.
+   * - In a sharded store, a reused key is detected only within one shard. Two `update` calls that differ only in their
+   *   function count as the same request.
+   * - A renewal of a lock or lease ignores its key, and always renews.
+   * - `lock()`, `lease()` and elections take no key, because what they return belongs to one process.
    */
   readonly idempotencyKey?: string | null | undefined;
   /** Called before the call settles, if its result is the stored result of an earlier call. Must not throw. */

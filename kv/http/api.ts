@@ -58,6 +58,19 @@ const probePaths = ["/livez", "/readyz"];
 /**
  * Serves a key/value store over HTTP; `docs/http.md` describes the routes.
  *
+ * Idempotency keys have three special cases:
+ *
+ * - A waiting request whose connection breaks leaves the lock's queue, so its repeat gets 409: wait again with a new
+ *   key.
+ * - A repeat with another `wait` counts as the same request, and the shorter wait ends both.
+ * - A campaign that a full store refuses (507) gives its lock back, and also needs a new key.
+ *
+ * **Many clients resend a request without asking** when a reused connection breaks: curl (even without `--retry`),
+ * Chromium, Deno's `fetch`, and Go if there is an `Idempotency-Key`. nginx resends PUT and DELETE by default. You then
+ * see only the response to the copy, and `notDone` says nothing about the original: one `increment` can add 2, and a
+ * conditional PUT can succeed and report 412. Python's `requests` and `httpx`, Java and Node's `fetch` report the error
+ * instead.
+ *
  * @example Mounting the API in `Deno.serve`
  * ```ts
  * import { KvServer } from "@balsa/balsa";

@@ -22,6 +22,18 @@
  *
  * `tests/kv/state/memory_long_test.ts` compares the charges with the memory that V8 really uses.
  *
+ * The charges, in bytes:
+ *
+ * - Each key: 144, plus the key and the value.
+ * - An ASCII string, as key or value: 1 per character.
+ * - Any other string: 2 per UTF-16 code unit, or its UTF-8 size if that is more.
+ * - A `Uint8Array`: Its length, plus 320.
+ * - A key with a lease: 96 more, and the key a second time.
+ * - A key with a TTL: 192 more, and the key twice more.
+ * - An idempotency key: About 310, plus the values in its result.
+ * - An entry of Deno KV: 464, plus the key and the value.
+ * - An entry of Deno KV with an `expireIn`: 96 more, and the key twice more.
+ *
  * @module
  */
 import { binaryOverheadBytes, indexOverheadBytes, keyOverheadBytes } from "../limits.ts";

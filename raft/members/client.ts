@@ -94,6 +94,12 @@ export interface AddMemberOptions {
   /**
    * Whether the member votes once it has caught up; true by default. A *non-voter* stores the log and serves reads, but
    * counts for no majority. It needs cluster version 10.
+   *
+   * `list` shows it with `role: "learner"` and `isNonVoter: true`. A client that does not support non-voters sees a
+   * learner, and cannot move it.
+   *
+   * In its search for the leader, a client waits at most 50 ms for a known non-voter, so frozen ones hardly delay it. A
+   * node's handshake names up to 16. A `MembersClient` tries only those whose addresses you gave it.
    */
   readonly voter?: boolean | undefined;
 }
@@ -150,6 +156,9 @@ interface Progress {
 
 /**
  * Lists and changes the members of a running cluster, through any of its nodes.
+ *
+ * To grow an embedded node to several machines, restart it on its directory with `id`, `listen`, `peers`, and `tls` or
+ * `insecure: true`. Start the others likewise, and add each. With certificates, give this client the option `tls` too.
  *
  * @example A second node joins a single-node cluster
  * ```ts

@@ -14,6 +14,27 @@
  * - A node that has just started does not know the majority's time. Until it does, its readings are *unchecked*: it
  *   does not remember them, and as the leader it appends no command.
  *
+ * For example, if all clocks are set back by a minute, it runs 10 % more slowly until they have
+ * caught up, which takes ten minutes. If they are set forward by a minute, cluster time jumps with them. The end of
+ * each lock and lease is then postponed by that minute, so that it keeps its remaining time.
+ *
+ * One wrong clock among three or more is harmless, also at boot.
+ *
+ * When the cluster cannot tell how much time has passed, it lets locks and leases last longer rather than end early.
+ * Each event adds this much:
+ *
+ * - Clocks step backward: About 10 %, until the clocks have caught up with cluster time.
+ * - The leader changes: The time that the last entry took to reach the new leader; up to a second if its clock is
+ *   behind.
+ * - All nodes restart, or a backup is restored: The downtime.
+ * - A shard moves: The duration of the move, plus the time by which the new group's clocks are behind.
+ *
+ * A crash or a restore can add a little more than the downtime: up to a second or 1/30 of the time that the lease had
+ * left, whichever is longer, but never more than a minute.
+ *
+ * A shard's time never goes backwards either. If it moves from a group whose cluster time is ahead, nothing in it
+ * expires, not even a new key with a TTL, until the new group's time has caught up.
+ *
  * @module
  */
 import type { NodeId } from "../core/types.ts";

@@ -15,6 +15,10 @@
  * A learner is asked the same question before it is promoted (`membership_manager.ts`). It acknowledges a snapshot
  * before it restores it, and if the restore then failed on a voter, the cluster could lose its majority.
  *
+ * Asking takes about three round trips. A node cannot serve while it loads a snapshot, its state is a second behind,
+ * its disk is full or hangs, its program cannot run on the state, or its shard group cannot reach the controller. Rule
+ * 3 applies once a new leader has waited 2 s, and logs `leaderStalled`.
+ *
  * @module
  */
 import type { NodeId } from "../core/types.ts";

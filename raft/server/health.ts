@@ -1,6 +1,16 @@
 /**
  * The health rules of a node: liveness, readiness, and warnings about conditions that may lead to an outage.
  *
+ * A node is not ready while:
+ *
+ * - it is not a member, knows no leader, or has not caught up since its start;
+ * - it has no vote: a new or replaced member is a learner until its promotion is committed (a non-voter needs no vote);
+ * - its disk is full, or a write has been in flight for 5 s;
+ * - its state lags 5 s behind the leader's log, or as the leader, it needs 5 s to commit a write;
+ * - it cannot run its `replicate()` program;
+ * - its shard group serves no keys, because the controller contradicts it or has not answered since the group's last
+ *   election. A new group is ready before it joins, even if there is no controller yet.
+ *
  * @module
  */
 import { isNonVoter } from "../core/configuration.ts";

@@ -41,7 +41,18 @@ export interface NodeOptions {
    * empty data directory then waits until the cluster adds it, and never bootstraps a cluster.
    */
   readonly join?: readonly string[] | undefined;
-  /** Directory for this node's log and snapshots. It is created if it is missing. Nodes cannot share a directory. */
+  /**
+   * Directory for this node's log and snapshots. It is created if it is missing. Nodes cannot share a directory.
+   *
+   * A data directory belongs to one kind of state machine: a key/value store, a `replicate()` program, a shard
+   * controller, a shard group, a MapReduce coordinator, or a custom machine. A server of another kind refuses to start
+   * on it and names both kinds; so does `--check`. The check has these limits:
+   *
+   * - It does not distinguish two programs, or two custom machines, nor does it keep a node with an empty directory
+   *   from joining a cluster of another kind. Give each cluster its own name.
+   * - A directory that was restored from a backup, or that does not record its kind yet, is recognized by its data. It
+   *   never refuses a custom machine, whose data may look like anything.
+   */
   readonly dataDir: string;
   /** Name of the cluster; the node refuses nodes and clients of other clusters. Defaults to "balsa". */
   readonly clusterName?: string | undefined;
@@ -59,6 +70,17 @@ export interface NodeOptions {
   /**
    * Names of the nodes that should lead, such as those near the clients. Any other leader transfers leadership to one of
    * them once that node has been healthy for 5 s, or for longer after a recent transfer. Use the same names on all nodes.
+   *
+   * A preferred node is healthy while it is a voter, answers, and stays within two election timeouts (600 ms) of the
+   * committed log. It must also confirm that it can serve. Writes wait for about three round trips during the transfer.
+   *
+   * The order of the names has no meaning. In a sharded store, the controller and each group have their own list. A
+   * client that only reads or watches stays with its node until it reconnects.
+   *
+   * A preferred node that keeps losing leadership must stay healthy for longer: 1 minute before its second transfer
+   * from the same leader, 10 minutes before the third, and then an hour. The count starts over when preferred nodes
+   * have led for an hour, or when that leader restarts. `balsa leader transfer` needs no delay, but a transfer to a
+   * node that is not preferred is undone by the same rules.
    */
   readonly preferredLeaders?: readonly string[] | undefined;
   /** Heartbeat interval and election timeout. Use the same values on all nodes. */
@@ -93,6 +115,12 @@ export interface NodeOptions {
    * Maximum number of client connections; defaults to 4,096. Connections of members and operators do not count. A
    * single remote address may use at most three quarters of these connections. The node lowers the limit if the process
    * cannot open enough files.
+   *
+   * At a limit, a new client evicts the connection that has been idle longest, so that leaks cannot lock it out; the
+   * evicted client simply reconnects. If none is idle, the new client is refused with the limit's name.
+   *
+   * With TLS, a node keeps up to 1,024 connections that have sent nothing, and closes each after five seconds. At that
+   * limit, a new connection replaces the oldest.
    */
   readonly maxConnections?: number | undefined;
   /** Called for each event of the node. Use it for logging, for example with {@link consoleLog}. */

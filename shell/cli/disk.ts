@@ -46,6 +46,11 @@ export const diskCommands: readonly Command<Output>[] = [
     name: "disk recover",
     arguments: "<directory:string>",
     description: "Start a new cluster from this node's data, after a majority of the disks has been lost.",
+    details: [
+      "If root runs `disk recover`, `disk adopt` or `snapshot restore`, new files",
+      "belong to the directory's user, and a new directory belongs to the owner of",
+      "its parent.",
+    ],
     options: [["--accept-loss", "Recover; without this flag, only print what would change and what may be lost"], [
       "--drop-foreign",
       "Also drop the commands that another kind of server has logged in this directory",

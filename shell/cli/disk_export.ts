@@ -16,6 +16,14 @@ export const diskExportCommand: Command<Output> = {
   name: "disk export",
   arguments: "<directory:string>",
   description: "Print the keys as they were at an earlier point, for use with balsa import; say how far back it can.",
+  details: [
+    "`disk export` says how far back the directory reaches: to the older of its",
+    "two snapshots, which is at least the last 16 MiB of writes (or half of",
+    "`--max-raft-state`) unless the node has just caught up or moved shards. It",
+    "changes no data, works on a read-only mount as `disk verify` does, and needs",
+    "as much memory as the node. In a sharded store, run it for one server of",
+    "each group.",
+  ],
   options: [
     [
       "--before <point:string>",

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { nodeDetails } from "./node_help.ts";
 import { KvServer, type KvServerOptions } from "../../mod.ts";
 import { describeQuota } from "../../kv/internal_node.ts";
 import { checkNode, type NodeFindings } from "../../raft/internal_node.ts";
@@ -37,6 +38,7 @@ export const maxRaftStateOption: Option = [
 export const nodeCommand: Command<Output> = {
   name: "node",
   description: "Run one node until it is stopped (Ctrl-C).",
+  details: nodeDetails,
   options: [
     ["--id <id:string>", "This node's name; must be listed in --peers. Omit both for a cluster of one, called n1"],
     ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${localCluster} by default`],

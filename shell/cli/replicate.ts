@@ -32,6 +32,15 @@ export const replicateCommands: readonly Command<Output>[] = [
     name: "state",
     arguments: "[path:string]",
     description: "Print the state of a replicate() program, or a part of it, as JSON.",
+    details: [
+      "- A path of `balsa state` can be written like `orders[7].item` or",
+      '  `hosts["example.com"]`. A missing path, or a command that throws, gives',
+      "  exit code 1. With tokens, reading and listing need the `read` right, and",
+      "  calls and changes of jobs need `write`.",
+      "- In the JSON, a `Map` or `ReplicatedMap` is an array of `[key, value]`",
+      "  pairs, and a `Set` is an array. A `Date` (ISO 8601), a `Uint8Array` (hex),",
+      "  a `bigint`, NaN and Infinity are strings.",
+    ],
     options: [...targetOptions, ["--backup <file:string>", "Read this backup instead of a running cluster"]],
     examples: [
       ["One account", "balsa state accounts.ann"],

@@ -55,6 +55,20 @@ export const startCommand: Command<Output> = {
 export const shellCommand: Command<Output> = {
   name: "shell",
   description: "Open a shell connected to a running cluster.",
+  details: [
+    'A curly quote, or one within a word as in `MOTD="To reset:`, starts no',
+    "value. The shell refuses the line, and runs nothing up to the closing quote.",
+    'A script of valid commands, such as `append html href="`, runs with a',
+    "warning.",
+    "",
+    "The prompt takes JSON's other escapes (`\\b`, `\\f`, `\\u001b`) literally, and",
+    "warns once. `scan` and `watch` can print those, so to copy data with such",
+    "control characters, use `export` and `import`.",
+    "",
+    "Flags can come first, as in `put --ttl 1h a b`. In `get`, `put`, `append`",
+    "and `ttl`, a word that is needed as the key or the value is not a flag, so",
+    "`put a --json` stores the text `--json`.",
+  ],
   options: targetOptions,
   run: async (output, flags) => await runShell(await readShellTarget(flags, output)),
 };

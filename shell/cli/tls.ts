@@ -1,7 +1,7 @@
 /**
  * tls init: uses `openssl` to create the certificates of a small cluster: a certificate authority, one certificate for
  * each node, and one certificate for clients.
- * docs/tls.md shows the same commands.
+ * docs/security.md shows the same commands.
  *
  * @module
  */
@@ -22,6 +22,18 @@ export const tlsCommands: readonly Command<Output>[] = [
   {
     name: "tls init",
     description: "Use openssl to create a CA and certificates for nodes and clients. Existing files are kept.",
+    details: [
+      "Like etcd, Balsa checks only the hosts in `subjectAltName` and ignores the",
+      "common name. Unlike etcd, it does not check the address that a node connects",
+      "from, so nodes can run behind a proxy or share a wildcard certificate.",
+      "",
+      "Keys can be RSA, Ed25519, P-256 or P-384. If an intermediate CA signed a",
+      "certificate, the certificate file must also contain the intermediate's",
+      "certificate.",
+      "",
+      "A node sends a rejected client or peer the reason, and logs it once a minute",
+      "for each host.",
+    ],
     options: [
       ["--peers <list:string>", "The nodes, as in balsa node --peers: n1=HOST:PORT,n2=HOST:PORT,…", { required: true }],
       ["--out <directory:string>", "Directory for the files", { default: "./tls" }],

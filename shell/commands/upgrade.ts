@@ -16,6 +16,17 @@ export const upgradeCommands: readonly ShellCommand[] = [
     name: "upgrade status",
     usage: "[--json]",
     description: "Show each member's version, and when the cluster switches",
+    details: [
+      "The leader's --upgrade-after applies, and the delay restarts with each new",
+      "leader and after a member was down. A `replicate()` program counts the delay",
+      "from its first call, and switches with a call. The upgrade notes in the",
+      "changelog name the features that switch regardless of the delay.",
+      "",
+      "A new cluster uses the highest version that all of its members support, and",
+      "a recovered or restored one the newest. So does an only voter after `balsa",
+      "disk adopt`. The quota never drops before the switch; `balsa node --check`",
+      "prints what it will be.",
+    ],
     options: [jsonOption],
     async run(context, flags) {
       const status = await askLeader(context, (members) => members.upgradeStatus());

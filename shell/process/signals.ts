@@ -9,6 +9,9 @@
  * - **nohup**: Deno stops ignoring SIGHUP as soon as any signal has a listener.
  * - **Windows** lacks some signals.
  *
+ * Under `nohup`, SIGHUP is ignored, provided that Deno may run subprocesses. As a first process, a command that is
+ * blocked on a full output pipe exits only when the pipe drains or closes.
+ *
  * @module
  */
 import { CommandFailed } from "../common/failure.ts";

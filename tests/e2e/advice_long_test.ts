@@ -9,7 +9,8 @@ import { DivergenceError, LostDataError } from "../../raft/mod.ts";
 import { Operator, passage } from "../support/operator.ts";
 import { until } from "../support/until.ts";
 
-const guide = await Deno.readTextFile(new URL("../../docs/recovery.md", import.meta.url));
+const guide = ["recovery", "shards"]
+  .map((page) => Deno.readTextFileSync(new URL(`../../docs/${page}.md`, import.meta.url))).join("\n");
 
 interface Shape {
   readonly voters: number;

@@ -51,7 +51,7 @@ Deno.test("the bank example conserves money and runs no transfer twice while lea
     until("all nodes to answer", async () => (await Promise.all(names.map(answers))).every(Boolean));
   const text = program
     .replace("@balsa/balsa", `http://127.0.0.1:${sources.addr.port}/mod.ts`)
-    .replace(/707([123])/g, (_, number) => nodes.peers[`n${number}`]?.split(":")[1] ?? "");
+    .replace(/701([123])/g, (_, number) => nodes.peers[`n${number}`]?.split(":")[1] ?? "");
   await Deno.writeTextFile(`${directory}/bank.ts`, text);
   names.forEach(start);
   await allAnswer();

@@ -10,6 +10,8 @@
  *   the preceding command. All other lines must appear in the output, ignoring numbers and spacing. Lines with an
  *   address, a time or "…" may differ.
  * - In the guides of `guidesWithOutput`, a program must print exactly the comments after its `console.log` calls.
+ * - In `exactGuides`, each `console` block must print exactly its lines, in order. A line "…" stands for progress, and
+ *   the last entry of a member may differ.
  * - A block marked `elsewhere` is skipped, because it needs several machines or would modify this machine.
  *
  * @module
@@ -54,12 +56,15 @@ function withFreePorts(guide: string): string {
   const moved = guide.replace(pattern, (port) => String(ports.get(port)));
   return port === undefined ? moved : moved
     .replace(/^deno task start/gm, `$& --port ${port}`)
+    .replace(/^balsa node(?= --data)/gm, `$& --listen 127.0.0.1:${port}`)
     .replace(/^```sh$/m, `$&\nexport BALSA_SERVERS=127.0.0.1:${port}`);
 }
 
 /** Returns a bash script that runs the commands of a block and waits for the servers that they start. */
 function commandsOf(text: string): string {
-  const running = text.split("\n").filter((line) => /&\s*(?:#.*)?$|# in another terminal/.test(line)).join("\n");
+  const running = text.split("\n").filter((line) => /&(?: \w+=\$!)?\s*(?:#.*)?$|# in another terminal/.test(line)).join(
+    "\n",
+  );
   const waits = [...new Set(running.match(/(?<=[ :])\d{5}(?=\D|$)/g))].map((port) =>
     `until (: < /dev/tcp/127.0.0.1/${port}) 2>/dev/null; do jobs -r | grep -q . || exit; sleep 0.1; done`
   );
@@ -83,6 +88,16 @@ function consoleOf(text: string): { commands: string; shown: string[] } {
     shown.push(...lines.filter((line) => !/^balsa> |^ok$|…|:\d|\d\.\d/.test(line)));
   }
   return { commands: commands.join("\n"), shown };
+}
+
+/** Returns the whole output of a console block. Only a terminal gets "ok" and "leads now". */
+function outputOf(text: string): string {
+  return comparable(text).replace(/^(?:\$ .*|balsa> .*|ok|…)\n| leads now$/gm, "");
+}
+
+/** Removes the padding of columns, and the last entry of each member. */
+function comparable(text: string): string {
+  return text.replace(/ +/g, " ").replace(/ yes \d+$/gm, " yes");
 }
 
 function normalize(text: string): string {
@@ -115,12 +130,15 @@ function promisedBy(program: string): string {
 const clone = await makeClone();
 addEventListener("unload", () => Deno.removeSync(clone, { recursive: true }));
 
-async function paste(name: string, checksOutput: boolean): Promise<void> {
+async function paste(name: string, checksOutput: boolean, isExact: boolean): Promise<void> {
   const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`)));
   assert(blocks.length > 0, "there is nothing to paste");
   const shown: string[] = [];
   const promised = new Map<string, string>();
+  const outputs = new Map<string, string>();
   const script = [
+    // Nodes that log to a file inherit this pipe, so the next guide starts only after they have exited.
+    "exec 9>&1",
     "set -eo pipefail",
     `export PATH='${clone}/bin:'"$PATH" NO_COLOR=1 no_proxy="127.0.0.1,$no_proxy" HOME='${clone}' DENO_DIR='${denoDir}'`,
     // Kill all background processes when the script exits.
@@ -129,14 +147,21 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   for (const [at, { language, file, text }] of blocks.entries()) {
     script.push(`echo '--- block ${at + 1}'`);
     if (language === "sh") script.push(commandsOf(text));
-    else if (language === "console") {
+    else if (language === "console" && isExact) {
+      // A change of members reports its progress on standard error. Only the last line is the same in every run.
+      const commands = consoleOf(text).commands.replace(/^balsa member (?!list).*/gm, "$& 2>&1 | tail -n 1");
+      script.push(`{\n${commands}\n} > block-${at}.out`);
+      outputs.set(`block-${at}.out`, outputOf(text));
+    } else if (language === "console") {
       const typed = consoleOf(text);
       script.push(commandsOf(typed.commands));
       shown.push(...typed.shown);
     } else if (/^([jt]s|python)$/.test(language)) {
       assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
       await Deno.writeTextFile(`${clone}/${file}`, text);
-      const isRunLater = blocks.slice(at).some((other) => other.language === "sh" && other.text.includes(file));
+      const isRunLater = blocks.slice(at).some((other) =>
+        /^(sh|console)$/.test(other.language) && other.text.includes(file)
+      );
       if (!isRunLater) script.push(`deno run -A ${file}${checksOutput ? ` > ${file}.out` : ""}`);
       if (checksOutput && !isRunLater) promised.set(file, promisedBy(text));
     }
@@ -148,6 +173,7 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   for (const [file, output] of promised) {
     assertEquals(await Deno.readTextFile(`${clone}/${file}.out`), output, `${file} of ${name}`);
   }
+  for (const [file, output] of outputs) assertEquals(comparable(await Deno.readTextFile(`${clone}/${file}`)), output);
   for (const line of shown) {
     assert(
       normalize(text).includes(normalize(line)),
@@ -156,8 +182,10 @@ async function paste(name: string, checksOutput: boolean): Promise<void> {
   }
 }
 
-const guidesWithOutput = ["store", "locks"];
+const guidesWithOutput = ["store", "locks", "timers", "migrations"];
+const exactGuides = ["start", "cluster"];
 const guides = [
+  "start",
   "install",
   "shell",
   "store",
@@ -173,10 +201,9 @@ const guides = [
   "cluster",
   "backups",
   "shards",
-  "tls",
-  "access",
+  "security",
 ];
 for (const guide of guides) {
   Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () =>
-    paste(`docs/${guide}.md`, guidesWithOutput.includes(guide)));
+    paste(`docs/${guide}.md`, guidesWithOutput.includes(guide), exactGuides.includes(guide)));
 }

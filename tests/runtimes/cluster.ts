@@ -18,7 +18,7 @@ const [, , directory = "", ...ports] = process.argv;
 const files = { cert: `${directory}/node.crt`, key: `${directory}/node.key`, ca: `${directory}/ca.crt` };
 
 /**
- * The certificates, if this runtime supports them (see `docs/tls.md`). On any other runtime, using certificates must
+ * The certificates, if this runtime supports them (see `docs/security.md`). On any other runtime, using certificates must
  * fail with an error.
  */
 const tls = isDenoBefore("2.8") ? undefined : files;

@@ -149,9 +149,8 @@ async function readNewGuide(page: BrowserPage, site: string): Promise<void> {
 }
 
 async function fitPhone(page: BrowserPage, site: string, directory: string): Promise<void> {
-  const guides = ["docs", "docs/reference"].flatMap((folder) =>
-    [...Deno.readDirSync(`${directory}/${folder}`)].map(({ name }) => `${folder}/${name}`)
-  ).filter((path) => path.endsWith(".html"));
+  const guides = [...Deno.readDirSync(`${directory}/docs`)].map(({ name }) => `docs/${name}`)
+    .filter((path) => path.endsWith(".html"));
   const others = [
     "index.html",
     "raft/core/leader.ts.html",

@@ -1,6 +1,6 @@
 /**
  * Events that a node reports to its operator. This file defines each event and its level. The log lines and the table
- * in `docs/reference/metrics.md` are based on these definitions.
+ * in `docs/metrics.md` are based on these definitions.
  *
  * @module
  */

@@ -1,6 +1,6 @@
 /**
  * The metrics of a node. Each is defined once, with a name and unit that follow the Prometheus conventions. The
- * Prometheus endpoint, the OpenTelemetry export and `docs/reference/metrics.md` all use these definitions.
+ * Prometheus endpoint, the OpenTelemetry export and `docs/metrics.md` all use these definitions.
  *
  * Recording is cheap and performs no I/O. It costs one addition, plus a search through sixteen buckets for a histogram.
  *

@@ -246,7 +246,9 @@ function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
 
 /** Returns why a certificate is not currently valid, as a sentence fragment; null if it is valid. */
 export function problemOf(certificate: X509Certificate): string | null {
-  if (!isVersion3(certificate.raw)) return "uses X.509 version 1; recreate it with extensions, as docs/tls.md shows";
+  if (!isVersion3(certificate.raw)) {
+    return "uses X.509 version 1; recreate it with extensions, as docs/security.md shows";
+  }
   const { validFromDate, validToDate } = certificate;
   if (Date.now() > validToDate.getTime()) return `expired on ${dayOf(validToDate)}; renew it`;
   if (Date.now() < validFromDate.getTime()) return `is not valid until ${dayOf(validFromDate)}; is a clock wrong?`;

@@ -25,6 +25,14 @@ export interface MachineOptions<Command, Result, Query = never, Answer = never> 
    * this threshold (see `log_pace.ts`). Besides the log tail, the data directory holds the two newest snapshots, the
    * log entries between them, and a fixed overhead of 20 to 28 KiB. While a follower catches up, the leader also keeps
    * the snapshot that it is sending, and more log: at most the size of the state plus twice this threshold.
+   *
+   * By default, any store writes about five bytes for each byte of log, or six while it only grows. Two cases bring a
+   * snapshot forward, once the log has 32 MiB:
+   *
+   * - A store that has shrunk uses a quarter of its current size. Other state machines wait for a quarter of the
+   *   snapshot.
+   * - Small entries take longer to replay than their size suggests, so a snapshot is also due when their number times
+   *   256 bytes exceeds the threshold.
    */
   readonly maxRaftState?: number | undefined;
   /**

@@ -58,6 +58,10 @@ export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "fol
 /**
  * Connects to a replicated state. `addresses` lists at least one node of the cluster, as `HOST:PORT`. The connection is
  * opened on first use.
+ *
+ * The client of `connect` keeps a copy of the state, and each read fetches only the changes. It loads the whole state
+ * at first, after the cluster is replaced, and after missing 3 to 4 MiB of changes or about 50,000 entries. An
+ * interrupted load resumes with the next read.
  */
 export function connect<App extends { readonly call: unknown }>(
   addresses: readonly string[],

@@ -112,12 +112,45 @@ export interface ReplicateOptions<State extends object, Commands>
   /**
    * Returns the initial state of a new cluster. If a later version of your program returns additional top-level fields,
    * they are added to the stored state.
+   *
+   * Within a command the state behaves like ordinary objects. When the command ends, the objects that it stored are
+   * copied. "Warning" means the event `valueAltered`, once for each top-level field.
+   *
+   * - A command stores one object, or two views of the same bytes, in two places: they become two objects. Warning,
+   *   except for a `Date`.
+   * - A command stores a `Buffer`, or an array with named properties: it becomes a plain `Uint8Array` or array.
+   *   Warning.
+   * - A command sets a property to `undefined`: the property is deleted. Warning if the command then sets it again,
+   *   which moves the key to the end.
+   * - A command stores its own object and then changes it: the state has the change, but the original object loses it,
+   *   so that a constant stays intact (`raft/rsm/replicate/state/own_objects.ts`). Warning if the program later reads
+   *   the lost change, for the first 1,000 such objects.
+   * - A command changes the state after it has ended, as from `setTimeout`: the change throws a `StateError`; use
+   *   `context.after`. A late write to a `Uint8Array` cannot be detected, and is lost.
+   * - A command leaves a hole in an array, uses an index such as `"07"`, or an object as a key of a `Map` or `Set`: the
+   *   call fails with a `StateError`.
+   *
+   * Names that JavaScript objects inherit, such as `constructor` and `__proto__`, are ordinary keys in the state. So
+   * `accounts[name] ?? 0` is 0 even for a new user called "constructor". Code that needs an inherited member still
+   * works (`raft/rsm/replicate/state/inherited.ts`), but `accounts.hasOwnProperty(name)` makes the command or read run
+   * twice. Write `Object.hasOwn(accounts, name)` instead.
+   *
+   * `JSON.stringify` gives the `[key, value]` pairs of a `ReplicatedMap`. Outside commands and reads, use its `copy()`,
+   * because `structuredClone` throws.
    */
   readonly state: () => State;
   /**
    * Functions that change the state, by name. They run on the leader. A command that throws changes nothing. A command
    * must mutate the state object: assigning to a destructured variable, as in `({ visits }, by) => visits += by`, has
    * no effect.
+   *
+   * The leader emits `commandSlow` for a command that takes 100 ms or more. If a command outlasts the election timeout
+   * (300 ms), the other nodes may elect a new leader, which receives the same call. So a leader refuses a call that has
+   * already run too long on itself or on two other nodes: it fails with a `StateError`, and changes nothing. Such a
+   * call normally runs at most twice (`raft/rsm/service/server/overruns.ts`). Slow timers and migrations are refused in
+   * the same way, and refused work of `every` pauses for a minute.
+   *
+   * `--v8-flags=--invocation-count-for-turbofan=300` speeds up single calls, because V8 then optimizes rarely run code.
    */
   readonly commands: Commands;
   /**
@@ -130,6 +163,14 @@ export interface ReplicateOptions<State extends object, Commands>
    * How long a web app may drain after SIGTERM, in milliseconds; 10 s by default, or `Infinity`. Balsa then ends the
    * process. If the program has stopped its server and still listens for SIGTERM, it gets the signal again instead.
    * Applies on Deno, if the main module's default export has a `fetch` handler.
+   *
+   * `deno serve` stops its own server on SIGTERM, and then waits until nothing else is open. So a node of `replicate()`
+   * closes itself half a second after the server has stopped and its handler has returned the last response.
+   *
+   * It does so whenever the main module's default export has a `fetch` handler. So if you call `Deno.serve` yourself,
+   * and your last requests need the node for longer, do not also export the app.
+   *
+   * Under `deno run`, a program without a listener for SIGTERM ends after at most 5 s. Balsa logs why it ends a process.
    */
   readonly shutdownTimeoutMs?: number | undefined;
   /** Saves backups periodically; off by default. */
@@ -179,6 +220,9 @@ export interface Replicated<State, Commands> extends AsyncDisposable {
    * Several changes in quick succession may produce only one answer. Rejects with a {@link CallError} when the node has
    * been partitioned for longer than the call timeout, unless `onStale` is given. Finishes when the node is closed or
    * `signal` is aborted. If several iterators use the same `look` function, it is evaluated once for all of them.
+   *
+   * Every selector runs after every change, with pauses for the node's heartbeats. In an outage, `onStale` is called
+   * once; when the cluster is back, the current answer is yielded, changed or not.
    */
   follow<Answer>(look: ReadFunction<State, Answer>, options?: FollowOptions): Follow<CopiedAnswer<Answer>>;
   /** Lists, cancels and retries the cluster's timers and effects. */

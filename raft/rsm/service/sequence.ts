@@ -25,6 +25,12 @@
  *
  * These formulas affect the replicated state, so they must never change.
  *
+ * The replacement of a sharded store issues higher tokens only if the former store averaged under 16,000 commands a
+ * second for each shard, and less with over 256 shards. A shard's tokens can also drop if it has been through both a
+ * restore and the recovery or loss of a group: for example, if you restore a backup from before a recovery. Such a
+ * shard's numbers can be months ahead of the clock. They can repeat only if it loses entries again just as the clock
+ * passes the lost numbers.
+ *
  * @module
  */
 

@@ -120,10 +120,10 @@ testNeeding("openssl")("unusable TLS files are reported with a remedy before any
 const docs = new URL("../../../docs/", import.meta.url);
 
 testNeeding("openssl", "sh")(
-  "docs/tls.md: the documented openssl commands create valid certificates",
+  "docs/security.md: the documented openssl commands create valid certificates",
   async () => {
     await using place = await directory();
-    const guide = await Deno.readTextFile(new URL("tls.md", docs));
+    const guide = await Deno.readTextFile(new URL("security.md", docs));
     const commands = guide.split("```").find((block) => block.startsWith("sh\n# The authority")) ?? "";
     const { code, stderr } = await new Deno.Command("sh", { args: ["-ec", commands.slice(3)], cwd: place.path })
       .output();
@@ -144,7 +144,7 @@ Deno.test("docs/deploy: the deployment files use only settings that exist", asyn
     return output.notes.join();
   };
   assertStringIncludes(await errorFor(conf), "Cannot read the certificate /etc/balsa/n1.crt");
-  const files = ["deploy.md", "tls.md", "deploy/Dockerfile", "deploy/kubernetes.yaml"];
+  const files = ["deploy.md", "kubernetes.md", "security.md", "deploy/Dockerfile", "deploy/kubernetes.yaml"];
   const text = (await Promise.all(files.map((file) => Deno.readTextFile(new URL(file, docs))))).join();
   const variables = new Set(text.match(/\bBALSA_[A-Z_]+\b/g)).difference(new Set(["BALSA_CONFIG", "BALSA_PORT"]));
   const lines = [...variables].map((name) => `${name.slice(6).toLowerCase().replaceAll("_", "-")} = 0`);

@@ -489,7 +489,7 @@ Deno.test("piped output quotes ambiguous keys and values, and leaves the others 
   for (const text of samples) await clerk.put(`value of ${text}`, text);
   await new LineRunner(context).run("scan");
   await new LineRunner(context).run(`watch --prefix "value of" --from 1 --limit ${samples.length}`);
-  // A field is printed as a JSON string if it contains a line break (docs/reference/shell.md). A field that looks like
+  // A field is printed as a JSON string if it contains a line break (docs/shell.md). A field that looks like
   // such a JSON string, as the second sample does, is quoted too, so that the two cannot be confused.
   const hasBreak = (text: string): boolean =>
     text.includes("\n") || (/^".*"$/.test(text) && hasBreak(JSON.parse(text)));

@@ -104,6 +104,21 @@ export interface ProgramOptions<State> {
   /**
    * The steps that migrate a stored state, each under the version that it produces. They run in order, and not in a new
    * cluster. Commands run between the batches of the step to {@link version}, but not before.
+   *
+   * The first newer node runs a *trial*: one batch, on a throwaway copy. That node never begins the real migration.
+   *
+   * - **If the trial throws**, after the event `migrationTrial`, its node emits `programBlocked`, fails `/readyz` and
+   *   tries again every 10 seconds. The trial does not judge the batch's duration.
+   * - **If only the node of the trial can lead**, it emits `programBlocked`, and calls wait until you start another
+   *   node or restart that one. The reason is that the trial may have changed its variables
+   *   (`raft/rsm/replicate/migration_trial.ts`). Later batches of that step fail on that node too, unless the real
+   *   first batch left the same state as the trial's. It then continues if no other node can, with the warning
+   *   `migrationRepeated`.
+   * - **If a later batch of the newest step throws**, calls continue. `balsa status` and `balsa jobs` show it, and it
+   *   is retried every 10 seconds, until a corrected program leads.
+   * - **If any other batch throws**, the node emits `programBlocked`, fails `/readyz`, and transfers leadership to a
+   *   node with the old program. If none can serve, calls time out with the reason. If it crashes its node, it does so
+   *   on every leader that runs it, after the event `stateUpgrading`.
    */
   readonly migrations?: Readonly<Record<number, MigrationStep<State>>> | undefined;
   /**
@@ -114,11 +129,26 @@ export interface ProgramOptions<State> {
   /**
    * Effects by name, for `context.after` and {@link every}. An effect runs on the leader, after the command that
    * scheduled it is committed.
+   *
+   * - **An effect that reads its `signal`** and returns after it was aborted is retried, because it may have stopped
+   *   early. The job's timeout then grows by twice the overrun, so an effect that only needs more time ends with its
+   *   next attempt.
+   * - **A job that crashes or hangs its node is retried.** Balsa cannot tell which of the running jobs was at fault, so
+   *   it emits `jobInterrupted` for all of them, and they stay listed as `running`. The pause before each retry
+   *   doubles, up to four hours. It also varies from job to job, so that healthy jobs get to run without the faulty
+   *   one. To end the pauses, deploy a correction with a higher `version`, or run `balsa jobs retry --all`. That
+   *   command also retries the timers that threw.
+   * - **An orderly stop costs no attempt**, although the pauses still grow.
    */
   readonly effects?: Readonly<Record<string, ReplicatedEffect>> | undefined;
   /** Time after which an attempt of an effect is aborted and counts as failed, in milliseconds; 60,000 by default. */
   readonly effectTimeoutMs?: number | undefined;
-  /** Commands and effects that run periodically and without an argument, each with its period in milliseconds. */
+  /**
+   * Commands and effects that run periodically and without an argument, each with its period in milliseconds.
+   *
+   * `every` keeps its times across restarts and retries, and missed periods collapse into one run. A changed period
+   * counts from the last run.
+   */
   readonly every?: Readonly<Record<string, number>> | undefined;
   /** Limits on the results that are kept for calls with an `idempotencyKey`. */
   readonly idempotency?: {

@@ -8,7 +8,23 @@
  */
 import type { ServiceCallOptions } from "./options.ts";
 
-/** The part of an OpenTelemetry tracer that Balsa uses. Get one with `trace.getTracer("balsa")`. */
+/**
+ * The part of an OpenTelemetry tracer that Balsa uses. Get one with `trace.getTracer("balsa")`.
+ *
+ * Each span has these attributes:
+ *
+ * - `db.system.name`: `balsa`.
+ * - `db.operation.name`: The method, such as `put`, or the name of your command. It is also the span's name.
+ * - `db.namespace`: The client's `clusterName`, if it has one. It is appended to the span's name.
+ * - `error.type`: For a failed call, the error's `code`, or else its `reason` or name.
+ *
+ * A span covers all retries of its call, and contains no keys, values or error messages. `scan` records a span for each
+ * page. Watches, snapshots, background renewals and the waiting of a `Lock`, `Election` or `Barrier` object record
+ * none; `clerk.lock()` does. Keyv's `getMany` records one for each key.
+ *
+ * Spans have no `server.address`, because a call may try several servers. They also lack `db.operation.batch.size` and
+ * `db.response.status_code`; for the latter, use `error.type`.
+ */
 export interface Tracer {
   /** Starts a span under the active one. */
   startSpan(name: string, options: { kind: number; attributes: Record<string, string> }): {

@@ -6,8 +6,8 @@ function methodsOf(prototype: object | null): string[] {
   return [...Object.getOwnPropertyNames(prototype), ...methodsOf(Object.getPrototypeOf(prototype))];
 }
 
-Deno.test("the reference lists exactly the methods of Clerk that ShardClerk lacks", async () => {
-  const guide = await Deno.readTextFile(new URL("../../../../docs/reference/shards.md", import.meta.url));
+Deno.test("the guide lists exactly the methods of Clerk that ShardClerk lacks", async () => {
+  const guide = await Deno.readTextFile(new URL("../../../../docs/shards.md", import.meta.url));
   const table = guide.slice(guide.indexOf("| Not available")).split("\n\n")[0] ?? "";
   const listed = [...table.matchAll(/^\|[^|]*/gm)].flatMap(([cell]) =>
     [...cell.matchAll(/`(\w+)\(\)`/g)].map(([, name]) => name)

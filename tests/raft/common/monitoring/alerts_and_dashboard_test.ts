@@ -127,8 +127,8 @@ Deno.test("docs/monitoring/dashboard.json: stat panels use instant queries, so t
   }
 });
 
-Deno.test("docs/reference/metrics.md lists every metric and every event, exactly as the code defines them", async () => {
-  const page = await Deno.readTextFile(new URL("reference/metrics.md", docs));
+Deno.test("docs/metrics.md lists every metric and every event, exactly as the code defines them", async () => {
+  const page = await Deno.readTextFile(new URL("metrics.md", docs));
   const rowsUnder = (heading: string): string[][] =>
     (page.split(/^##+ /m).find((text) => text.startsWith(`${heading}\n`)) ?? "").split("\n")
       .filter((line) => line.startsWith("| `"))
