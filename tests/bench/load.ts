@@ -6,8 +6,9 @@
 import process from "node:process";
 import type { Clerk, TlsOptions } from "../../mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
-import { measure, type Measurement, type Operation } from "./measure.ts";
+import { measure, measureAtOnce, type Measurement, type Operation } from "./measure.ts";
 import type { ProbeStatistics } from "./probe.ts";
+import { untilLevel } from "./warm_up.ts";
 
 /** The value that most puts write. */
 export const value = "v".repeat(100);
@@ -116,13 +117,9 @@ export function runCount(concurrency: number, count: number, operation: Operatio
   return promise;
 }
 
-/**
- * Makes enough calls for V8 to compile the code of this load, since real nodes run for months. V8 counts calls of a
- * function, not time, and a client's batch is one call for most functions. Measurements under 2 s warm up less.
- */
-export async function warmUp(inFlight: number, seconds: number, operation: Operation, clients = 1): Promise<void> {
-  const calls = Math.max(10_000, clients > 1 ? 40_000 : 300 * inFlight);
-  await runCount(inFlight, Math.ceil(calls * Math.min(1, seconds / 2) ** 2), operation);
+/** Runs a load until its rate is level, but at most ten times as long as the measurement of `seconds` that follows. */
+export async function warmUp(inFlight: number, seconds: number, operation: Operation): Promise<void> {
+  await untilLevel([operation], 40, () => measureAtOnce(inFlight, seconds / 4, operation));
 }
 
 /** The result of {@link measureCost}. */

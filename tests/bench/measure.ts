@@ -30,6 +30,15 @@ export type Operation = (done: () => void) => void;
 /** Keeps `concurrency` calls in flight for `seconds`, after a warm-up that lasts a tenth as long. */
 export async function measure(concurrency: number, seconds: number, operation: Operation): Promise<Measurement> {
   await runFor(concurrency, seconds / 10, operation);
+  return await measureAtOnce(concurrency, seconds, operation);
+}
+
+/** Like {@link measure}, without the warm-up. Also returns the number of calls. */
+export async function measureAtOnce(
+  concurrency: number,
+  seconds: number,
+  operation: Operation,
+): Promise<Measurement & { readonly calls: number }> {
   const startMs = performance.now();
   const durations = await runFor(concurrency, seconds, operation);
   const elapsedMs = performance.now() - startMs;
@@ -37,6 +46,7 @@ export async function measure(concurrency: number, seconds: number, operation: O
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
   return {
     concurrency,
+    calls: sorted.length,
     perSecond: sorted.length / elapsedMs * 1000,
     p50Ms: median(durations),
     p99Ms: at(0.99),
@@ -62,6 +72,11 @@ function runFor(concurrency: number, seconds: number, operation: Operation): Pro
   return promise;
 }
 
+/** Returns the items in their order for an even round, and reversed for an odd one. */
+export function alternating<Item>(items: readonly Item[], round: number): readonly Item[] {
+  return round % 2 === 0 ? items : items.toReversed();
+}
+
 /**
  * Runs `trial` for each subject: once to warm up, and then `trials` times in alternating order, so that a change in the
  * machine's speed affects all alike. Returns the results of each subject.
@@ -74,7 +89,7 @@ export async function inTurns<Subject, Result>(
   for (const subject of subjects) await trial(subject);
   const all = subjects.map((subject) => ({ subject, results: [] as Result[] }));
   for (let round = 0; round < trials; round++) {
-    for (const { subject, results } of round % 2 === 0 ? all : all.toReversed()) results.push(await trial(subject));
+    for (const { subject, results } of alternating(all, round)) results.push(await trial(subject));
   }
   return all.map(({ results }) => results);
 }

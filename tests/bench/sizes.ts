@@ -61,11 +61,11 @@ export const quickSizes: Sizes = {
   trials: 2,
 };
 
-/** The sizes for a comparison with other systems. A trial takes about two minutes. */
-export const againstSizes: Sizes = { ...defaultSizes, seconds: 2, trials: 3 };
+/** The sizes for a comparison with other systems. A trial takes minutes. Half of the trials run in reverse order. */
+export const againstSizes: Sizes = { ...defaultSizes, seconds: 2, trials: 4 };
 
 /** The systems that Balsa can be compared with. */
-export const peerNames = ["canonical", "hashicorp", "etcd", "redis"] as const;
+export const peerNames = ["canonical", "hashicorp", "etcd", "redis", "valkey"] as const;
 
 /** The name of a system that Balsa can be compared with. */
 export type PeerName = typeof peerNames[number];
@@ -76,7 +76,8 @@ export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FI
                 [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
 Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.
-The variable RUNTIME names a Node or Bun for the nodes of the part "releases".`;
+The variable RUNTIME names a Node or Bun for the nodes of the part "releases",
+and RELEASE another commit than the last release to compare with.`;
 
 /** The parsed command line. */
 export interface BenchArguments {

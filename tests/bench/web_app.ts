@@ -6,12 +6,15 @@
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
 import process from "node:process";
+import { setImmediate } from "node:timers";
+import { ValkeyClient, type ValkeySettings } from "./peers/valkey_client.ts";
 
 /** The argument of the program, as JSON. */
 export interface WebAppSettings {
   readonly port: number;
   readonly store:
     | { readonly kind: "Clerk"; readonly module: string; readonly addresses: readonly string[] }
+    | { readonly kind: "Valkey" } & ValkeySettings
     | { readonly kind: "ioredis"; readonly directory: string; readonly port: number; readonly pipelines: boolean };
 }
 
@@ -22,6 +25,7 @@ interface Client {
 
 async function connect(store: WebAppSettings["store"]): Promise<Client> {
   if (store.kind === "Clerk") return new (await import(store.module)).Clerk(store.addresses);
+  if (store.kind === "Valkey") return new ValkeyClient(store, (send) => void setImmediate(send));
   const Redis = createRequire(`${store.directory}/`)("ioredis");
   const redis = new Redis(store.port, "127.0.0.1", { enableAutoPipelining: store.pipelines });
   return { get: (key) => redis.get(key), put: (key, value) => redis.set(key, value) };

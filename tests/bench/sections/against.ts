@@ -2,24 +2,29 @@
  * Compares Balsa with other systems (its "peers") by running the same durable puts on one machine. The drivers are in
  * `tests/bench/peers/`.
  *
- * Each trial starts every system from scratch and runs it alone. Balsa and etcd are each called by their own client. For
- * those two, it also measures linearizable gets and the nodes' CPU time per put.
+ * Each trial starts every system from scratch and runs it alone; every other trial reverses their order. Balsa, etcd and
+ * Valkey are each called by their own client. With etcd, it also measures linearizable gets and the nodes' CPU time per
+ * put. With Valkey, it also measures cold rates, each on new servers; the client's process is not new.
  *
  * @module
  */
-import { Clerks, type Cost, cpuMsOf, LoadedCluster, measureCost, runCount, value, warmUp } from "../load.ts";
-import { type Measurement, median, type Operation } from "../measure.ts";
+import { Clerks, type Cost, cpuMsOf, fail, LoadedCluster, measureCost, runCount, value, warmUp } from "../load.ts";
+import { alternating, measureAtOnce, type Measurement, median, type Operation } from "../measure.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
-import { missingPackages, type Packages } from "../peers/processes.ts";
+import { missingPackages, type Packages, PeerProcesses } from "../peers/processes.ts";
 import { compileC, compileGo, measureLibrary, measureRedis } from "../peers/programs.ts";
+import { installIoredis, startValkey, valkeyAdvice, valkeyPackages } from "../peers/valkey.ts";
+import { ValkeyClient } from "../peers/valkey_client.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
 import type { PeerName, Sizes } from "../sizes.ts";
+import { coldSeconds } from "../warm_up.ts";
 
 const levels = [1, 16, 256, 1000];
 const keys = 10_000;
 
 const titles = {
   puts: "Durable puts a second (median ms), by calls in flight",
+  cold: "Durable puts a second (median ms) in the first two seconds of new servers, by calls in flight",
   gets: "Linearizable gets a second (median ms), by calls in flight",
   cpu: "CPU time of the nodes per put in µs, by calls in flight",
 };
@@ -34,6 +39,8 @@ interface Series {
 
 interface Peer {
   readonly packages: Packages;
+  /** How to install the peer, if not from Debian. */
+  readonly advice?: string;
   /** Runs one trial, measuring each level for `seconds`. */
   readonly run: (seconds: number) => Promise<Series[]>;
 }
@@ -68,23 +75,26 @@ const peers: Readonly<Record<PeerName, Peer>> = {
       putSeries("Redis, one server, one client per call", await measureRedis(keys, levels, seconds)),
     ],
   },
+  valkey: { packages: valkeyPackages, advice: valkeyAdvice, run: measureValkey },
 };
 
 /** Measures Balsa and each named peer that is installed. */
 export async function against(names: readonly PeerName[], { seconds, trials }: Sizes): Promise<Findings> {
   const systems = [(seconds: number) => measureBalsa(seconds, names.includes("etcd"))];
   for (const name of names) {
-    const { packages, run } = peers[name];
+    const { packages, advice, run } = peers[name];
     const missing = await missingPackages(packages);
+    const nextStep = advice ?? `on Debian: apt-get install ${missing.join(" ")}`;
     if (missing.length === 0) systems.push(run);
-    else console.error(`Skipping ${name}, which is not installed; on Debian: apt-get install ${missing.join(" ")}`);
+    else console.error(`Skipping ${name}, which is not installed; ${nextStep}`);
   }
   if (systems.length === 1) throw new Error(`Cannot compare with ${names.join(", ")}: not installed`);
+  if (systems.includes(measureValkey)) systems.push(measureColdBalsa, measureColdValkey);
   const found: Series[] = [];
   for (let trial = 0; trial < trials; trial++) {
-    for (const run of systems) found.push(...await run(seconds));
+    for (const run of alternating(systems, trial)) found.push(...await run(seconds));
   }
-  const kinds = (["puts", "gets", "cpu"] as const).filter((kind) => found.some(({ table }) => table === kind));
+  const kinds = (["puts", "cold", "gets", "cpu"] as const).filter((kind) => found.some(({ table }) => table === kind));
   return {
     tables: kinds.map((kind) => tableOf(kind, found, trials)),
     charts: [{
@@ -134,8 +144,8 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   await using cluster = await LoadedCluster.start();
   // Give every key a value before the first get.
   await runCount(256, keys, cluster.puts(keys));
-  const warmed = async (level: number, operation: Operation, clients = 1): Promise<Cost> => {
-    await warmUp(level, seconds, operation, clients);
+  const warmed = async (level: number, operation: Operation): Promise<Cost> => {
+    await warmUp(level, seconds, operation);
     return await measureCost(cluster.pids, level, seconds, operation);
   };
   const found = await measureCluster("Balsa", seconds, {
@@ -144,8 +154,55 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   });
   await using clerks = new Clerks(cluster);
   const points = [];
-  for (const level of levels) points.push(await warmed(level, await clerks.puts(level, keys), level));
+  for (const level of levels) points.push(await warmed(level, await clerks.puts(level, keys)));
   return [...found, putSeries("Balsa, one client per call", points)];
+}
+
+async function measureColdBalsa(seconds: number): Promise<Series[]> {
+  const points = [];
+  for (const level of levels) {
+    await using cluster = await LoadedCluster.start();
+    await using clerks = new Clerks(cluster);
+    points.push(await measureAtOnce(level, coldSeconds(seconds), await clerks.puts(level, keys)));
+  }
+  return [{ ...putSeries("Balsa, one client per call", points), table: "cold" }];
+}
+
+/** Starts Valkey and `count` clients, which live as long as `stack`. Returns an operation that uses them in turn. */
+async function valkeyPuts(stack: AsyncDisposableStack, count: number): Promise<Operation> {
+  const processes = stack.use(await PeerProcesses.create());
+  await installIoredis(processes.directory);
+  const settings = { directory: processes.directory, port: await startValkey(processes) };
+  const clients = Array.from({ length: count }, () => stack.adopt(new ValkeyClient(settings), (one) => one.close()));
+  await Promise.all(clients.map((client) => client.put("warm", value)));
+  let serial = 0;
+  return (done) => {
+    const client = clients[serial++ % count];
+    void client?.put(`key${serial % keys}`, value).then(done, fail);
+  };
+}
+
+async function measureValkey(seconds: number): Promise<Series[]> {
+  const warmed = async (level: number, clients: number): Promise<Rate> => {
+    await using stack = new AsyncDisposableStack();
+    const operation = await valkeyPuts(stack, clients);
+    await warmUp(level, seconds, operation);
+    return await measureAtOnce(level, seconds, operation);
+  };
+  const shared = [];
+  const separate = [];
+  for (const level of levels) shared.push(await warmed(level, 1));
+  for (const level of levels) separate.push(await warmed(level, level));
+  return [putSeries("Valkey, one client", shared), putSeries("Valkey, one client per call", separate)];
+}
+
+async function measureColdValkey(seconds: number): Promise<Series[]> {
+  const points = [];
+  for (const level of levels) {
+    await using stack = new AsyncDisposableStack();
+    points.push(await measureAtOnce(level, coldSeconds(seconds), await valkeyPuts(stack, level)));
+  }
+  return [{ ...putSeries("Valkey, one client per call", points), table: "cold" }];
 }
 
 async function measureEtcd(seconds: number): Promise<Series[]> {

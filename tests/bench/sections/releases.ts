@@ -1,9 +1,13 @@
 /**
- * Compares this code with earlier releases, which it takes from the Git history. Each version runs its own nodes and
- * its own Clerk. The versions take turns, so that a change in the machine's speed affects all of them.
+ * Compares this code with the last release, or with the commit in the environment variable `RELEASE`, which it takes
+ * from the Git history. Each version runs its own nodes and its own Clerk. The versions take turns, so that a change in
+ * the machine's speed affects both.
  *
- * If the environment variable `RUNTIME` names a Node (24 or later) or a Bun, the nodes run on that program, and only
- * the last release is compared.
+ * Turns are not enough: of two identical clusters, the one that came first has been a quarter slower, for an unknown
+ * reason. So everything runs twice on new nodes, the second time in reverse order. The results are geometric means of
+ * the two runs, in which such a factor cancels out. Trust a difference only if both orders show it.
+ *
+ * If the environment variable `RUNTIME` names a Node (24 or later) or a Bun, the nodes run on that program.
  *
  * @module
  */
@@ -13,10 +17,11 @@ import type { Clerk } from "../../../mod.ts";
 import { comparedReleases } from "../../releases/releases.ts";
 import { ProcessCluster, type ProcessClusterOptions } from "../../support/process_cluster.ts";
 import { BareAppend, untilListening } from "../bare_client.ts";
-import { type Cost, fail, measureCost, value, warmUp } from "../load.ts";
-import { median, type Operation } from "../measure.ts";
-import type { Findings, Table } from "../report.ts";
+import { type Cost, fail, measureCost, value } from "../load.ts";
+import { alternating, measureAtOnce, median, type Operation } from "../measure.ts";
+import { type Findings, shownNumber, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
+import { coldSeconds, untilLevel } from "../warm_up.ts";
 
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const keys = 10_000;
@@ -36,13 +41,13 @@ interface Shape {
   readonly inFlight: number;
 }
 
-/** The first shape gives the keys their values. */
+/** The first shape meets cold nodes, and gives the keys their values. */
 const shapes: readonly Shape[] = [
+  { name: "256 clients, one put each", call: "put", clients: 256, inFlight: 256 },
   { name: "1,000 puts of one client", call: "put", clients: 1, inFlight: 1000 },
   { name: "one put", call: "put", clients: 1, inFlight: 1 },
   { name: "one get", call: "get", clients: 1, inFlight: 1 },
   { name: "64 clients, one put each", call: "put", clients: 64, inFlight: 64 },
-  { name: "256 clients, one put each", call: "put", clients: 256, inFlight: 256 },
 ];
 
 /** A running system, and one call to it. */
@@ -99,10 +104,12 @@ async function startTable(versions: readonly Version[], trials: number): Promise
   for (const version of versions) await timeToStart(version);
   const starts = [];
   for (let trial = 0; trial < trials; trial++) {
-    for (const version of versions) starts.push({ name: version.name, ...await timeToStart(version) });
+    for (const version of alternating(versions, trial)) {
+      starts.push({ name: version.name, ...await timeToStart(version) });
+    }
   }
   return {
-    title: "Time to start, beside earlier releases",
+    title: "Time to start, beside an earlier release",
     note: `three new nodes; medians of ${trials} trials`,
     columns: ["version", "ms until all listen", "ms until the first put"],
     rows: [...Map.groupBy(starts, ({ name }) => name)].map(([name, own]) => [
@@ -116,36 +123,48 @@ async function startTable(versions: readonly Version[], trials: number): Promise
 /** The length of a turn. The speed of a virtual machine changes within seconds. */
 const turnSeconds = 0.25;
 
-/** Returns a row for each subject. Its ratios compare it with the first subject, turn by turn. */
-async function compare(shape: Shape, subjects: readonly Subject[], seconds: number): Promise<Table["rows"]> {
-  // A subject that was warmed up first would be idle the longest, and measured slower than an identical one.
-  await Promise.all(subjects.map(({ operation }) => warmUp(shape.inFlight, seconds, operation, shape.clients)));
-  const runs = subjects.map((subject) => ({ ...subject, turns: [] as Cost[] }));
-  for (let turn = 0; turn < seconds / turnSeconds; turn++) {
-    for (const { pids, operation, turns } of turn % 2 === 0 ? runs : runs.toReversed()) {
-      turns.push(await measureCost(pids, shape.inFlight, turnSeconds, operation));
-    }
-  }
-  return runs.map(({ name, turns }) => {
-    const ratio = (of: (turn: Cost) => number): number =>
-      median(turns.map((turn, at) => of(runs[0]?.turns[at] ?? turn) / of(turn)));
-    const metrics = ["perSecond", "p99Ms", "cpuMicroseconds", "clientCpuMicroseconds"] as const;
-    return [
-      shape.name,
-      name,
-      ...metrics.map((metric) => median(turns.map((turn) => turn[metric]))),
-      ratio((turn) => turn.perSecond),
-      ratio((turn) => turn.cpuMicroseconds + turn.clientCpuMicroseconds),
-    ];
-  });
+/** What one subject achieved under one shape, in one order. */
+interface Run {
+  readonly shape: Shape;
+  readonly name: string;
+  /** NaN unless the nodes were new. */
+  readonly coldPerSecond: number;
+  readonly warmUpCalls: number;
+  readonly turns: Cost[];
 }
 
-/** Measures each shape on each version for `seconds`. */
-export async function callsTable(versions: readonly Version[], seconds: number): Promise<Table> {
+/** Warms the subjects up, and measures each for `seconds`. */
+async function measureShape(shape: Shape, subjects: readonly Subject[], seconds: number): Promise<Run[]> {
+  const { inFlight } = shape;
+  const isCold = shape === shapes[0];
+  const coldRates: number[] = [];
+  for (const { operation } of isCold ? subjects : []) {
+    coldRates.push((await measureAtOnce(inFlight, coldSeconds(seconds), operation)).perSecond);
+  }
+  // The later shapes find most of the code compiled.
+  const maxWarmUpSeconds = isCold ? 3 * seconds : seconds / 4;
+  const calls = await untilLevel(
+    subjects,
+    maxWarmUpSeconds / turnSeconds,
+    ({ operation }) => measureAtOnce(inFlight, turnSeconds, operation),
+  );
+  const runs = subjects.map((subject, at): Subject & Run => (
+    { ...subject, shape, coldPerSecond: coldRates[at] ?? NaN, warmUpCalls: calls[at] ?? 0, turns: [] }
+  ));
+  for (let turn = 0; turn < seconds / turnSeconds; turn++) {
+    for (const { pids, operation, turns } of alternating(runs, turn)) {
+      turns.push(await measureCost(pids, inFlight, turnSeconds, operation));
+    }
+  }
+  return runs;
+}
+
+/** Starts the versions in the given order, and measures each shape on each for `seconds`. */
+async function measureInOrder(versions: readonly Version[], seconds: number): Promise<Run[]> {
   await using servers = new AsyncDisposableStack();
   const bare = servers.use(await BareAppend.start());
   const clusters = versions.map((one) => ({ ...one, nodes: servers.use(ProcessCluster.start(one.options)) }));
-  const rows = [];
+  const runs = [];
   for (const shape of shapes) {
     await using clients = new AsyncDisposableStack();
     const subjects = await Promise.all(clusters.map(async ({ name, Clerk, nodes }): Promise<Subject> => {
@@ -168,27 +187,70 @@ export async function callsTable(versions: readonly Version[], seconds: number):
     if (shape.call === "put" && shape.clients === 1) {
       subjects.push({ name: "bare append", pids: bare.pids, operation: bare.append });
     }
-    rows.push(...await compare(shape, subjects, seconds));
+    runs.push(...await measureShape(shape, subjects, seconds));
   }
+  return runs;
+}
+
+function geometricMean(numbers: readonly number[]): number {
+  return numbers.reduce((product, number) => product * number, 1) ** (1 / numbers.length);
+}
+
+/** Returns the cells of a subject. Both arrays have one run for each order. Ratios are `base` to `own`, turn by turn. */
+function cellsOf(own: readonly Run[], base: readonly Run[]): (string | number)[] {
+  const ratios = (of: (turn: Cost) => number): number[] =>
+    own.map(({ turns }, order) => median(turns.map((turn, at) => of(base[order]?.turns[at] ?? turn) / of(turn))));
+  const shown = (ratios: number[]): string =>
+    `${shownNumber(geometricMean(ratios))} (${ratios.map(shownNumber).join(", ")})`;
+  const metrics = ["perSecond", "p99Ms", "cpuMicroseconds", "clientCpuMicroseconds"] as const;
+  return [
+    geometricMean(own.map(({ coldPerSecond }) => coldPerSecond)),
+    Math.min(...own.map(({ warmUpCalls }) => warmUpCalls)),
+    ...metrics.map((metric) => geometricMean(own.map(({ turns }) => median(turns.map((turn) => turn[metric]))))),
+    shown(ratios((turn) => turn.perSecond)),
+    shown(ratios((turn) => turn.cpuMicroseconds + turn.clientCpuMicroseconds)),
+  ];
+}
+
+/** Measures each shape on each version for `seconds` in all. The ratios compare the first version with each subject. */
+export async function callsTable(versions: readonly Version[], seconds: number): Promise<Table> {
+  const orders = versions.length === 1 ? [versions] : [versions, versions.toReversed()];
+  const runs: Run[] = [];
+  for (const order of orders) runs.push(...await measureInOrder(order, seconds / orders.length));
+  const rows = shapes.flatMap((shape) => {
+    const bySubject = Map.groupBy(runs.filter((run) => run.shape === shape), ({ name }) => name);
+    const [base = []] = bySubject.values();
+    return [...bySubject].map(([name, own]) => [shape.name, name, ...cellsOf(own, base)]);
+  });
   return {
-    title: "Calls, beside earlier releases",
+    title: "Calls, beside an earlier release",
     note: `three nodes on ${
       versions[0]?.options.program?.() ?? "Deno"
-    }; medians of alternating turns; CPU time is per call`,
-    columns: ["load", "version", "calls/s", "p99 ms", "nodes' µs", "client's µs", "this code's speed", "and CPU time"],
+    }; medians of alternating turns; CPU time is per call; each order's ratio is in parentheses`,
+    columns: [
+      "load",
+      "version",
+      "cold calls/s",
+      "warm-up calls",
+      "calls/s",
+      "p99 ms",
+      "nodes' µs",
+      "client's µs",
+      "this code's speed",
+      "and CPU time",
+    ],
     rows,
   };
 }
 
-/** Measures each shape for `seconds`, and the time to start `trials` times but at most seven. */
+/** Measures each shape for `seconds`, and the time to start `trials` times but at most six. */
 export async function releases({ seconds, trials }: Sizes): Promise<Findings> {
   const runtime = Deno.env.get("RUNTIME");
   const versions = [await load("this code", root, runtime)];
-  for (const { name } of comparedReleases.slice(runtime === undefined ? 0 : -1)) {
-    const directory = await checkOut(name);
-    if (directory === null) {
-      console.error(`Skipping ${name}, which is not in the Git history; run: git fetch --unshallow`);
-    } else versions.push(await load(name, directory, runtime));
-  }
-  return { tables: [await startTable(versions, Math.min(trials, 7)), await callsTable(versions, seconds)], charts: [] };
+  const name = Deno.env.get("RELEASE") ?? comparedReleases.at(-1)?.name ?? "";
+  const directory = await checkOut(name);
+  if (directory === null) {
+    console.error(`Skipping ${name}, which is not in the Git history; run: git fetch --unshallow`);
+  } else versions.push(await load(name, directory, runtime));
+  return { tables: [await startTable(versions, Math.min(trials, 6)), await callsTable(versions, seconds)], charts: [] };
 }
