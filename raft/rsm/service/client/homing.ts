@@ -9,6 +9,7 @@
  * @module
  */
 import type { CborValue } from "../../../common/encoding/cbor_value.ts";
+import type { Timer } from "../../../common/ports/clock.ts";
 import type { BodyWriter } from "../../../wire/rpc.ts";
 import type { Connector } from "./connector.ts";
 import type { LinkState } from "./link_state.ts";
@@ -19,7 +20,7 @@ import { emptyRead, readAnyReply } from "./silence.ts";
 /** How often a server that answers stale reads is asked to show that it is current, in milliseconds. */
 const checkMs = 2_000;
 /** A server that has failed to do so for this many milliseconds is stuck. An election takes less. */
-const stuckMs = 4_000;
+const stuckMs = 3_000;
 /** The same after an idle poll, which may itself have hidden the fault for five seconds. */
 const stuckAfterPollMs = 1_500;
 /** How often a client that is away tries its home, in milliseconds. */
@@ -29,6 +30,16 @@ const returnMs = 5_000;
 interface Group {
   readonly members: KnownMembers;
   readonly wrap: (request: BodyWriter) => CborValue | BodyWriter;
+}
+
+/** The link that last answered a stale read. */
+interface Watched {
+  readonly link: LinkState;
+  checkedMs: number;
+  /** Whether no check has succeeded since `checkedMs`. */
+  isDoubted: boolean;
+  /** Runs from the first check that has not succeeded. */
+  doubt: Timer | null;
 }
 
 /** Receives a new connection, and must close it in the end. */
@@ -44,8 +55,7 @@ export class Homing {
   #returnAtMs = -Infinity;
   /** How often home was tried. It selects the address, and the IP address of a host name. */
   #returns = 0;
-  /** The link that last answered a stale read, its last check, and the first check that has not succeeded. */
-  #watched: { readonly link: LinkState; checkedMs: number; doubtedMs: number | null } | null = null;
+  #watched: Watched | null = null;
   #pollCheckedMs = -Infinity;
   #isClosed = false;
 
@@ -77,16 +87,22 @@ export class Homing {
 
   /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of a current one. */
   afterStaleRead(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
-    if (this.#watched?.link !== link) this.#watched = { link, checkedMs: nowMs, doubtedMs: null };
+    if (this.#watched?.link !== link) {
+      this.#watched?.doubt?.cancel();
+      this.#watched = { link, checkedMs: nowMs, isDoubted: false, doubt: null };
+    }
     const watched = this.#watched;
-    if (nowMs - watched.checkedMs < checkMs) return;
+    if (this.#isClosed || nowMs - watched.checkedMs < checkMs) return;
     watched.checkedMs = nowMs;
-    watched.doubtedMs ??= nowMs;
-    void this.#isCurrent(link.client).then((isCurrent) => {
-      if (isCurrent) watched.doubtedMs = null;
+    watched.isDoubted = true;
+    // The next read may be far off, and should already go to another server.
+    watched.doubt ??= this.#settings.clock.after(stuckMs, () => {
+      watched.doubt = null;
+      // The earlier checks may have failed in an election.
+      void this.#check(watched);
+      this.#findOther(link, () => watched.isDoubted, onStuck);
     });
-    if (nowMs - watched.doubtedMs < stuckMs) return;
-    this.#findOther(link, () => watched.doubtedMs !== null, onStuck);
+    void this.#check(watched);
   }
 
   /**
@@ -100,7 +116,7 @@ export class Homing {
     let isAnswered = false;
     const isSilent = (): boolean => !isAnswered && link.client.progressBytes === progressBytes;
     const timer = this.#settings.clock.after(stuckAfterPollMs, () => this.#findOther(link, isSilent, onStuck));
-    void this.#isCurrent(link.client).then(() => {
+    void this.isCurrent(link.client).then(() => {
       isAnswered = true;
       timer.cancel();
     });
@@ -109,8 +125,16 @@ export class Homing {
   /** Aborts the probe, and starts no more. */
   async close(): Promise<void> {
     this.#isClosed = true;
+    this.#watched?.doubt?.cancel();
     this.#probe?.abort.abort(new Error("the client was closed"));
     await this.#probe?.ended;
+  }
+
+  async #check(watched: Watched): Promise<void> {
+    if (!await this.isCurrent(watched.link.client)) return;
+    watched.isDoubted = false;
+    watched.doubt?.cancel();
+    watched.doubt = null;
   }
 
   #findOther(link: LinkState, isStillStuck: () => boolean, onFound: (other: string) => void): void {
@@ -142,12 +166,13 @@ export class Homing {
     const close = (): void => client.close("the probe has ended");
     if (signal.aborted) return close();
     signal.addEventListener("abort", close);
-    const isUsable = need === "reachable" || await this.#isCurrent(client);
+    const isUsable = need === "reachable" || await this.isCurrent(client);
     if (isUsable && client.isOpen) onOpened(address, client);
     else close();
   }
 
-  #isCurrent(client: ServerConnection): Promise<boolean> {
+  /** Returns whether the server answers a linearizable read. */
+  isCurrent(client: ServerConnection): Promise<boolean> {
     return new Promise((resolve) => {
       client.call(this.#group.wrap(emptyRead), (outcome) => {
         // A shard group says "elsewhere" only after it has confirmed the read.

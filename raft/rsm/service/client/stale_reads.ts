@@ -3,7 +3,8 @@
  * Only such a client opens a second connection, the *home link*.
  *
  * The home server may lack what another server has answered, such as the client's own write. So after each such answer,
- * stale reads are *upgraded*: they are sent as linearizable reads, until one of them has succeeded.
+ * stale reads are *upgraded*: they are sent as linearizable reads, until one of them has succeeded. Reads with
+ * too little time for that go with the other calls, and an empty read is upgraded in their place.
  *
  * Invariants:
  * - A read on the home link sees everything that the client had been answered when it was sent.
@@ -46,6 +47,7 @@ export class StaleReads<Link extends LinkState> {
   #coveredAnswers = -1;
   /** The latency of the latest of these answers, in milliseconds. */
   #latencyMs = 0;
+  #isCatchingUp = false;
 
   constructor(owner: Owner<Link>) {
     this.#owner = owner;
@@ -65,12 +67,13 @@ export class StaleReads<Link extends LinkState> {
     if (this.#isLinkObsolete(main)) this.leave();
     if (this.#link !== null && this.#coveredAnswers === this.#answers) return this.#link;
     const hasTimeToUpgrade = batch.deadlineMs - nowMs > dialWaitMs + upgradeLatencies * this.#latencyMs;
+    const isAway = main !== null && !this.#owner.members.isHome(main.address);
+    if (isAway && this.#link === null) this.#dial(nowMs);
     if (!hasTimeToUpgrade) return main;
     if (this.#link !== null) {
       batch.upgradedAt = this.#answers;
       return this.#link;
     }
-    if (main !== null && !this.#owner.members.isHome(main.address)) this.#dial(nowMs);
     return this.#dialWait === null ? main : null;
   }
 
@@ -79,7 +82,9 @@ export class StaleReads<Link extends LinkState> {
     if (link === this.#link) {
       this.#coveredAnswers = Math.max(this.#coveredAnswers, batch.upgradedAt ?? -1);
     } else if (link.client.server.nodeId !== this.#link?.client.server.nodeId) {
-      this.#answers++;
+      // Nobody sees the answer to a read that has timed out.
+      if (batch.kind !== "stale" || !batch.isSettled) this.#answers++;
+      if (batch.kind === "stale") void this.#catchUp();
       if (batch.kind !== "wait") this.#latencyMs = nowMs - batch.sentAtMs;
     }
   }
@@ -100,6 +105,18 @@ export class StaleReads<Link extends LinkState> {
     this.#endDialWait();
     this.#owner.homing.postpone();
     link?.client.close("the client has switched to another server");
+  }
+
+  async #catchUp(): Promise<void> {
+    const link = this.#link;
+    const answers = this.#answers;
+    if (link === null || this.#isCatchingUp) return;
+    this.#isCatchingUp = true;
+    const isCurrent = await this.#owner.homing.isCurrent(link.client);
+    this.#isCatchingUp = false;
+    if (link !== this.#link) return;
+    if (isCurrent) this.#coveredAnswers = Math.max(this.#coveredAnswers, answers);
+    else this.leave();
   }
 
   #isLinkObsolete(main: Link | null): boolean {

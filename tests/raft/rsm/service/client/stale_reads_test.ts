@@ -151,6 +151,38 @@ for (const who of ["reader", "writer"]) {
   });
 }
 
+for (const pauseMs of [1_500, 3_000, 8_000]) {
+  test(`a client that reads every ${pauseMs} ms leaves a stuck node in time`, async (region) => {
+    const { simulation } = region;
+    const clerk = region.client();
+    await region.read(clerk);
+    await region.stall();
+    // The first read after a long pause cannot know, but the second one can.
+    const endMs = simulation.nowMs + Math.max(7_000, 2 * pauseMs);
+    let result = "";
+    while (simulation.nowMs < endMs) {
+      await simulation.sleep(pauseMs);
+      result = await region.read(clerk);
+    }
+    assertEquals(result, "new far");
+  });
+}
+
+for (const [timeoutMs, pauseMs] of [[roundTripMs / 2, 0], [2 * roundTripMs, 2 * roundTripMs]] as const) {
+  test(`reads with a timeout of ${timeoutMs} ms return to the node after a write`, async (region) => {
+    const clerk = region.client();
+    for (const value of ["a", "b"]) {
+      await clerk.put("k", value);
+      for (let count = 0; count < 8; count++) {
+        const result = await region.read(clerk, timeoutMs).catch(() => value);
+        assert(result.startsWith(value), result);
+        await region.simulation.sleep(pauseMs);
+      }
+      assertEquals(await region.read(clerk, timeoutMs), `${value} near`);
+    }
+  });
+}
+
 for (const fault of ["stuck", "dead", "without a leader"]) {
   test(`a read after a write succeeds although the node is ${fault}`, async (region) => {
     const clerk = region.client();
