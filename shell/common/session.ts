@@ -74,7 +74,7 @@ export interface ShellContext {
   readonly tokens: () => TokenCalls;
   /**
    * Requests the status of every server, and reports servers that cannot be reached as down. `timeoutMs` applies to
-   * each server, and does not include the DNS lookup.
+   * each step, from the DNS lookup to the reply.
    */
   readonly askServers: (signal: AbortSignal, timeoutMs?: number) => Promise<readonly ServerReport[]>;
   /** Receives results and messages. */
@@ -111,8 +111,8 @@ export interface ShellCommand extends Command<ShellContext> {
 }
 
 /**
- * Timeout, in milliseconds, for polling the servers' status while a call waits. The notice about a waiting call is
- * updated once a second, and the poll must finish before the next update.
+ * Timeout, in milliseconds, for each step of polling the servers' status while a call waits. The notice about a waiting
+ * call is updated once a second, and a dead server must not delay the next update.
  */
 const statusTimeoutMs = 800;
 
@@ -170,7 +170,8 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
  * Shows what a call is waiting for. It polls the status of all servers, not only the server that the Clerk tried last.
  */
 async function explainWaiting(context: ShellContext, state: ClientWaiting): Promise<void> {
-  const reports = await context.askServers(AbortSignal.timeout(statusTimeoutMs));
+  // Closing the Clerk ends the poll.
+  const reports = await context.askServers(new AbortController().signal, statusTimeoutMs);
   // The call may have been answered in the meantime.
   if (context.callsInFlight > 0) context.waiting.show(describeWaiting(state, reports), state.sinceMs);
 }
@@ -182,13 +183,13 @@ export async function askServer(
   cancel: AbortSignal,
   timeoutMs?: number,
 ): Promise<ServerReport> {
-  let signal = AbortSignal.any([cancel, AbortSignal.timeout(slowLookupMs)]);
+  let signal = AbortSignal.any([cancel, AbortSignal.timeout(timeoutMs ?? slowLookupMs)]);
   let silence = "no answer from DNS";
   try {
     await realNetwork.resolve?.(address, { signal });
-    signal = timeoutMs === undefined ? cancel : AbortSignal.any([cancel, AbortSignal.timeout(timeoutMs)]);
+    signal = cancel;
     silence = "no answer";
-    return { kind: "up", address, ...await clerk.status(address, { signal }) };
+    return { kind: "up", address, ...await clerk.status(address, { signal, timeoutMs }) };
   } catch (error) {
     if (signal.aborted) return { kind: "down", address, reason: silence };
     const cause = innermostCause(error);

@@ -5,6 +5,7 @@
  */
 import { messageOf } from "../../../common/ports/file_system.ts";
 import type { Network } from "../../../common/ports/network.ts";
+import { roundTripTimeoutMs } from "../../../wire/limits.ts";
 import { RpcClient } from "../../../wire/rpc_client.ts";
 import { askStatus } from "../../../server/status.ts";
 import { findRival } from "./cluster_survey.ts";
@@ -55,13 +56,18 @@ export class Connector {
   async open(address: string, attempt: Attempt): Promise<ServerConnection> {
     const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
     const options = { ...attempt, timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
+    const startedMs = clock.monotonicMs();
     const client: ServerConnection = connect === undefined
       ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options })
       : await connect(address, options);
     const { server } = client;
     if (server.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
     const others = this.#servers.unverified(address, server.addresses);
-    if (others.length > 0 && connect === undefined) await this.#verify(address, client, others, attempt.signal);
+    if (others.length > 0 && connect === undefined) {
+      // If this server is far away, the others probably are too.
+      const timeoutMs = clock.monotonicMs() - startedMs > askTimeoutMs ? roundTripTimeoutMs : askTimeoutMs;
+      await this.#verify(address, client, others, timeoutMs, attempt.signal);
+    }
     // The check is incomplete if it was aborted.
     if (attempt.signal.aborted) client.close("the connection is no longer needed");
     attempt.signal.throwIfAborted();
@@ -100,6 +106,7 @@ export class Connector {
     address: string,
     client: ServerConnection,
     others: readonly string[],
+    timeoutMs: number,
     closing: AbortSignal,
   ): Promise<void> {
     const { server } = client;
@@ -107,12 +114,7 @@ export class Connector {
     if (server.clusterId === chosen.clusterId) return;
     const rival = await findRival(server, others, async (other, decided) => {
       const signal = AbortSignal.any([decided, closing]);
-      const asked = await RpcClient.connect(this.#network, other, {
-        clock,
-        clusterName,
-        timeoutMs: askTimeoutMs,
-        signal,
-      });
+      const asked = await RpcClient.connect(this.#network, other, { clock, clusterName, timeoutMs, signal });
       asked.close();
       return asked.server;
     });

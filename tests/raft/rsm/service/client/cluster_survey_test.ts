@@ -1,6 +1,9 @@
 /** Tests which cluster a new client uses when its addresses belong to different clusters. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { findRival, type RivalCluster } from "../../../../../raft/rsm/service/client/cluster_survey.ts";
+import { Clerk, KvServer } from "../../../../../mod.ts";
+import { Simulation } from "../../../../../raft/testing/mod.ts";
+import { maxRoundTripMs } from "../../../../../raft/wire/limits.ts";
 import { FakeCluster } from "../../../../kv/fake_cluster.ts";
 import { captureWarnings } from "../../../../support/warnings.ts";
 
@@ -51,4 +54,22 @@ Deno.test("cluster survey: in a tie, a client warns once and keeps to the first 
   await cluster.after(2_000, clerk.put("k", "v"));
   assertEquals([usedServers(cluster), warnings.lines.length], [[cluster.addresses[0]], 1]);
   assertStringIncludes(warnings.lines[0]!, `cluster b answers at ${cluster.addresses[1]}. This client uses cluster a.`);
+});
+
+Deno.test("cluster survey: a client notices a second cluster at the longest distance", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  using warnings = captureWarnings();
+  await simulation.run(async () => {
+    const addresses = { a: "127.0.0.1:7001", b: "127.0.0.1:7002" };
+    const latency = { minMs: maxRoundTripMs / 2, maxMs: maxRoundTripMs / 2 + 1 };
+    for (const [id, listen] of Object.entries(addresses)) {
+      await KvServer.start({ listen, dataDir: "data", platform: simulation.process(id).start(), onEvent() {} });
+      simulation.network.setLinkLatency(id, "client", latency);
+      simulation.network.setLinkLatency("client", id, latency);
+    }
+    const { network, clock, random } = simulation.process("client").start();
+    await using clerk = new Clerk(Object.values(addresses), { network, clock, random });
+    await clerk.get("k");
+  });
+  assertStringIncludes(warnings.lines.join(), "Give the client addresses from only one cluster");
 });
