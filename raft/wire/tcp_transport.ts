@@ -75,7 +75,10 @@ interface Inbound {
   echoedMs: number;
 }
 
-/** How long after an echo a reset is explained by that echo being unread, in milliseconds. */
+/**
+ * How long after an echo a reset is explained by that echo being unread, in milliseconds. It covers the round trip, and
+ * a stall of the dying process. After a later reset, the election timeout is nearly over anyway.
+ */
 const unreadEchoMs = 200;
 
 /** Carries messages between nodes over TCP. `message_codec.ts` describes the format. */
