@@ -12,6 +12,7 @@
  *
  * @module
  */
+import { shellWord } from "../common/ports/advice.ts";
 import { InvariantError } from "../core/invariant.ts";
 import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import { NodeClient, type NodeClientOptions, serveRequests } from "./protocol.ts";
@@ -378,6 +379,7 @@ async function hasQuorumWithoutThisNode(
 
 function refusal({ fileSystem }: OpenStorageOptions, error: StorageError, why: string): StorageError {
   const { directory } = fileSystem;
-  const advice = `Restore ${directory} as it was when the node last stopped, or see balsa disk verify ${directory}.`;
+  const advice = `Restore ${directory} as it was when the node last stopped, ` +
+    `or see balsa disk verify ${shellWord(directory)}.`;
   return new StorageError(error.code, `${error.message}. ${why} ${advice}`, error, error.place);
 }

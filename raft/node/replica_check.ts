@@ -22,6 +22,7 @@
  *
  * @module
  */
+import { rejoinAdvice } from "../common/ports/advice.ts";
 import { hasQuorum, isVoter, membersOf } from "../core/configuration.ts";
 import type { StateDigest } from "../core/message.ts";
 import type { Configuration, LogIndex, NodeId } from "../core/types.ts";
@@ -56,9 +57,8 @@ export class DivergenceError extends Error {
       `Cannot continue: the replicas' states differ at index ${index} (${found}). ` +
         (verdict === "minority"
           ? "A majority has a different state, so this node stops serving. Restart it, so that it restores its " +
-            "snapshot and replays its log. If it stops again, its snapshot is wrong too. In that case, move its data " +
-            "directory away and start the node with an empty one, and with --join in place of --peers. The other " +
-            "members then bring it up to date."
+            "snapshot and replays its log. If it stops again, its snapshot is wrong too. In that case, " +
+            `${rejoinAdvice({ name: "this node" })}. The other members then bring it up to date.`
           : "No state has a majority, so the correct one is unknown, and every node stops. Keep copies of all data " +
             "directories. Find out which node is correct, run `balsa disk recover DIR --accept-loss` on it, and " +
             "follow the steps that it prints."),

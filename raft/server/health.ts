@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { joinAdvice } from "../common/ports/advice.ts";
 import { isNonVoter } from "../core/configuration.ts";
 import type { EventName } from "../common/monitoring/events.ts";
 import type { ManagedNode } from "../node/members_port.ts";
@@ -107,7 +108,8 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     warnings.push([
       "directoryDeleted",
       "The data directory was deleted. This node's writes will be lost when it stops. If the other members still have their " +
-      "directories, restart this node to recover the state from them. Otherwise, save the state first with balsa snapshot save",
+      `directories, stop this node. ${joinAdvice("this node")}. ` +
+      "Otherwise, save the state first with `balsa snapshot save FILE`",
     ]);
   }
   if (slowestWriteMs >= slowWriteMs) {

@@ -5,7 +5,9 @@
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { readdirSync } from "node:fs";
 import { KvServer, MembersClient, ShardServer } from "../../mod.ts";
+import { shardOf } from "../../kv/mod.ts";
 import { DivergenceError, LostDataError } from "../../raft/mod.ts";
+import { restoringName } from "../../raft/storage/directory.ts";
 import { Operator, passage } from "../support/operator.ts";
 import { until } from "../support/until.ts";
 
@@ -23,10 +25,12 @@ interface Shape {
 class Site extends Operator {
   readonly voters: string[];
   readonly all: string[];
+  /** The number of the shard group that g2 forms. */
+  secondGroup = 2;
   readonly #shape: Shape;
 
   constructor(shape: Shape) {
-    super("n1", "n2", "n3", "r1", "c1");
+    super("n1", "n2", "n3", "r1", "c1", "g2");
     this.#shape = shape;
     this.voters = this.ids.slice(0, shape.voters);
     this.all = [...this.voters, "r1"];
@@ -38,7 +42,7 @@ class Site extends Operator {
       this.startServer = (options) =>
         options.id === "c1"
           ? KvServer.start({ ...options, clusterName: "shard-controller" })
-          : ShardServer.start({ ...options, group: 1, controllers });
+          : ShardServer.start({ ...options, group: options.id === "g2" ? this.secondGroup : 1, controllers });
       await this.bootstrap("c1");
     }
     const founders = this.#shape.flag === "--join" ? ["n1"] : this.voters;
@@ -76,6 +80,17 @@ class Site extends Operator {
       ? ["shards", ...words, ...this.serversFlag("c1")]
       : [...words, ...this.serversFlag(...this.voters)];
     return this.balsaOk(...line);
+  }
+
+  /** Repeats a command until it prints `part`, and returns that line from there on. */
+  async statusLine(part: string, ...command: string[]): Promise<string> {
+    let text = "";
+    await until(`the status to say "${part}"`, async () => {
+      const { out, err } = await this.balsa(...command);
+      text = `${out}\n${err}\n`;
+      return text.includes(part);
+    }, { timeoutMs: 30_000, details: () => text });
+    return passage(text, part, "\n");
   }
 
   recover(name: string): Promise<string> {
@@ -403,6 +418,13 @@ test("the shard controller is lost without a backup", { voters: 1, isGroup: true
   await site.follow(passage(guide, "Without a backup", "\n\n"));
 });
 
+test("a group finds its controller empty", { voters: 1, isGroup: true }, async (site) => {
+  await site.lose("c1");
+  await site.boot("c1");
+  site.defaultServers = site.address("c1");
+  await site.follow(await site.statusLine("has no sharded store", "status", ...site.serversFlag("n1")));
+});
+
 test("a member is started as a single node", { voters: 2 }, async (site) => {
   await site.stop("n1");
   const { message } = await assertRejects(
@@ -418,4 +440,92 @@ test("member add finds no node", { voters: 2 }, async (site) => {
   const add = ["member", "add", "n2", site.address("n2"), ...site.serversFlag("n1")];
   await site.bootWith(passage((await site.balsa(...add)).err, "--id", " --data DIR"));
   await site.balsaOk(...add);
+});
+
+/** Fills in the placeholders of advice that n2 gives about itself. */
+function atSecondNode(site: Site, advice: string): string {
+  return advice.replaceAll("this node", "n2").replace("HOST:PORT", site.address("n1"));
+}
+
+test("the steps of a replica that has diverged", { voters: 3 }, async (site) => {
+  await site.follow(atSecondNode(site, new DivergenceError(1, "minority", "").message));
+});
+
+test("the data directory of a running node is deleted", { voters: 3 }, async (site) => {
+  await Deno.remove(site.dataDir("n2"), { recursive: true });
+  const advice = await site.message("n2", "directory was deleted");
+  await site.follow(atSecondNode(site, passage(advice, "If the other", "Otherwise")));
+});
+
+test("the only voter's data directory is deleted", { voters: 1 }, async (site) => {
+  await Deno.remove(site.dataDir("n1"), { recursive: true });
+  const advice = await site.message("n1", "directory was deleted");
+  const backup = `${site.directory}/backup`;
+  site.defaultServers = site.address("n1");
+  await site.follow(passage(advice, "Otherwise").replace("FILE", backup));
+  await site.stop("n1");
+  await site.restore(backup, "n1");
+  await site.boot("n1");
+  await site.follow(passage(await site.message("r1", "two clusters"), "To join"));
+});
+
+test("a restore was interrupted", { voters: 1 }, async (site) => {
+  const backup = `${site.directory}/backup`;
+  await site.balsaOk("snapshot", "save", backup, ...site.serversFlag("n1"));
+  await site.lose("n1");
+  await site.restore(backup, "n1");
+  await Deno.writeTextFile(`${site.dataDir("n1")}/${restoringName}`, "");
+  const advice = "Run balsa snapshot restore again, with the same directory";
+  await assertRejects(() => site.boot("n1"), Error, advice);
+  assertEquals((await site.restore(backup, "n1")).code, 0);
+  await site.boot("n1");
+  await site.follow(passage(await site.message("r1", "two clusters"), "To join"));
+});
+
+test("the guide's recovery of a shard group", { voters: 3, isGroup: true }, async (site) => {
+  await site.stop(...site.all);
+  await site.lose("n1", "n2");
+  await site.follow(await site.follow(passage(guide, "If a majority of a group's disks", "[as for"), "n3"));
+});
+
+/** Adds group 2. The key stays with group 1. */
+async function addSecondGroup(site: Site): Promise<void> {
+  site.defaultServers = site.address("c1");
+  await site.bootstrap("g2");
+  await site.call("join", "2", site.address("g2"));
+  await site.call("move", String(shardOf("color", 4)), "1");
+}
+
+const abandonments: Record<string, (site: Site) => Promise<unknown>> = {
+  "as the status advises": async (site) => {
+    await site.balsa("shards", "leave", "2", "--timeout", "1s");
+    const status = await site.statusLine("permanently lost", "shards", "status");
+    const preview = await assertRejects(() => site.follow(status), Error);
+    await site.follow(passage(preview.message, "To accept that"));
+  },
+  "as the guide says": async (site) => {
+    const steps = passage(guide, "## Abandon a shard group").replaceAll("GROUP", "2");
+    await assertRejects(() => site.follow(passage(steps, "\n2. ", "\n3. ")), Error, "Nothing has been changed");
+    await site.follow(passage(steps, "\n3. ", "\n\n"));
+  },
+};
+for (const [how, abandon] of Object.entries(abandonments)) {
+  test(`a lost group is abandoned ${how}, and replaced`, { voters: 1, isGroup: true }, async (site) => {
+    await addSecondGroup(site);
+    await site.lose("g2");
+    await abandon(site);
+    await site.boot("g2");
+    await assertRejects(() => site.call("join", "2", site.address("g2")), Error, "a number that was never used");
+    await site.lose("g2");
+    site.secondGroup = 3;
+    await site.boot("g2");
+    await site.call("join", "3", site.address("g2"));
+  });
+}
+
+test("the group to give up is alive", { voters: 1, isGroup: true }, async (site) => {
+  await addSecondGroup(site);
+  await site.call("move", String(shardOf("color", 4)), "2");
+  await site.follow((await site.balsa("shards", "give-up", "2", "--accept-loss")).err);
+  await site.lose("g2");
 });

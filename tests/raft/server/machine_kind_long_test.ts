@@ -235,6 +235,8 @@ Deno.test("a server that never was in a cluster, or joined the wrong one, does n
   assertEquals(await addOnce(program, options), 2);
 });
 
+const guide = await Deno.readTextFile(new URL("../../../docs/recovery.md", import.meta.url));
+
 for (const owner of [program, coordinator]) {
   Deno.test(`disk recover rescues ${owner.name} after a store of release 0.3 ran there`, async () => {
     await using root = await temporaryDirectory();
@@ -253,8 +255,10 @@ for (const owner of [program, coordinator]) {
       await using _server = await owner.start({ ...options, onStopped });
       assertStringIncludes(String(await promise), "see balsa disk verify");
     }
-    assertStringIncludes((await balsa("disk", "recover", options.dataDir, "--accept-loss"))[1], "--drop-foreign");
-    assertEquals((await balsa("disk", "recover", options.dataDir, "--accept-loss", "--drop-foreign"))[0], 0);
+    const [, note] = await balsa("disk", "recover", options.dataDir, "--accept-loss");
+    const [, command = ""] = /run: balsa (.* --drop-foreign)/.exec(note) ?? [];
+    assertStringIncludes(guide, `\`balsa ${command.replace(options.dataDir, "DIR")}\``);
+    assertEquals((await balsa(...command.split(" ")))[0], 0);
     assertEquals([await addOnce(owner, options), await addOnce(owner, options)], [2, 3]);
   });
 }

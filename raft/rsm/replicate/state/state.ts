@@ -33,6 +33,7 @@
  *
  * @module
  */
+import { rejoinAdvice } from "../../../common/ports/advice.ts";
 import { invariant } from "../../../core/invariant.ts";
 import { compactChangesSince } from "../../../core/version.ts";
 import { mixWord } from "../../../common/encoding/checksums.ts";
@@ -340,7 +341,7 @@ function assertSameState(found: number, expected: number): void {
   throw new StateBrokenError(
     "This node's state differs from the leader's. Commands in its log from before cluster version 4 may have run here " +
       "with another version of the program. Start the node once with the previous version, and then with the new one. " +
-      "If that does not help, move its data directory away: an empty node gets the state from the others",
+      `If that does not help, ${rejoinAdvice({ name: "this node" })}: it gets the state from the others`,
   );
 }
 
