@@ -33,6 +33,7 @@ const edited = {
 /** A cluster of three nodes. Each node can run its own version of Balsa and of the program. */
 class Shops extends AppCluster<Shop, typeof first> {
   readonly stops = new Map<string, string>();
+  readonly messages: string[] = [];
   /** See `MachineOptions.maxRaftState`. */
   maxRaftState: number | undefined;
 
@@ -44,7 +45,8 @@ class Shops extends AppCluster<Shop, typeof first> {
   async deploy(id: string, version: number, commands: typeof first, upgradeAfterMs = 0): Promise<void> {
     await this.stop(id);
     const onStopped = (error: Error | null) => error !== null && this.stops.set(id, error.message);
-    await this.start(id, { version, commands, upgradeAfterMs, maxRaftState: this.maxRaftState, onStopped });
+    const onEvent = ({ message }: { message: string }) => void this.messages.push(message);
+    await this.start(id, { version, commands, upgradeAfterMs, maxRaftState: this.maxRaftState, onStopped, onEvent });
   }
 
   async stocks(): Promise<number[]> {
@@ -85,11 +87,11 @@ Deno.test("upgrade: if the leader ran old entries with a different program, it s
     for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
     for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
     await shops.deploy("n3", 4, edited);
-    // Restart the other nodes until n3 becomes the leader.
-    while (shops.server("n3").status().role !== "leader") {
-      for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
-      await simulation.sleep(2000);
-    }
+    // With this seed, n3 wins the election after the other nodes have restarted.
+    shops.messages.length = 0;
+    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
+    await shops.until("n3 to stop", () => shops.stops.has("n3"));
+    assertStringIncludes(shops.messages.join("\n"), "follows n3");
     assertEquals(await shops.server("n1").call.sell(50), 6);
     assertStringIncludes(shops.stops.get("n3") ?? "", "A majority has a different state, so this node stops serving");
     assertEquals(shops.stops.size, 1);
