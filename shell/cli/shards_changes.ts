@@ -313,7 +313,8 @@ async function existing(controller: ShardController, timeoutMs: number): Promise
   const configuration = await controller.query(undefined, { timeoutMs });
   if (configuration !== null) return configuration;
   throw new CommandFailed(
-    "There is no sharded store yet: it is created when the first group joins; see: balsa shards join",
+    "There is no sharded store yet: it is created when the first group joins; see: balsa shards join. " +
+      "If the controller has lost its disks instead, run: balsa shards recover",
   );
 }
 

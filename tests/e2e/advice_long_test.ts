@@ -422,7 +422,18 @@ test("a group finds its controller empty", { voters: 1, isGroup: true }, async (
   await site.lose("c1");
   await site.boot("c1");
   site.defaultServers = site.address("c1");
-  await site.follow(await site.statusLine("has no sharded store", "status", ...site.serversFlag("n1")));
+  await site.stop("n1");
+  await site.boot("n1");
+  const reason = (): string => site.servers.get("n1")?.status().notReady ?? "";
+  await until("the advice", () => reason().includes("has no sharded store"), { timeoutMs: 30_000, details: reason });
+  await site.follow(reason());
+});
+
+test("the status finds the controller empty", { voters: 1, isGroup: true }, async (site) => {
+  await site.lose("c1");
+  await site.boot("c1");
+  site.defaultServers = site.address("c1");
+  await site.follow(await site.statusLine("lost its disks", "shards", "status"));
 });
 
 test("a member is started as a single node", { voters: 2 }, async (site) => {
