@@ -189,7 +189,8 @@ export async function askServer(
     await realNetwork.resolve?.(address, { signal });
     signal = cancel;
     silence = "no answer";
-    return { kind: "up", address, ...await clerk.status(address, { signal, timeoutMs }) };
+    const options = timeoutMs === undefined ? { signal } : { signal, timeoutMs };
+    return { kind: "up", address, ...await clerk.status(address, options) };
   } catch (error) {
     if (signal.aborted) return { kind: "down", address, reason: silence };
     const cause = innermostCause(error);
