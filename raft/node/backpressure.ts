@@ -8,7 +8,7 @@
  *   extrapolate far from a few entries.
  * - **Refuse.** A held command is refused once it cannot be applied within nine tenths of its timeout. A refusal is
  *   final, so this rule needs evidence: it uses the fastest of several samples, all taken since the queue was held. One
- *   slow command, or a slow phase that has ended, refuses nothing early.
+ *   slow command, or a slow phase that is short or has ended, refuses nothing early.
  *
  * The rules hold for a follower that forwards commands too, because its callers wait for its own machine.
  *
@@ -19,7 +19,7 @@ import type { ApplyPace } from "./apply_pace.ts";
 import type { NodeCommands, Queued } from "./commands.ts";
 
 const thresholds = defineThresholds("backpressure", {
-  /** The largest backlog of a machine whose pace is not known yet, in entries. */
+  /** The largest backlog of a machine whose pace is not known yet, in entries for each second that it may take. */
   coldBacklog: { normal: 32, tiny: 1 },
 });
 
@@ -35,6 +35,9 @@ const minBacklogMs = 10;
 /** The share of a timeout that a held command may use up. The rest is for replication and estimation errors. */
 const timeoutShare = 9 / 10;
 
+/** The pace refuses a command only once the queue has been held for this share of the command's timeout. */
+const evidenceShare = 1 / 5;
+
 /** The bound on the queue, in bytes of commands. It is enforced at each tick. */
 const maxQueuedBytes = 64 * 1024 * 1024;
 
@@ -45,6 +48,8 @@ export class Backpressure {
   readonly #timeoutMs: number;
   readonly #backlog: () => number;
   #isHolding = false;
+  /** The first tick since the queue was held, in monotonic milliseconds; null while it is not held. */
+  #heldSinceMs: number | null = null;
 
   /** `timeoutMs` is the default timeout of calls. */
   constructor(commands: NodeCommands, pace: ApplyPace, timeoutMs: number, backlog: () => number) {
@@ -70,24 +75,29 @@ export class Backpressure {
     if (this.#commands.hasWaiting) this.#shed(nowMs);
     if (!this.#commands.hasWaiting) this.#isHolding = false;
     if (!this.#isHolding) this.#pace.restartSustained();
+    this.#heldSinceMs = this.#isHolding ? this.#heldSinceMs ?? nowMs : null;
   }
 
   #isBacklogTooLong(remainingMs: number, share: number): boolean {
     const backlog = this.#backlog();
-    // Each step of this limit costs a burst one round trip, so it grows steeply with the number of measured entries.
-    if (backlog >= Math.max(thresholds.coldBacklog, this.#pace.entries ** 2)) return true;
     // Reads wait for the backlog too, so a command with a long timeout must not lengthen it.
     const allowedMs = share * Math.min(remainingMs, this.#timeoutMs);
+    const coldBacklog = thresholds.coldBacklog * Math.max(1, allowedMs / 1_000);
+    // Each step of this limit costs a burst one round trip, so it grows steeply with the number of measured entries.
+    if (backlog >= Math.max(coldBacklog, this.#pace.entries ** 2)) return true;
     return backlog * this.#pace.meanMs > Math.max(minBacklogMs, allowedMs);
   }
 
   #shed(nowMs: number): void {
     const { sustainedMs } = this.#pace;
+    const heldMs = nowMs - (this.#heldSinceMs ?? nowMs);
     let entries = this.#backlog();
     let bytes = 0;
     this.#commands.refuseWaiting("overloaded", ({ encoded, startedMs = 0, deadlineMs = Infinity }) => {
-      const appliedAtMs = nowMs + (entries + 1) * sustainedMs;
-      const isLate = appliedAtMs > startedMs + timeoutShare * (deadlineMs - startedMs);
+      const timeoutMs = deadlineMs - startedMs;
+      const paceMs = heldMs >= evidenceShare * timeoutMs ? sustainedMs : 0;
+      const appliedAtMs = nowMs + (entries + 1) * paceMs;
+      const isLate = appliedAtMs > startedMs + timeoutShare * timeoutMs;
       if (this.#isHolding && isLate) return true;
       if (bytes >= maxQueuedBytes) return true;
       entries++;

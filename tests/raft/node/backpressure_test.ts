@@ -102,7 +102,8 @@ test(
     );
     const calls = addAll(follower, numbered(100));
     await simulation.sleep(100);
-    assertEquals(leader.lines.length, 1 + 32);
+    // A cold follower sends 32 commands for each second of three quarters of the timeout.
+    assertEquals(leader.lines.length, 1 + 48);
     simulation.network.intercept(null);
     await calls;
   },
@@ -180,4 +181,8 @@ test("a long queue does not keep a leader from closing", {}, async ({ simulation
   await leader.server.close();
   assertLess(simulation.nowMs - startMs, 500);
   assertEquals(await calls.at(-1), "notDone stopped");
+});
+
+test("a slow phase that is short beside the timeout refuses nothing", { timeoutMs: 10_000 }, async ({ leader }) => {
+  await addAll(leader, [...numbered(10, "100ms "), ...numbered(500)]);
 });
