@@ -104,7 +104,11 @@ export class SharedPort {
     };
   }
 
-  /** Stops listening, and resolves when the port is free. Connections that already belong to a node stay open. */
+  /**
+   * Stops listening. Connections that already belong to a node stay open. Await the call to wait until the port is
+   * free; its type is `void` only because earlier releases declared that.
+   */
+  close(): void;
   async close(): Promise<void> {
     for (const waiting of [...this.#waiting]) waiting.close("the port is closed");
     if (this.#listener !== null) await releasePort(this.#listener);
