@@ -14,7 +14,7 @@
  * - A node that has just started does not know the majority's time. Until it does, its readings are *unchecked*: it
  *   does not remember them, and as the leader it appends no command.
  *
- * For example, if all clocks are set back by a minute, it runs 10 % more slowly until they have
+ * For example, if all clocks are set back by a minute, cluster time runs 10 % more slowly until they have
  * caught up, which takes ten minutes. If they are set forward by a minute, cluster time jumps with them. The end of
  * each lock and lease is then postponed by that minute, so that it keeps its remaining time.
  *
