@@ -4,7 +4,7 @@
  * @module
  */
 import { build, stop } from "npm:esbuild@0.25.12";
-import { mkdtempDisposableSync, rmSync } from "node:fs";
+import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { forNode, rootPath } from "../../tools/targets.ts";
@@ -34,7 +34,7 @@ export async function postSql(url: string, statements: unknown): Promise<SqlRepl
 /** Up to four nodes, numbered from 1. They run a copy of the example in which only the ports differ. */
 export class SqliteExample implements AsyncDisposable {
   readonly nodes = new Map<number, Subprocess>();
-  readonly #directory = mkdtempDisposableSync(join(tmpdir(), "balsa-sqlite-"));
+  readonly #directory = Deno.makeTempDirSync({ prefix: "balsa-sqlite-" });
   readonly #basePort = consecutivePorts(2 * maxNodes)[0]! - 1;
   readonly #commands = { deno: [Deno.execPath(), "run", "-qA", "sqlite.ts"], node: ["node", "sqlite.mjs"] };
 
@@ -58,11 +58,11 @@ export class SqliteExample implements AsyncDisposable {
 
   /** Returns a node's data directory. With `.db` appended, that is its database. */
   dataDir(node: number): string {
-    return join(this.#directory.path, `data/sqlite/n${node}`);
+    return join(this.#directory, `data/sqlite/n${node}`);
   }
 
   start(node: number, runtime: "deno" | "node"): void {
-    this.nodes.set(node, new Subprocess([...this.#commands[runtime], `n${node}`], { cwd: this.#directory.path }));
+    this.nodes.set(node, new Subprocess([...this.#commands[runtime], `n${node}`], { cwd: this.#directory }));
   }
 
   async kill(node: number): Promise<void> {
@@ -87,11 +87,11 @@ export class SqliteExample implements AsyncDisposable {
 
   async [Symbol.asyncDispose](): Promise<void> {
     for (const node of this.nodes.keys()) await this.kill(node);
-    this.#directory.remove();
+    rmSync(this.#directory, { recursive: true });
   }
 
   async #writePrograms(): Promise<void> {
-    const { path } = this.#directory;
+    const path = this.#directory;
     const source = (await Deno.readTextFile(join(rootPath, "examples/sqlite.ts")))
       .replace(/\b700(\d)\b/g, (_, node) => `${this.#basePort + Number(node)}`)
       .replace(/\b8000\b/, `${this.#basePort + maxNodes}`);
