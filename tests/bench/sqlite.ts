@@ -10,19 +10,22 @@ import { fileURLToPath } from "node:url";
 import { freePorts } from "../support/free_ports.ts";
 import { postSql, SqliteExample } from "../support/sqlite_example.ts";
 import { Subprocess } from "../support/subprocess.ts";
+import { median } from "./measure.ts";
+import { type Turn, untilLevel } from "./warm_up.ts";
 
 const runtime = Deno.args[0] === "node" ? "node" : "deno";
 const sizes = Deno.args.length > 1 ? Deno.args.slice(1).map(Number) : [100, 1_000];
 const turnMs = 2_000;
+const warmUpTurns = 3;
 const nodes = [1, 2, 3];
 const insertOf = (bytes: number): string[] => ["INSERT INTO items VALUES (?)", "v".repeat(bytes)];
-const medianOf = (values: number[]): number => Math.round(values.toSorted((a, b) => a - b)[values.length >> 1] ?? NaN);
+const medianOf = (values: number[]): number => Math.round(median(values));
 
 await using example = await SqliteExample.prepare();
 let loadedCalls = 0;
 let peakMebibytes = 0;
 
-async function insertsPerSecond(url: string, inFlight: number): Promise<number> {
+async function insertTurn(url: string, inFlight: number): Promise<Turn> {
   const startMs = performance.now();
   let count = 0;
   await Promise.all(Array.from({ length: inFlight }, async () => {
@@ -31,7 +34,7 @@ async function insertsPerSecond(url: string, inFlight: number): Promise<number> 
       if (status === 200) count++;
     }
   }));
-  return 1_000 * count / (performance.now() - startMs);
+  return { calls: count, perSecond: 1_000 * count / (performance.now() - startMs) };
 }
 
 async function compareInserts(): Promise<void> {
@@ -39,13 +42,15 @@ async function compareInserts(): Promise<void> {
   const program = fileURLToPath(new URL("plain_sqlite.ts", import.meta.url));
   await using server = new Subprocess([Deno.execPath(), "run", "-A", program, `${example.dataDir(0)}.db`, `${port}`]);
   await server.prints("listening");
+  const plainUrl = `http://127.0.0.1:${port}`;
+  await untilLevel([plainUrl, ...nodes.map((node) => example.url(node))], warmUpTurns, (url) => insertTurn(url, 64));
   console.log("| In flight | Replicated, inserts/s | Plain, inserts/s |");
   for (const inFlight of [64, 1]) {
     const replicated: number[] = [];
     const plain: number[] = [];
     for (const node of nodes) {
-      replicated.push(await insertsPerSecond(example.url(node), inFlight));
-      plain.push(await insertsPerSecond(`http://127.0.0.1:${port}`, inFlight));
+      replicated.push((await insertTurn(example.url(node), inFlight)).perSecond);
+      plain.push((await insertTurn(plainUrl, inFlight)).perSecond);
     }
     console.log(`| ${inFlight} | ${medianOf(replicated)} | ${medianOf(plain)} |`);
   }
