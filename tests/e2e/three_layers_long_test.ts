@@ -34,7 +34,8 @@ async function ask(port, path = "/", init = {}) {
 Deno.test("the README's commands run a node and a shell beside it", async () => {
   await using stack = new AsyncDisposableStack();
   const text = read("README.md").replace("./data/node", temporaryDirectory(stack));
-  const [node, shell] = [...text.matchAll(/^deno task (.*)/gm)].map(([, words]) => words.split(" "));
+  const section = text.slice(text.indexOf("## Run a node"));
+  const [node, shell] = [...section.matchAll(/^npx --yes deno@\S+ task (.*)/gm)].map(([, words]) => words.split(" "));
   // Tests run in parallel, so this one leaves the default port alone, and follows the node's advice.
   const running = stack.use(new RunningCommand([...node, "--listen", "127.0.0.1:0"]));
   await running.prints("leaderChanged");
