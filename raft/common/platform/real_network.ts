@@ -128,6 +128,8 @@ async function openDenoSocket(hostname: string, port: number, signal?: AbortSign
   // Deno.connect gets its own signal, because aborting that signal closes even an established connection. The caller's
   // signal must abort only the attempt, so it is forwarded only until the attempt ends.
   const attempt = new AbortController();
+  // Deno.connect calls this after it has connected. If it threw, nobody could close that connection.
+  attempt.signal.throwIfAborted = () => {};
   const onAbort = (): void => attempt.abort(signal?.reason);
   signal?.addEventListener("abort", onAbort, { once: true });
   try {

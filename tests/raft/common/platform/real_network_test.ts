@@ -121,3 +121,16 @@ for (
     await talk;
   });
 }
+
+Deno.test("real network: a dial aborted as it connects leaks no socket", { sanitizeResources: true }, async () => {
+  using listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
+  for (let round = 0; round < 5; round++) {
+    const attempt = new AbortController();
+    const dial = new DenoNetwork().connect(`127.0.0.1:${listener.addr.port}`, { signal: attempt.signal });
+    const timer = setTimeout(() => attempt.abort());
+    // Block the event loop, so that the timer and the connection are ready in the same turn.
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
+    await dial.then((socket) => socket.close("it was faster"), (error) => assertEquals(error, attempt.signal.reason));
+    clearTimeout(timer);
+  }
+});
