@@ -492,3 +492,41 @@ Deno.test("peer link: the dial timeout doubles, up to eight times its initial va
   await microtasks();
   assert(link.isConnected);
 });
+
+/** Returns a link that is redialling after it has lost a long-lived connection, whose dial took 30 ms. */
+async function redialling(): Promise<Fixture> {
+  const fixture = new Fixture();
+  fixture.send(1);
+  fixture.clock.advanceNow(30);
+  const socket = await fixture.connect();
+  fixture.clock.advanceNow(1_400);
+  socket.hangUp();
+  await microtasks();
+  return fixture;
+}
+
+Deno.test("peer link: a silent redial is restarted once, when it is 50 ms slower than the last dial", async () => {
+  const fixture = await redialling();
+  await fixture.fail("connection reset");
+  fixture.send(2);
+  const counts = [79, 1, 1_000].map((ms) => {
+    fixture.clock.advanceNow(ms);
+    return fixture.network.dials.length;
+  });
+  assertEquals(counts, [3, 4, 4]);
+  assert(fixture.network.dials[2]?.isAborted);
+  assertEquals(termsSent(await fixture.connect()), [2]);
+  fixture.link.stop();
+});
+
+Deno.test("peer link: a redial is not restarted once it is accepted, refused or stopped", async () => {
+  for (const end of ["succeed", "refuse", "stop"] as const) {
+    const { network, clock, link } = await redialling();
+    if (end === "stop") link.stop();
+    else network.dials[1]?.[end]();
+    await microtasks();
+    clock.advanceNow(1_000);
+    assertEquals(network.dials.length, 2, end);
+    link.stop();
+  }
+});
