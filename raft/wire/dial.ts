@@ -29,12 +29,6 @@ import { isHttpResponse } from "./http_hint.ts";
 import { maxRoundTripMs, type WireLimits } from "./limits.ts";
 import { isError } from "../common/ports/errors.ts";
 
-/**
- * A redial has probably lost its SYN if the host is silent for this much longer than the last whole dial took, in
- * milliseconds. Linux may drop a SYN that arrives just as a dying process closes its port, and resends it only after 1 s.
- */
-export const lostSynMs = 50;
-
 /** The timing of a dial, in milliseconds. */
 export interface DialTiming {
   /** Timeout for each step. The first includes the DNS lookup. Distant nodes need more than {@link maxRoundTripMs}. */
