@@ -5,7 +5,8 @@
  */
 // Not @std/assert, because the workers of the swarm load this module without an import map.
 import { strictEqual } from "node:assert";
-import { type KvServerOptions, MembersClient } from "../../mod.ts";
+import type { KvServerOptions } from "../../kv/mod.ts";
+import { MembersClient } from "../../raft/members/client.ts";
 import { nonVoterProblem } from "../../raft/core/configuration.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "./simulated_cluster.ts";
