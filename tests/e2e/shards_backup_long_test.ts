@@ -144,7 +144,8 @@ async function undoDeletion(
   await clerk.delete("patient");
   await Deno.writeTextFile(`${file}.jsonl`, (await run(store, "snapshot", "export", file, "--prefix", "pat")).out);
   assertEquals(await Deno.readTextFile(`${file}.jsonl`), '{"key":"patient","value":"once"}');
-  assertEquals((await run(store, "import", `${file}.jsonl`)).code, 0);
+  const imported = await run(store, "import", `${file}.jsonl`);
+  assertEquals(imported.code, 0, imported.err);
   assertEquals(await clerk.get("patient"), "once");
   const folder = await run(store, "snapshot", "export", ".");
   assertEquals(folder.code, 1);
