@@ -14,8 +14,8 @@ const chaosMs = 12_000;
 
 Deno.test("a small swarm of sharded stores finds no violation, while shards move and servers die", async () => {
   const counts = new Map<string, number>();
-  // The last two seeds add a lost disk and several operator mistakes.
-  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 10, 14]) {
+  // The last three seeds add a lost disk and several operator mistakes.
+  for (const seed of [1, 2, 3, 4, 5, 6, 7, 8, 10, 14, 19]) {
     const report = await runShardSeed(seed, { chaosMs });
     assertEquals(report.violation, null, `replay: deno task sim --shards --seed ${seed} --trace --chaos ${chaosMs}`);
     assert(report.answered > 0);
