@@ -141,7 +141,11 @@ class ClockTimer implements Timer {
   }
 
   #arm(localDelayMs: number): void {
-    this.#event = this.#scheduler.after(localDelayMs / this.#time.rate, this.#wake);
+    const { nowMs } = this.#scheduler;
+    const delayMs = localDelayMs / this.#time.rate;
+    // If such a delay took no time, code that waits for the rest of a deadline would loop forever.
+    const isLostInRounding = delayMs > 0 && nowMs + delayMs === nowMs;
+    this.#event = this.#scheduler.after(isLostInRounding ? roundingMs : delayMs, this.#wake);
   }
 
   readonly #wake = (): void => {

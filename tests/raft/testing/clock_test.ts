@@ -98,3 +98,14 @@ Deno.test("if a process is paused again while its deferred events are delivered,
   await simulation.runFor(10);
   assertEquals(fired, ["a", "b", "c"]);
 });
+
+Deno.test("a delay below the precision of virtual time still advances the clock", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const { clock } = simulation.process("a").start();
+    await simulation.sleep(200_000);
+    const startMs = clock.monotonicMs();
+    await new Promise<void>((resolve) => clock.after(1e-12, resolve));
+    assertEquals(Math.sign(clock.monotonicMs() - startMs), 1);
+  });
+});
