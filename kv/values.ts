@@ -19,16 +19,19 @@ export const emptyHash = 0x811c9dc5 | 0;
  * sequence gives the same result as hashing their concatenation, so an append only needs to hash the suffix.
  */
 export function continueHash(hash: number, value: Value): number {
-  const length = value.length;
+  if (typeof value !== "string") return hashBytes(hash, value, value.length);
+  const { length } = value;
   let state = hash;
-  if (typeof value === "string") {
-    for (let position = 0; position < length; position++) {
-      state = Math.imul(state ^ value.charCodeAt(position), 0x01000193);
-    }
-  } else {
-    for (let position = 0; position < length; position++) {
-      state = Math.imul(state ^ (value[position] ?? 0), 0x01000193);
-    }
+  for (let position = 0; position < length; position++) {
+    state = Math.imul(state ^ value.charCodeAt(position), 0x01000193);
+  }
+  return state;
+}
+
+function hashBytes(hash: number, bytes: Uint8Array, length: number): number {
+  let state = hash;
+  for (let position = 0; position < length; position++) {
+    state = Math.imul(state ^ (bytes[position] ?? 0), 0x01000193);
   }
   return state;
 }
@@ -41,13 +44,18 @@ interface Measure {
   readonly hash: number;
 }
 
-/**
- * Returns the size of a value, and the result of updating `hash` with the value. Both are computed in one pass, which
- * costs no more than hashing alone.
- */
+/** The lengths of the strings that {@link measureEncoded} takes. For a shorter one, the native call does not pay. */
+const minEncodedLength = 256;
+const maxEncodedLength = 32 * 1024;
+/** A code unit takes at most three bytes in UTF-8. */
+const encoded = new Uint8Array(3 * maxEncodedLength);
+const encoder = new TextEncoder();
+
+/** Returns the size of a value, and the result of updating `hash` with the value. */
 export function measure(hash: number, value: Value): Measure {
   if (typeof value !== "string") return { bytes: value.length, hash: continueHash(hash, value) };
   const { length } = value;
+  if (length >= minEncodedLength && length <= maxEncodedLength) return measureEncoded(hash, value);
   let state = hash;
   let all = 0;
   for (let position = 0; position < length; position++) {
@@ -56,6 +64,13 @@ export function measure(hash: number, value: Value): Measure {
     state = Math.imul(state ^ unit, 0x01000193);
   }
   return { bytes: all < 0x80 ? length : utf8Bytes(value), hash: state };
+}
+
+/** V8 reads bytes twice as fast as code units, and for ASCII they are the same. Hashing is a third of a restore. */
+function measureEncoded(hash: number, text: string): Measure {
+  const bytes = encoder.encodeInto(text, encoded).written;
+  const isAscii = bytes === text.length;
+  return { bytes, hash: isAscii ? hashBytes(hash, encoded, bytes) : continueHash(hash, text) };
 }
 
 /** Returns the smallest key that is greater than all keys with `prefix`; undefined if there is none. */

@@ -51,6 +51,11 @@ function alloc(length: number): Bytes {
 /** Stands in for `Buffer`. */
 export const Buffer = { prototype: Bytes.prototype, from, alloc, allocUnsafeSlow: alloc };
 
+/** Whether no byte has its highest bit set. */
+export function isAscii(bytes: Uint8Array): boolean {
+  return bytes.every((byte) => byte < 0x80);
+}
+
 // node:os
 
 /** A page cannot query the machine's memory. */

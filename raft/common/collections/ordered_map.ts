@@ -276,7 +276,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
    */
   #setInLeaf(leaf: Leaf<Item>, key: string, value: Item, isLast: boolean): Leaf<Item> | null {
     const { keys, values } = leaf;
-    const position = lowerBound(keys, key);
+    const position = isLast && isAfter(keys, key) ? keys.length : lowerBound(keys, key);
     if (keys[position] === key) {
       this.#previous = values[position];
       values[position] = value;
@@ -299,7 +299,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /** Sets a key below an owned branch. Returns the new right sibling if the branch was split. */
   #setInBranch(branch: Branch<Item>, key: string, value: Item, isLast: boolean): Branch<Item> | null {
     const { separators, children } = branch;
-    const position = upperBound(separators, key);
+    const position = isLast && isAfter(separators, key) ? separators.length : upperBound(separators, key);
     const shared = children[position];
     if (shared === undefined) return null; // Impossible: a branch has one more child than separators.
     const child = this.#own(shared);
@@ -387,6 +387,11 @@ function upperBound(keys: readonly string[], key: string): number {
     else high = middle;
   }
   return low;
+}
+
+/** Whether `key` is greater than the last of `keys`. A restore adds only such keys, and so needs no search. */
+function isAfter(keys: readonly string[], key: string): boolean {
+  return keys.length > 0 && key > (keys[keys.length - 1] ?? "");
 }
 
 /** Inserts an item in place. */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
+import { Buffer, isAscii } from "node:buffer";
 import { CborError, type CborValue, maxDepth, maxItems } from "./cbor_value.ts";
 
 /** This decoder throws on invalid UTF-8 instead of substituting U+FFFD. It does not strip a byte order mark. */
@@ -15,11 +15,10 @@ const utf8Decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
  * and then calling this function is more than twice as fast as TextDecoder.
  */
 const { latin1Slice } = Buffer.prototype;
-/**
- * Longer strings skip the ASCII check and go straight to TextDecoder, because its fixed cost per call matters less for
- * a long string.
- */
+/** Longer strings go straight to TextDecoder, which is five times as fast for them on Deno 2.7. */
 const maxAsciiBytes = 1024;
+/** Up to this many bytes, a loop checks for ASCII faster than creating a view and calling native code. */
+const maxLoopBytes = 200;
 
 /** A reusable array for the code units of a short string, for each length. */
 const codeUnits = Array.from({ length: 13 }, (_, length) => Array.from({ length }, () => 0));
@@ -345,8 +344,9 @@ export class CborReader {
   }
 
   #isAscii(start: number, end: number): boolean {
-    let allBits = 0;
     const bytes = this.#bytes;
+    if (end - start > maxLoopBytes) return isAscii(bytes.subarray(start, end));
+    let allBits = 0;
     let at = start;
     for (; at + 4 <= end; at += 4) {
       allBits |= (bytes[at] ?? 0) | (bytes[at + 1] ?? 0) | (bytes[at + 2] ?? 0) | (bytes[at + 3] ?? 0);

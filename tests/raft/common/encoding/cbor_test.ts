@@ -239,3 +239,11 @@ Deno.test("a byte beyond ASCII is noticed at every position of a string", () => 
     }
   }
 });
+
+Deno.test("a byte beyond ASCII is noticed at both ends of a long string", () => {
+  for (const length of [200, 201, 1024, 1025]) {
+    const bytes = encodeCbor("a".repeat(length));
+    assertEquals(decodeCbor(bytes), "a".repeat(length));
+    for (const at of [-length, -1]) assertRefused(bytes.with(at, 0xe9).toHex(), /UTF-8/);
+  }
+});
