@@ -166,8 +166,7 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return ~crc >>> 0;
 }
 
-// node:async_hooks, node:child_process, node:crypto, node:dns/promises, node:fs, node:fs/promises, node:net,
-// node:stream, node:tls
+// node:async_hooks, node:dns/promises, node:fs, node:fs/promises, node:net, node:stream
 
 function refuse(): never {
   throw new Error("a web page has no files and no sockets: pass a `platform`, for example a MemoryPlatform");
@@ -180,10 +179,8 @@ class None {
   }
 }
 
-export { refuse as connect, refuse as createServer, refuse as existsSync, refuse as spawn };
-export { refuse as checkServerIdentity, refuse as createPrivateKey, refuse as createSecureContext };
-export { refuse as createHash, refuse as randomBytes, refuse as timingSafeEqual };
+export { refuse as connect, refuse as createServer, refuse as existsSync };
 export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readdir };
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
 export { refuse as closeSync, refuse as openSync, refuse as readdirSync };
-export { None as AsyncResource, None as Duplex, None as Server, None as X509Certificate };
+export { None as AsyncResource, None as Duplex };

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { lookup } from "node:dns/promises";
 import { stat } from "node:fs/promises";
 import { kindCheck } from "./machine_kind.ts";
@@ -21,7 +21,7 @@ import {
   parseAddress,
 } from "../common/ports/network.ts";
 import { folderOf, RealFileSystem, whyNotWritable } from "../common/platform/real_file_system.ts";
-import { nameIn, TlsFiles, type TlsOptions } from "../common/platform/tls_files.ts";
+import { nameIn, parseCertificate, TlsFiles, type TlsOptions } from "../common/platform/tls_files.ts";
 import { namesHosts, problemOfHost } from "../common/platform/tls_verification.ts";
 import { limitsOf } from "../node/log_reader.ts";
 import { checkDirectory, configurationOf, readDirectory } from "../storage/directory.ts";
@@ -98,7 +98,7 @@ export async function checkNode(
 /** Throws if other nodes or clients would refuse this node's certificate. */
 async function checkCertificate(options: NodeOptions, tls: TlsOptions): Promise<string | void> {
   const { contents: { cert, authorities, expiry } } = new TlsFiles(tls);
-  const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map((block) => new X509Certificate(block)) ?? [];
+  const chain = cert.match(/-----BEGIN[^]*?-----END.*/g)?.map(parseCertificate) ?? [];
   const isTrusted = chain.some((one) =>
     authorities.some(({ certificate, publicKey }) => one.checkIssued(certificate) && one.verify(publicKey))
   );

@@ -11,10 +11,10 @@
  *
  * @module
  */
-import process from "node:process";
 import { describeListenError, formatAddress, parseAddress } from "../ports/network.ts";
 import { livePage } from "./live_page.ts";
 import { type NodeMetrics, prometheusText, prometheusType } from "./metrics.ts";
+import { nodeHttp } from "../platform/builtins.ts";
 
 /** The data behind the endpoints. */
 export interface HttpSources {
@@ -84,9 +84,7 @@ export async function serveHttp(
   handler: (request: RequestLine) => Promise<Response>,
 ): Promise<HttpServer> {
   const { hostname: host, port } = parseAddress(address);
-  // On Node, a static import would add tens of milliseconds to every program's start. Jest rejects `import()`.
-  const { createServer } = process.getBuiltinModule("node:http");
-  const server = createServer(async ({ method = "", url = "" }, outgoing) => {
+  const server = nodeHttp().createServer(async ({ method = "", url = "" }, outgoing) => {
     const request = { method, url: URL.parse(url, `http://${address}`)?.href ?? "" };
     // A failing handler must not crash the process.
     const response = await handler(request).catch((error) => text(500, String(error)));

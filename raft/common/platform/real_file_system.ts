@@ -12,7 +12,6 @@
  *
  * @module
  */
-import { spawn } from "node:child_process";
 import * as fs from "node:fs";
 import process from "node:process";
 import { identityOf, isHeld, strictIdentityOf, subprocessesShareLocks, syncsDirectories } from "./operating_system.ts";
@@ -29,6 +28,7 @@ import {
   type StrictIdentity,
 } from "../ports/file_system.ts";
 import { isError } from "../ports/errors.ts";
+import { nodeChildProcess } from "./builtins.ts";
 
 /** Name of the lock file, which contains the id of the process that holds the lock. */
 export const lockFileName = "lock";
@@ -550,7 +550,7 @@ async function lockByOpening(path: string, text: string | null): Promise<Directo
 /** Locks an open file with the `flock` command. Returns false if the file is already locked. */
 function flock(file: number, mode: "-s" | "-x"): Promise<boolean> {
   return new Promise((resolve, reject) => {
-    const command = spawn("flock", [mode, "-n", "0"], { stdio: [file, "ignore", "ignore"] });
+    const command = nodeChildProcess().spawn("flock", [mode, "-n", "0"], { stdio: [file, "ignore", "ignore"] });
     command.once("error", (error) => {
       reject(new Error("cannot run the command `flock` to acquire the lock; install util-linux", { cause: error }));
     });

@@ -5,11 +5,12 @@
  *
  * @module
  */
-import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
+import type { KeyObject, X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
-import { createSecureContext, type SecureContext } from "node:tls";
+import type { SecureContext } from "node:tls";
 import { isError, shareAcrossCopies } from "../ports/errors.ts";
 import { messageOf } from "../ports/file_system.ts";
+import { nodeCrypto, nodeTls } from "./builtins.ts";
 
 /** Files for TLS, all in PEM format. */
 export interface TlsOptions {
@@ -139,7 +140,8 @@ function read(paths: TlsOptions): TlsContents {
   const ca = readBlocks("authority's certificate", paths.ca, /^CERTIFICATE$/);
   const text = JSON.stringify([cert, key, ca]);
   if (lastParsed?.text === text && problemOf(lastParsed.certificate) === null) return lastParsed.contents;
-  const certificate = parse(paths.cert, "a certificate in PEM format", () => new X509Certificate(cert[0] ?? ""));
+  const certificate = parse(paths.cert, "a certificate in PEM format", () => parseCertificate(cert[0] ?? ""));
+  const { createPrivateKey } = nodeCrypto();
   const privateKey = parse(paths.key, "a private key in PEM format without a passphrase", () => createPrivateKey(key));
   const isPair = parse(
     paths.key,
@@ -154,9 +156,9 @@ function read(paths: TlsOptions): TlsContents {
   const authorities = authoritiesOf(paths.ca, ca);
   const tooWeak = "strong enough: an RSA key needs 2,048 bits, and an elliptic curve key needs 256";
   const contents = { cert: cert.join(""), key, ca: ca.join("") };
-  const secureContext = parse(paths.key, tooWeak, () => createSecureContext(contents));
+  const secureContext = parse(paths.key, tooWeak, () => nodeTls().createSecureContext(contents));
   const intermediates = cert.slice(1).map((block) =>
-    parse(paths.cert, "made of certificates in PEM format", () => new X509Certificate(block))
+    parse(paths.cert, "made of certificates in PEM format", () => parseCertificate(block))
   );
   const expiry = expiryOf(certificate, intermediates, authorities);
   lastParsed = { text, certificate, contents: { ...contents, authorities, secureContext, expiry } };
@@ -227,7 +229,7 @@ function parse<Parsed>(path: string, expected: string, attempt: () => Parsed): P
 function authoritiesOf(path: string, blocks: readonly string[]): Authority[] {
   if (blocks.length === 0) throw new TlsFilesError(`Cannot use ${path}: it holds no certificate in PEM format`);
   return blocks.map((block) => {
-    const certificate = parse(path, "made of certificates in PEM format", () => new X509Certificate(block));
+    const certificate = parse(path, "made of certificates in PEM format", () => parseCertificate(block));
     if (!certificate.ca) {
       throw new TlsFilesError(
         `Cannot use ${path}: the certificate of ${
@@ -278,4 +280,10 @@ function isVersion3(der: Uint8Array): boolean {
 function headerBytes(der: Uint8Array, at: number): number {
   const length = der[at + 1] ?? 0;
   return length < 0x80 ? 2 : 2 + (length & 0x7f);
+}
+
+/** Parses a certificate in PEM or DER format. Throws if it is malformed. */
+export function parseCertificate(encoded: string | Uint8Array): X509Certificate {
+  const { X509Certificate } = nodeCrypto();
+  return new X509Certificate(encoded);
 }

@@ -6,14 +6,14 @@
  *
  * @module
  */
-import { constants } from "node:crypto";
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
-import { Server, type TLSSocket } from "node:tls";
+import type { Server, TLSSocket } from "node:tls";
 import type { ListenLimits, Refuse, Socket } from "../ports/network.ts";
 import type { Authority, TlsContents, TlsFiles } from "./tls_files.ts";
 import { afterIo } from "./tls_pacing.ts";
 import { describeTlsError, EncryptedStream, TlsSocket } from "./tls_socket.ts";
 import { namesHosts, verifyPeer } from "./tls_verification.ts";
+import { nodeCrypto, nodeTls } from "./builtins.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */
 const handshakeTimeoutMs = 5_000;
@@ -46,7 +46,7 @@ type Admit = (socket: TlsSocket, authority: Authority) => void;
 const securedSockets = new WeakSet<TLSSocket>();
 
 function newServer({ cert, key, ca }: TlsContents): Server {
-  return new Server({
+  return nodeTls().createServer({
     cert,
     key,
     ca,
@@ -55,7 +55,7 @@ function newServer({ cert, key, ca }: TlsContents): Server {
     rejectUnauthorized: false,
     handshakeTimeout: handshakeTimeoutMs,
     // A resumed session may lack the intermediate certificates, which `verifyPeer` needs.
-    secureOptions: constants.SSL_OP_NO_TICKET,
+    secureOptions: nodeCrypto().constants.SSL_OP_NO_TICKET,
   });
 }
 

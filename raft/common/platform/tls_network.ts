@@ -4,7 +4,6 @@
  *
  * @module
  */
-import { connect } from "node:tls";
 import {
   type Listener,
   type ListenLimits,
@@ -22,6 +21,7 @@ import { Handshakes } from "./tls_handshakes.ts";
 import { turnToDial } from "./tls_pacing.ts";
 import { describeTlsError, EncryptedStream, TlsSocket } from "./tls_socket.ts";
 import { problemOfHost, verifyPeer } from "./tls_verification.ts";
+import { nodeTls } from "./builtins.ts";
 
 /** Not a member of the class, because the package's type declarations would then need `@types/node`. */
 const filesInUse = new WeakMap<Network, TlsFiles>();
@@ -101,7 +101,7 @@ export class TlsNetwork implements Network {
     // Do not let the library reject the certificate. `verifyPeer` and `problemOfHost` check it after the handshake, and
     // report the reason for a failure.
     const trust = { rejectUnauthorized: false, checkServerIdentity: () => undefined };
-    const tls = connect({ socket: below, host, secureContext, ...trust }, resolve);
+    const tls = nodeTls().connect({ socket: below, host, secureContext, ...trust }, resolve);
     tls.on("error", reject);
     const onAbort = (): void => reject(signal?.reason);
     signal?.addEventListener("abort", onAbort, { once: true });

@@ -3,11 +3,12 @@
  *
  * @module
  */
-import { X509Certificate } from "node:crypto";
-import { checkServerIdentity, type DetailedPeerCertificate, type TLSSocket } from "node:tls";
+import type { X509Certificate } from "node:crypto";
+import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { messageOf } from "../ports/file_system.ts";
 import { isUnspecified } from "../ports/network.ts";
-import { type Authority, nameIn, problemOf } from "./tls_files.ts";
+import { type Authority, nameIn, parseCertificate, problemOf } from "./tls_files.ts";
+import { nodeTls } from "./builtins.ts";
 
 /**
  * The reason reported when a certificate passes the checks in `verifyPeer`, but the TLS library has rejected it. Only
@@ -36,7 +37,7 @@ export function verifyPeer(
   try {
     const raw = socket.getPeerCertificate()?.raw;
     if (raw === undefined) return "is missing";
-    const peer = new X509Certificate(raw);
+    const peer = parseCertificate(raw);
     // The chain is costly to build, and is needed only if there are intermediate certificates.
     let presented: DetailedPeerCertificate | undefined;
     let certificate = peer;
@@ -47,7 +48,7 @@ export function verifyPeer(
       if (authority !== undefined) return socket.authorized ? { certificate: peer, authority } : rejectedByLibrary;
       presented = (presented ?? socket.getPeerCertificate(true)).issuerCertificate;
       if (presented?.raw === undefined) break;
-      const issuer = new X509Certificate(presented.raw);
+      const issuer = parseCertificate(presented.raw);
       if (!issuer.ca || !certificate.checkIssued(issuer) || !certificate.verify(issuer.publicKey)) break;
       certificate = issuer;
     }
@@ -71,6 +72,7 @@ export function problemOfHost(certificate: X509Certificate, hostname: string): s
   // Connecting to the unspecified address (0.0.0.0 or ::) reaches this machine. This machine's certificate is not
   // expected to name that address, so skip the check of the host name.
   if (isUnspecified(hostname)) return null;
+  const { checkServerIdentity } = nodeTls();
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
   return `is for ${names === "" ? "no host" : names}, not for ${hostname}; create a certificate that names ${hostname}`;

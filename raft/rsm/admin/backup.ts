@@ -29,7 +29,6 @@
  * @module
  */
 import { joinAdvice } from "../../common/ports/advice.ts";
-import { createHash } from "node:crypto";
 import { type FileHandle, open as openFile, rename, rm, stat } from "node:fs/promises";
 import { simpleConfiguration } from "../../core/configuration.ts";
 import { type EntryId, nameOf } from "../../core/types.ts";
@@ -57,6 +56,7 @@ import { finishRestoring, restoringName } from "../../storage/directory.ts";
 import { FileStorage } from "../../storage/file_storage.ts";
 import { realDisk } from "./disk.ts";
 import { isError, shareAcrossCopies } from "../../common/ports/errors.ts";
+import { nodeCrypto } from "../../common/platform/builtins.ts";
 
 const magic = "balsa-backup";
 const formatVersion = 1;
@@ -168,7 +168,7 @@ async function write(
   chunks: AsyncIterable<Uint8Array>,
   onProgress: (bytes: number) => void = () => {},
 ): Promise<void> {
-  const hash = createHash("sha256");
+  const hash = nodeCrypto().createHash("sha256");
   let written = 0;
   const append = async (bytes: Uint8Array): Promise<void> => {
     for (let at = 0; at < bytes.length;) at += await file.write(bytes.subarray(at));
@@ -230,7 +230,7 @@ export async function backupIn(source: Source, name: string): Promise<Backup> {
       throw fail(`it has format ${version}; this version of Balsa reads format ${formatVersion}`);
     }
     const end = size - checksumBytes;
-    const hash = createHash("sha256");
+    const hash = nodeCrypto().createHash("sha256");
     for await (const bytes of read(source, 0, end)) hash.update(bytes);
     const [checksum = new Uint8Array()] = await Array.fromAsync(read(source, Math.max(0, end), size));
     if (!hash.digest().equals(checksum)) throw fail(damaged);

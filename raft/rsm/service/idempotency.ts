@@ -14,11 +14,11 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { createHash } from "node:crypto";
 import { CborReader } from "../../common/encoding/cbor_reader.ts";
 import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import type { Shape } from "../../common/encoding/shape.ts";
 import { type Records, sortable } from "./records.ts";
+import { nodeCrypto } from "../../common/platform/builtins.ts";
 
 /** `results` maps a key to a fingerprint and a result. `expiries` has one record per key, ordered by expiry time. */
 export const idempotencyTables = { results: "i", expiries: "x" } as const;
@@ -50,7 +50,7 @@ export function keyProblem(key: unknown): string | null {
 
 /** Returns the start of the SHA-256 hash of the concatenated parts, as a Latin-1 string. */
 export function fingerprintOf(...parts: readonly (string | Uint8Array)[]): string {
-  const hash = createHash("sha256");
+  const hash = nodeCrypto().createHash("sha256");
   for (const part of parts) hash.update(part);
   return hash.digest().toString("latin1", 0, fingerprintBytes);
 }

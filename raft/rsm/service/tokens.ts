@@ -17,13 +17,13 @@
  *
  * @module
  */
-import { createHash, randomBytes, timingSafeEqual } from "node:crypto";
 import type { CborValue } from "../../common/encoding/cbor.ts";
 import { type Definition, type Fields, OneOf, record, type Shape } from "../../common/encoding/shape.ts";
 import { ShapeError, type TextLimits } from "../../common/encoding/fields.ts";
 import { formatAddress, isLoopback, parseAddress } from "../../common/ports/network.ts";
 import type { TlsOptions } from "../../common/platform/tls_files.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
+import { nodeCrypto } from "../../common/platform/builtins.ts";
 
 /** A token's rights. */
 export interface TokenRights {
@@ -144,7 +144,7 @@ export function newToken(
   const problem = tokenProblem(token) ?? exposureProblem(addresses, tls);
   if (problem !== null) return { problem };
   // Use `randomBytes`, because the platform's `Random` may be predictable.
-  const text = `${token.name}.${randomBytes(32).toString("hex")}`;
+  const text = `${token.name}.${nodeCrypto().randomBytes(32).toString("hex")}`;
   return { text, command: { kind: "add", ...token, hash: presentedToken(text).hash } };
 }
 
@@ -159,7 +159,7 @@ export interface PresentedToken {
 /** Parses a presented token and hashes its secret. */
 export function presentedToken(text: string): PresentedToken {
   const [name = "", secret = ""] = text.split(".", 2);
-  return { name, hash: createHash("sha256").update(secret).digest("hex") };
+  return { name, hash: nodeCrypto().createHash("sha256").update(secret).digest("hex") };
 }
 
 /** A token as the cluster stores it. */
@@ -202,7 +202,7 @@ export class TokenTable {
   /** Returns the stored token with the presented name and hash, or null if there is none. */
   find({ name, hash }: PresentedToken): Token | null {
     const token = this.#tokens.get(name);
-    return token !== undefined && timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
+    return token !== undefined && nodeCrypto().timingSafeEqual(bytesOf(token.hash), bytesOf(hash)) ? token : null;
   }
 
   /** Returns the token with this name, or null. Use it only for a caller whose secret has been checked. */
