@@ -128,6 +128,7 @@ slow.test("single node: it grows to three with its data, and then its directory 
   await Deno.writeTextFile(`${single.dataDir}/meta.tmp`, "");
   await assertRefused();
   assertMatch((await checkNode(single)).problems.join(), /^dataDir,.*n1 is in a cluster with n2, n3\./);
+  assertEquals((await checkNode({ ...single, id: "n1", listen: peers.n1, peers })).problems, []);
 
   // Nor is a damaged log repaired.
   const segment = `${single.dataDir}/${
