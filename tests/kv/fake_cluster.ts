@@ -238,7 +238,7 @@ export class FakeCluster implements AsyncDisposable {
         callback({ kind: "done", result: machine.apply(command, { clusterTimeMs: clock.wallMs() }) }),
       read: (queries, _consistency, callback) => callback({ kind: "done", answer: machine.query(queries) }),
       refusal: () => ({ kind: "unavailable", message: "" }),
-      members: () => ({ state: "waiting", clusterId: "", peers: [] }),
+      members: () => ({ state: "waiting", clusterId: "", peers: [], connections: 1 }),
       status: () => {
         throw new Error("no test asks for the status");
       },

@@ -50,10 +50,10 @@ interface WatchedChannel {
 /** Watches the connections of one channel. */
 export class SilenceDetector {
   readonly timeout: AdaptiveTimeout;
+  readonly crowding: Crowding;
   readonly #channel: WatchedChannel;
   readonly #settings: ClientSettings;
   readonly #servers: ServerList;
-  readonly #crowding: Crowding;
   readonly #closing = new AbortController();
   /** The pending request that asks another server for the leader. */
   #asking: Promise<void> | null = null;
@@ -64,7 +64,7 @@ export class SilenceDetector {
 
   /** `jitter` is a random number from 0 to 1. */
   constructor(channel: WatchedChannel, settings: ClientSettings, servers: ServerList, jitter: number) {
-    this.#crowding = new Crowding(jitter);
+    this.crowding = new Crowding(jitter);
     this.timeout = new AdaptiveTimeout(settings.attemptTimeoutMs);
     this.#channel = channel;
     this.#settings = settings;
@@ -104,9 +104,9 @@ export class SilenceDetector {
   }
 
   /** Records an answer of the current server. `tookMs` is 0 if it was not expected at once. */
-  answered(tookMs: number, nowMs: number): void {
+  answered(address: string, tookMs: number, nowMs: number): void {
     this.timeout.answered(tookMs, nowMs);
-    if (tookMs > 0) this.#crowding.answered(tookMs);
+    if (tookMs > 0) this.crowding.answered(address, tookMs);
   }
 
   /** Aborts the request to another server. */
@@ -122,7 +122,7 @@ export class SilenceDetector {
   #suspect(link: LinkState, silentMs: number, nowMs: number): void {
     const { server } = link.client;
     if (link !== this.#channel.current) return;
-    if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.#crowding.delayMs)) return;
+    if (silentMs < Math.max(this.timeout.suspicionMs(nowMs), minSuspicionMs + this.crowding.delayMs)) return;
     // A server that has just completed a handshake is alive, and probably holds the request until an election is over.
     if (!link.isConfirmed && nowMs - link.openedMs < this.#settings.attemptTimeoutMs / 2) return;
     this.#asking ??= this.#askAnother(link, nameOf(server.nodeId), silentMs).finally(() => {

@@ -6,7 +6,7 @@ import { Crowding } from "../../../../../raft/rsm/service/client/crowding.ts";
 function delaysAfter(...latenciesMs: number[]): number[] {
   return [0, 1].map((jitter) => {
     const crowding = new Crowding(jitter);
-    for (const tookMs of latenciesMs) crowding.answered(tookMs);
+    for (const tookMs of latenciesMs) crowding.answered("n1", tookMs);
     return Math.round(crowding.delayMs);
   });
 }

@@ -74,6 +74,36 @@ test("asks nobody about a short stall of a leader at which requests queue", asyn
   assertEquals(dials, [cluster.address(leader)]);
 });
 
+for (const [others, asks] of [[0, true], [40, false]] as const) {
+  test(`beside ${others} clients, ${asks ? "asks" : "does not ask"} about a stall after slow answers`, async (stage) => {
+    const { simulation, cluster, leader, client, dials } = stage;
+    await client.read("a");
+    for (let at = 0; at < others; at++) await cluster.client(`other${at}`).execute("a");
+    // The next refresh of the members tells the number of clients.
+    await simulation.sleep(5_000);
+    for (const delayMs of [...Array(20).fill(80), 380]) {
+      simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+      await client.read("a");
+    }
+    assertEquals(dials.length, asks ? 2 : 1);
+  });
+}
+
+test("does not take the longer route to a new leader for a queue", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  const setLatency = (ms: number) => {
+    for (const id of cluster.ids) simulation.network.setLinkLatency(id, "client", { minMs: ms, maxMs: ms });
+  };
+  await client.execute("a");
+  setLatency(80);
+  simulation.network.disconnect(leader);
+  for (let count = 0; count < 20; count++) await client.execute("b");
+  const before = dials.length;
+  setLatency(420);
+  await client.execute("c");
+  assertEquals(dials.length, before + 1);
+});
+
 for (const isOld of [false, true]) {
   test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
     const { simulation, cluster, leader, client } = stage;

@@ -32,7 +32,7 @@ function replyOf(
     submit: (_command, _entry, callback) => submitted !== undefined && callback(submitted),
     read: (_queries, _consistency, callback) => read !== undefined && callback(read),
     refusal: (reason, leader) => ({ kind: "unavailable", message: `${reason} ${leader}` }),
-    members: () => ({ state: "waiting", clusterId: "", peers: [] }),
+    members: () => ({ state: "waiting", clusterId: "", peers: [], connections: 1 }),
     status: () => {
       throw new Error("unexpected status request");
     },
