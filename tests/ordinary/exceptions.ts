@@ -45,29 +45,10 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
-    cells: /^import\/distant\//,
-    checks: /^release p99 increment$/,
-    factor: 1.05,
-    reason: "With distant nodes, that window costs a round trip: 1,280 ms with 0.3.0, and 1,035 ms with 0.2.0.",
-  },
-  {
-    cells: /^import\/(?:narrow-peers|stall)\//,
-    checks: /^release p99 get$/,
-    factor: 1.2,
-    reason: "A peer link's window oscillates, and only 12 reads meet the import. Over nine seeds, p99 is 99 to " +
-      "194 ms, and its median is 1.12 to 1.15 times that of 0.2.0.",
-  },
-  {
     cells: /^leases\/dead-follower\//,
     checks: /^twin bytes$/,
     factor: 1.05,
     reason: "With 0.2.0, too, a ShardClerk's leases take 1.25 to 1.3 times the bytes of a Clerk's here.",
-  },
-  {
-    cells: /^watches\/distant\/connect\//,
-    checks: /^release p99 put$/,
-    factor: 1.25,
-    reason: "Depending on the seed, p99 is 151, 190 or 230 ms. The best recording has the lowest of these.",
   },
   {
     cells: /^pool\/reset\/ShardClerk\//,
@@ -75,14 +56,6 @@ export const exceptions: readonly Exception[] = [
     factor: 1.25,
     reason: "Like a Clerk, an idle ShardClerk forgets a leader whose connection has closed. That costs a redirect " +
       "after a reset, but avoids waiting at a node that has just restarted.",
-  },
-  {
-    cells: /^jobs\/(?:longer-route|distant)\//,
-    checks: /^release p99 schedule$/,
-    factor: 1.1,
-    reason: "Every 10 s, one call waits for the entries in flight, so that the leader can renew its speculative " +
-      "state. Since 0.3.0, they include the attempt of an effect. The releases elect later, so their runs of 9 s " +
-      "end before that call.",
   },
   {
     cells: /^mixed\/narrow-client\//,
