@@ -96,11 +96,13 @@ for (const kind of ["stale", "lease"] as const) {
   });
 }
 
-test("a shed call throttles a backlogged client for one timeout", (sender) => {
+test("a shed call throttles a backlogged client for two timeouts", (sender) => {
   const round = () => sender.round((position) => 50 * position);
   sender.flow.shed(sender.call(), sender.nowMs);
   assertEquals([round(), round()], [initialWidth, 7]);
   sender.nowMs = timeoutMs;
+  assertEquals([round(), round()], [7, 7]);
+  sender.nowMs = 2 * timeoutMs;
   assertEquals([round(), round()], [7, 14]);
 });
 
