@@ -23,7 +23,7 @@ import type { StoreEntry } from "../state/store.ts";
 import type { SinglePass } from "../../raft/common/collections/ordered_map.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
-import { endFrame, frameOf } from "../../raft/common/encoding/snapshot_frames.ts";
+import { endFrame, frameOf, transientFrameOf } from "../../raft/common/encoding/snapshot_frames.ts";
 
 /** A point-in-time view of the state to write into a snapshot. */
 interface FrozenState {
@@ -50,7 +50,7 @@ interface FrozenState {
   readonly clusterTimeMs: number;
 }
 
-/** Yields the frames of a snapshot. Each frame takes about a millisecond to encode. */
+/** Yields the frames of a snapshot. Each takes about a millisecond to encode, and is valid until the next one. */
 export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array> {
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
@@ -126,7 +126,7 @@ function* entrySlices(
   const flush = function* (): IterableIterator<Uint8Array> {
     const prelude = preludeOf(batch);
     if (prelude !== null) yield frameOf(writer, () => writer.value(prelude));
-    yield frameOf(writer, () => writeEntries(writer, batch));
+    yield transientFrameOf(writer, () => writeEntries(writer, batch));
     batch = [];
     batchBytes = 0;
   };

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { CborWriter } from "../common/encoding/cbor_writer.ts";
 import { describeType } from "../common/encoding/fields.ts";
 import { messageOf } from "../common/ports/file_system.ts";
 import type { LogIndex } from "../core/types.ts";
@@ -12,8 +13,9 @@ import { AbandonedSnapshotError } from "./snapshot_exchange.ts";
 export type Chunks = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
 
 /**
- * Yields copies of a program's chunks for the snapshot at `index`, and checks that they are bytes. When `stopped` is
- * aborted, it throws at once, so that a stalled source does not keep the node from closing.
+ * Yields copies of a program's chunks for the snapshot at `index`, and checks that they are bytes. Each copy is valid
+ * until the next one. When `stopped` is aborted, it throws at once, so that a stalled source does not keep the node from
+ * closing.
  */
 export async function* chunksToSave(index: LogIndex, source: Chunks, stopped: AbortSignal): AsyncGenerator<Uint8Array> {
   const chunks = checkedCopies(index, source);
@@ -45,12 +47,15 @@ export async function* chunksToRestore(source: Chunks, isStopped: () => boolean)
 }
 
 async function* checkedCopies(index: LogIndex, chunks: Chunks): AsyncGenerator<Uint8Array> {
+  const copy = new CborWriter();
   try {
     for await (const chunk of chunks) {
       const hasByteElements: boolean = ArrayBuffer.isView(chunk) && chunk.BYTES_PER_ELEMENT === 1;
       if (!hasByteElements) throw abandoned(index, `a chunk is not a Uint8Array, but ${describeType(chunk)}`);
       // Storage takes a chunk in several writes, and the program runs between them.
-      yield new Uint8Array(chunk);
+      copy.reset();
+      copy.raw(chunk);
+      yield copy.view();
     }
   } catch (cause) {
     throw cause instanceof AbandonedSnapshotError ? cause : abandoned(index, messageOf(cause), { cause });

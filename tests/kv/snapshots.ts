@@ -18,7 +18,7 @@ export function joined(chunks: readonly Uint8Array[]): Uint8Array {
 
 /** Returns a snapshot of the machine as one byte array. */
 export function snapshotOf(machine: KvMachine): Uint8Array {
-  return joined([...machine.snapshot()]);
+  return joined(Array.from(machine.snapshot(), (slice) => slice.slice()));
 }
 
 /**

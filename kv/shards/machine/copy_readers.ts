@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import type { CopyChunk } from "../commands.ts";
 import type { FrozenCopy } from "./state.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
@@ -87,20 +88,14 @@ class CopyReader {
 
   /** Encodes until `wanted` bytes are buffered or the copy ends. */
   #fill(wanted: number): void {
-    const parts = [this.#buffered];
-    let length = this.#buffered.length;
-    while (length < wanted) {
+    if (this.#buffered.length >= wanted) return;
+    const bytes = new CborWriter();
+    bytes.raw(this.#buffered);
+    while (bytes.length < wanted) {
       const next = this.#slices.next();
       if (next.done === true) break;
-      parts.push(next.value);
-      length += next.value.length;
+      bytes.raw(next.value);
     }
-    if (parts.length === 1) return;
-    this.#buffered = new Uint8Array(length);
-    let at = 0;
-    for (const part of parts) {
-      this.#buffered.set(part, at);
-      at += part.length;
-    }
+    this.#buffered = bytes.view();
   }
 }

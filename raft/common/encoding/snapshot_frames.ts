@@ -22,10 +22,18 @@ export const endFrame: Uint8Array = new Uint8Array(headBytes);
 
 /** Builds a frame. The callback `write` must write one CBOR item to `writer`. */
 export function frameOf(writer: CborWriter, write: () => void): Uint8Array {
+  return transientFrameOf(writer, write).slice();
+}
+
+/**
+ * Like {@link frameOf}, but the frame is valid only until `writer` is used again. New buffers for all frames of a large
+ * state would cause several major garbage collections, which cost as much as the encoding.
+ */
+export function transientFrameOf(writer: CborWriter, write: () => void): Uint8Array {
   writer.reset();
   writer.raw(endFrame); // Placeholder for the length.
   write();
-  const bytes = writer.finish();
+  const bytes = writer.view();
   new DataView(bytes.buffer).setUint32(0, bytes.length - headBytes);
   return bytes;
 }

@@ -261,7 +261,7 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   query(query: Query): Answer;
   /**
    * Returns the part of {@link snapshot} that a query selects, or null if the query does not select a part of the
-   * state. The slices are encoded lazily.
+   * state. The slices are encoded lazily, and each is valid until the next one.
    */
   excerpt?(query: Query): Iterable<Uint8Array> | null;
   /**
@@ -321,7 +321,7 @@ export interface ServedMachine<Command, Result, Query, Answer> {
   activity?(): Readonly<Record<string, number>>;
   /**
    * Returns the current state in slices of about 64 KiB, which are encoded lazily. The result can be iterated only
-   * once.
+   * once. A slice is valid only until the next one is requested, so the machine may reuse its buffer.
    */
   snapshot(): Iterable<Uint8Array>;
   /** Releases the state, because a snapshot is about to replace it; see `StateMachine.discard`. */

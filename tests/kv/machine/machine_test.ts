@@ -238,7 +238,7 @@ Deno.test("KvMachine: writes made while a snapshot is being taken do not affect 
   const slices: Uint8Array[] = [];
   let sequence = 3000;
   for (const slice of machine.snapshot()) {
-    slices.push(slice);
+    slices.push(slice.slice());
     for (let n = 0; n < 200; n++) apply(machine, ++sequence, randomOperation(random, sequence));
   }
   assertEquals(joined(slices), expected);

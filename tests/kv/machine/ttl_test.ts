@@ -10,6 +10,7 @@ import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { Replica } from "../replica.ts";
+import { snapshotOf } from "../snapshots.ts";
 import { slow } from "../../support/slow.ts";
 
 /** Returns a replica whose quota counts memory use, not encoded sizes. */
@@ -90,7 +91,7 @@ Deno.test("TTL: a replica that restarts from snapshots does the same as one that
     });
     assertEquals(restarted, kept, `round ${round}`);
     if (round % 50 !== 0) continue;
-    assertEquals([...replicas[1].machine.snapshot()], [...replicas[0].machine.snapshot()]);
+    assertEquals(snapshotOf(replicas[1].machine), snapshotOf(replicas[0].machine));
     replicas[1].restart();
   }
 });
@@ -102,7 +103,7 @@ Deno.test("TTL: a snapshot has the expiry times as of its start, and is refused 
   const lazy = replica.machine.snapshot();
   replica.step(7);
   replica.run(put("c", 9));
-  const slices = [...lazy];
+  const slices = Array.from(lazy, (slice) => slice.slice());
   const entries = await Array.fromAsync(entriesIn(ReadableStream.from(slices), undefined, true));
   assertEquals(entries.map(({ ttlMs }) => ttlMs), [1, undefined, 400]);
   assertThrows(() => replica.restart(slices.toSpliced(2, 1)), ShapeError, "expiries does not match");

@@ -57,7 +57,7 @@ function probe(name: string, kind: DataKind): Probe {
   fill(sessions, kind);
   const written = share();
 
-  const slices = [...sessions.slices()];
+  const slices = Array.from(sessions.slices(), (slice) => slice.slice());
   emptyBytes += slices.reduce((sum, { buffer }) => sum + buffer.byteLength, 0);
   const restoring = restore(sessions, slices, share);
   const restored = share();

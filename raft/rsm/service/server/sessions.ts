@@ -279,7 +279,7 @@ export class Sessions<Command, Result, Query, Answer, Entry = never>
     restoring.end();
   }
 
-  /** Returns the current state in slices, which are encoded lazily. The result can be iterated only once. */
+  /** Returns the current state in lazy slices. They can be iterated once, and each is valid until the next one. */
   slices(): Iterable<Uint8Array> {
     const head = headFrame(this.snapshotHead());
     const sessions = this.#sessions.freeze();
