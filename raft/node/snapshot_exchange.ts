@@ -76,7 +76,7 @@ export class SnapshotExchange {
   async save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     invariant(this.#saving === null, "cannot save a snapshot while another one is being saved");
     const { storage, enqueue, fail, tell, logQuota } = this.#node;
-    this.#saving = storage.saveSnapshot(snapshot, chunks);
+    this.#saving = storage.saveSnapshot(snapshot, storage.takesTransientChunks ? chunks : copiesOf(chunks));
     try {
       await this.#saving;
       this.#isDiskFull = false;
@@ -202,6 +202,11 @@ export class SnapshotExchange {
     send({ type: "InstallSnapshot", from: id, to, term, snapshot, offset, ...chunk });
     return chunk.done ? null : { ...request, offset: offset + chunk.data.length };
   }
+}
+
+/** A program's own storage may keep its chunks, so each needs its own buffer. */
+async function* copiesOf(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  for await (const chunk of chunks) yield new Uint8Array(chunk);
 }
 
 function isSameChunk(one: SnapshotSend | null | undefined, other: SnapshotSend): boolean {

@@ -111,6 +111,13 @@ export interface Storage extends AsyncDisposable {
    */
   saveSnapshot(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<void>;
 
+  /**
+   * Whether {@link saveSnapshot} is done with each chunk when it requests the next, so that the node may reuse a buffer.
+   *
+   * @internal
+   */
+  readonly takesTransientChunks?: boolean;
+
   /** Streams the bytes of the newest snapshot, verifying their checksums. */
   readSnapshot(): AsyncIterable<Uint8Array>;
 
