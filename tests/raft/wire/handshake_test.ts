@@ -71,3 +71,8 @@ Deno.test("handshake: the reply lists the members that fit, and a partial list i
     assertEquals([reply.nonVoterCount, listsAllMembers(reply)], [nonVoterCount, isComplete]);
   }
 });
+
+Deno.test("handshake: a list of 1,536 bytes may be partial", () => {
+  const isComplete = (bytes: number): boolean => listsAllMembers({ addresses: ["x".repeat(bytes)] });
+  assertEquals([isComplete(1_535), isComplete(1_536)], [true, false]);
+});

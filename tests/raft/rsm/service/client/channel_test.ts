@@ -70,3 +70,21 @@ Deno.test("channel: a server whose dial hangs does not delay the next dial of an
   assertEquals(dialled, [hanging, starting, starting]);
   assertEquals(cluster.seen.map(({ address }) => address), [starting]);
 });
+
+Deno.test("channel: large answers to stale reads do not keep a write at a server that ignores it", async () => {
+  const readsUntilWritten = async (value: string): Promise<number> => {
+    await using cluster = await FakeCluster.start(2);
+    await using clerk = cluster.clerk();
+    await clerk.put("read", value);
+    cluster.script = ({ address, request }) =>
+      address === cluster.addresses[0] && request.kind === "execute" ? { kind: "ignore" } : serve;
+    const write = clerk.put("written", "yes");
+    let reads = 0;
+    for (; cluster.value("written") === ""; reads++) {
+      await cluster.after(500, clerk.get("read", { consistency: "stale" }));
+    }
+    await write;
+    return reads;
+  };
+  assertEquals(await readsUntilWritten("x".repeat(10_000)), await readsUntilWritten("x"));
+});
