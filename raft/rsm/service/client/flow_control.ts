@@ -9,7 +9,8 @@
  *    These *throttle* the client: they size the window for a latency well within the timeout, down to one request.
  * 2. The client is throttled if its requests in flight would take most of the timeout, unless the cluster is that slow
  *    when idle. This finds the queues that a server cannot see, such as requests that it has no time to read.
- * 3. A backlogged client is throttled for one timeout after a request was refused, and for two after a call was shed.
+ * 3. A backlogged client is throttled for one timeout after a request was refused or a call was shed. After a shed
+ *    call, it stays throttled for a second timeout, unless its window has reopened.
  * 4. A refusal pauses the client, and shrinks the window by half of the request.
  * 5. A waiting call is *shed* if it has less time left than a request takes.
  * 6. For one timeout after that, calls need a margin. If some must fail, it is best to send those that will complete.
@@ -146,9 +147,10 @@ export class FlowControl {
   #isOverloaded(timeoutMs: number, nowMs: number): boolean {
     if (!this.isBacklogged) return false;
     const wasRefused = nowMs - this.#pausedUntilMs < timeoutMs;
+    if (wasRefused || this.#isShedding(timeoutMs, nowMs)) return true;
     // Shedding pauses while the queue refills. Clients that reopened their windows then would flood the server again.
-    const wasShedding = this.#isShedding(timeoutMs, nowMs - timeoutMs);
-    return wasRefused || wasShedding;
+    const isStillThrottled = this.#window.limit < windowThresholds.initial;
+    return isStillThrottled && this.#isShedding(timeoutMs, nowMs - timeoutMs);
   }
 
   /** Returns how much time a waiting call must have left to be sent. */

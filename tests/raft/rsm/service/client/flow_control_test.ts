@@ -106,6 +106,17 @@ test("a shed call throttles a backlogged client for two timeouts", (sender) => {
   assertEquals([round(), round()], [7, 14]);
 });
 
+test("a client whose backlog has ended is not throttled again in the second timeout", (sender) => {
+  const round = () => sender.round((position) => 50 * position);
+  sender.flow.shed(sender.call(), sender.nowMs);
+  round();
+  sender.flow.isBacklogged = false;
+  round();
+  sender.nowMs = timeoutMs;
+  sender.flow.isBacklogged = true;
+  assertEquals([round(), round()], [14, 15]);
+});
+
 test("calls need a margin only for one timeout after a shed call, and only in a backlog", (sender) => {
   sender.round(() => 100);
   sender.round(() => 100);
