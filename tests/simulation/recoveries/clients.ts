@@ -9,7 +9,7 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { Connect } from "../../../raft/rsm/service/client/options.ts";
-import { statusRequest } from "../../../raft/server/status.ts";
+import { membersRequest, statusRequest } from "../../../raft/server/status.ts";
 import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
 import type { BodyReader } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
@@ -176,7 +176,7 @@ export class Clients {
   }
 }
 
-/** Patches a connection to call `onDone` for each successful reply, except replies to status requests. */
+/** Patches a connection to call `onDone` for each successful reply, except to requests for the status or the members. */
 function watched(client: RpcClient, onDone: () => void): RpcClient {
   const call = client.call.bind(client) as (
     body: Parameters<RpcClient["call"]>[0],
@@ -186,7 +186,7 @@ function watched(client: RpcClient, onDone: () => void): RpcClient {
   const recording: typeof call = (body, callback, ...rest) =>
     call(body, (outcome) => {
       const isDone = outcome.kind === "reply" && (outcome.body as { readonly kind?: string } | null)?.kind === "done";
-      if (isDone && body !== statusRequest) onDone();
+      if (isDone && body !== statusRequest && body !== membersRequest) onDone();
       callback(outcome);
     }, ...rest);
   return Object.assign(client, { call: recording });
