@@ -54,6 +54,7 @@ const folders: Readonly<Record<string, string>> = {
   "70b3e3f3": "0.3.0",
   "642aa849": "0.4.0",
   "cb9e0a87": "0.5.0",
+  "3b3e9b68": "0.6.0",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -109,6 +110,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 10,
     namesHash: "78d7c6894f82b9f42c93661dcd59a841978da4e647a501d92a966318f1c8f18a",
   },
+  {
+    name: "3b3e9b68",
+    clusterVersion: 10,
+    namesHash: "485c776ab8535e03e295cfef724f862168b58a4c32c5c3f0d78710a31645c4d5",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
@@ -124,4 +130,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "70b3e3f3", clusterVersion: 8, hasApi: true },
   { name: "642aa849", clusterVersion: 9, hasApi: true },
   { name: "cb9e0a87", clusterVersion: 10, hasApi: true },
+  { name: "3b3e9b68", clusterVersion: 10, hasApi: true },
 ];
