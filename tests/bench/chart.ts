@@ -120,11 +120,12 @@ export function chartSvg({ title, xLabel, yLabel, lines: given }: Chart): string
   baseline += 6;
   const drawn = lines.map(({ name, points }, at) => {
     const pen = at % pens.length;
+    const dashes = at < pens.length ? "" : ' stroke-dasharray="3 3"';
     const marker = (point: string): string => `<path d="M${point}${pens[pen]?.marker}"/>`;
     const places = points.map((point) => `${x.at(point[0])},${y.at(point[1])}`);
     const keyY = (baseline += 3) + lineHeight - 4;
     return [
-      `<g class="pen${pen}${at === 0 ? " main" : ""}">`,
+      `<g class="pen${pen}${at === 0 ? " main" : ""}"${dashes}>`,
       `<polyline points="${places.join(" ")}"/>${places.map(marker).join("")}`,
       `<polyline points="${margin},${keyY} ${margin + 24},${keyY}"/>${marker(`${margin + 12},${keyY}`)}`,
       ...wrapped(name, 46).map((text) => label(margin + 32, nextLine(), text)),

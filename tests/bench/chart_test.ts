@@ -49,3 +49,8 @@ Deno.test("chart: --chart needs a comparison", () => {
   assertEquals(benchArguments(["--against", "etcd", "--chart", "out.svg"]).chart, "out.svg");
   assertThrows(() => benchArguments(["--chart", "out.svg"]), Error, "add --against");
 });
+
+Deno.test("chart: twelve lines have twelve styles", () => {
+  const svg = chartSvg(chartOf(...Array.from({ length: 12 }, () => ({ name: "line", points: [[1, 1]] }))));
+  assertEquals(new Set(svg.replace(' main"', '"').match(/<g [^>]*>/g)).size, 12);
+});
