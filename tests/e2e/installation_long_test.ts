@@ -232,15 +232,17 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   const release = `${folder.path}/release`;
   await buildRelease(release);
   let requests: string[] = [];
+  // Deno caches modules by URL, and an earlier run may have had the same port.
+  const prefix = `/${crypto.randomUUID()}`;
   const [port = 0] = freePorts(1);
   await using _server = Deno.serve({ hostname: "127.0.0.1", port, onListen: () => {} }, async (request) => {
-    const { pathname } = new URL(request.url);
+    const pathname = new URL(request.url).pathname.slice(prefix.length);
     requests.push(pathname);
     const text = await Deno.readTextFile(release + pathname).catch(() => null);
     const type = pathname.endsWith(".js") ? "text/javascript" : "application/typescript";
     return new Response(text, { status: text === null ? 404 : 200, headers: { "content-type": type } });
   });
-  const host = `http://127.0.0.1:${port}`;
+  const host = `http://127.0.0.1:${port}${prefix}`;
 
   await test.step("mod.js from a URL loads in one request and has types", async () => {
     await folder.write("counter.ts", example.replace("@balsa/balsa", `${host}/mod.js`));
