@@ -143,7 +143,7 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
         wrongCall("@balsa/balsa").replace("await", "")
       }`,
     );
-    const tsc = "deno run -A --no-config npm:typescript@^5.9.0/tsc --noEmit --strict --module commonjs --target es2020";
+    const tsc = "deno run -A --no-config npm:typescript@5.9.3/tsc --noEmit --strict --module commonjs --target es2020";
     const { text } = await folder.run(`${tsc} npm/old.ts`);
     assertEquals(text.match(/TS\d+/g), ["TS2345"], text);
   });

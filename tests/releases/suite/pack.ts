@@ -15,7 +15,7 @@
 import { cpSync, existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { create } from "npm:tar@^8.2.0";
+import { create } from "npm:tar@8.2.2";
 import { importsOf, resolveImport } from "../../tidy/source.ts";
 import { archiveOf } from "../releases.ts";
 
