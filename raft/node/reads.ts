@@ -59,6 +59,8 @@ export class Reads {
   #confirmed: Confirmed[] = [];
   /** Stale reads, which wait only until the state machine can be read. */
   #stale: Reader[] = [];
+  /** The reads that are being served. The next one is last. */
+  #due: { readonly reader: Reader; readonly index: LogIndex }[] = [];
   #nextContext: number;
   /** When the latest round began, in monotonic milliseconds. */
   #startedMs = 0;
@@ -109,18 +111,42 @@ export class Reads {
 
   /** Whether {@link serve} would serve a read. */
   isDue(appliedIndex: LogIndex): boolean {
-    return this.#stale.length > 0 || this.#confirmed.some(({ index }) => index <= appliedIndex);
+    return this.isInterrupted || this.#stale.length > 0 || this.#confirmed.some(({ index }) => index <= appliedIndex);
   }
 
-  /** Serves all reads whose index is at most `appliedIndex`. */
-  serve(appliedIndex: LogIndex): void {
-    for (const reader of this.#stale.splice(0)) reader.callback({ kind: "ready", index: appliedIndex });
+  /** Whether the last {@link serve} has left reads that were due. */
+  get isInterrupted(): boolean {
+    return this.#due.length > 0;
+  }
+
+  /**
+   * Serves the reads whose index is at most `appliedIndex`. A read may start a call of the machine that must run alone.
+   * `isReadable` then returns false, and the next call serves the rest, before any newer read.
+   */
+  serve(appliedIndex: LogIndex, isReadable: () => boolean = () => true): void {
+    this.#serveDue(isReadable);
+    if (!isReadable()) return;
+    this.#collectDue(appliedIndex);
+    this.#serveDue(isReadable);
+  }
+
+  #collectDue(appliedIndex: LogIndex): void {
+    for (const reader of this.#stale.splice(0)) this.#due.push({ reader, index: appliedIndex });
     const confirmed = this.#confirmed;
     this.#confirmed = confirmed.filter((one) => one.index > appliedIndex);
     for (const { index, readers } of confirmed) {
       if (index > appliedIndex) continue;
       this.#onServed(readers);
-      for (const reader of readers) reader.callback({ kind: "ready", index });
+      for (const reader of readers) this.#due.push({ reader, index });
+    }
+    this.#due.reverse();
+  }
+
+  #serveDue(isReadable: () => boolean): void {
+    while (isReadable()) {
+      const due = this.#due.pop();
+      if (due === undefined) return;
+      due.reader.callback({ kind: "ready", index: due.index });
     }
   }
 
@@ -138,6 +164,7 @@ export class Reads {
     this.#confirmed = this.#confirmed.map(({ index, readers }) => ({ index, readers: readers.filter(inTime) }))
       .filter(({ readers }) => readers.length > 0);
     this.#stale = this.#stale.filter(inTime);
+    this.#due = this.#due.filter(({ reader }) => inTime(reader));
     for (const reader of late) reader.callback({ kind: "timeout" });
   }
 
@@ -151,6 +178,7 @@ export class Reads {
 
   /** Whether any read is unfinished. */
   get isBusy(): boolean {
+    if (this.isInterrupted) return true;
     return this.#waiting.length > 0 || this.#rounds.length > 0 || this.#confirmed.length > 0 || this.#stale.length > 0;
   }
 
@@ -162,7 +190,8 @@ export class Reads {
   /** Called when the node stops. */
   abandon(): void {
     const inRounds = [...this.#rounds, ...this.#confirmed].flatMap((one) => one.readers);
-    const readers = [...this.#waiting, ...inRounds, ...this.#stale];
+    const due = this.#due.splice(0).map(({ reader }) => reader);
+    const readers = [...this.#waiting, ...inRounds, ...this.#stale, ...due];
     this.#stale = [];
     this.#waiting = [];
     this.#rounds = [];
