@@ -1,9 +1,9 @@
 /** The limits on the snapshots that a server holds for its clients, and the release of these snapshots. */
 import { assert, assertEquals } from "@std/assert";
-import type { Refusal } from "../../../../raft/wire/reply.ts";
-import { type ViewChunk, Views } from "../../../../raft/rsm/service/views.ts";
-import { ManualClock } from "../../../support/manual_clock.ts";
-import { seededRandom } from "../../../support/seeded_random.ts";
+import type { Refusal } from "../../../raft/wire/reply.ts";
+import { type ViewChunk, Views } from "../../../raft/wire/views.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
 
 const chunk = new Uint8Array(256 * 1024);
 const gone = "this server no longer holds this snapshot; start over";
