@@ -20,6 +20,7 @@ import {
   type ServiceClientOptions,
 } from "../../raft/rsm/service/client/options.ts";
 import { type Kinds, OptionsCheck, platformNames } from "../../raft/common/arguments.ts";
+import { absolutePath } from "../../raft/common/platform/paths.ts";
 
 /** Options of a {@link CoordinatorClient}; all have defaults. The default of `timeoutMs` is 30 seconds. */
 export interface CoordinatorClientOptions extends Partial<Omit<ServiceClientOptions, "onWaiting">> {
@@ -139,7 +140,13 @@ export async function submitJob(client: CoordinatorClient, description: JobDescr
   for (const paths of description.inputs) {
     jobCheck.assertArguments("submitJob()", { "an item of inputs": [paths, "strings"] });
   }
-  const { inputs, ...settings } = description;
+  const { inputs, ...given } = description;
+  const settings = {
+    ...given,
+    inputDirectory: absolutePath(given.inputDirectory),
+    workDirectory: absolutePath(given.workDirectory),
+    outputDirectory: absolutePath(given.outputDirectory),
+  };
   await writeInputs(settings.workDirectory, inputs);
   const moduleHash = await hashModule(settings.module);
   const result = await client.command({ kind: "submit", spec: { ...settings, moduleHash, maps: inputs.length } });

@@ -57,6 +57,7 @@ import { FileStorage } from "../../storage/file_storage.ts";
 import { realDisk } from "./disk.ts";
 import { isError, shareAcrossCopies } from "../../common/ports/errors.ts";
 import { nodeCrypto } from "../../common/platform/builtins.ts";
+import { absolutePath } from "../../common/platform/paths.ts";
 
 const magic = "balsa-backup";
 const formatVersion = 1;
@@ -136,9 +137,10 @@ export async function saveState(
 ): Promise<BackupInfo> {
   const fail = (reason: string, cause?: unknown): BackupError =>
     new BackupError(`Cannot save ${path}: ${reason}`, { cause });
-  const found = await stat(path).catch(() => null);
+  const target = absolutePath(path);
+  const found = await stat(target).catch(() => null);
   if (found !== null && !found.isFile()) throw fail("it is not a file; give the name of a new or existing file");
-  const temporary = `${path}.tmp`;
+  const temporary = `${target}.tmp`;
   for (let attempt = 1;; attempt++) {
     let file: OutputFile | null = null;
     try {
@@ -149,8 +151,8 @@ export async function saveState(
       await file.close();
       file = null;
       const backup = await openBackup(temporary);
-      await rename(temporary, path);
-      await syncNameOf(path);
+      await rename(temporary, target);
+      await syncNameOf(target);
       return backup.info;
     } catch (error) {
       await file?.close();
@@ -205,7 +207,7 @@ export interface Backup {
 
 /** Opens a backup, and reads all of it to check for damage. Throws a {@link BackupError}. */
 export async function openBackup(path: string): Promise<Backup> {
-  return await backupIn(path, path);
+  return await backupIn(absolutePath(path), path);
 }
 
 /** A file's path, or a file that its owner keeps open. */

@@ -14,6 +14,7 @@ import { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../../wire/rpc_client.ts";
 import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../../common/arguments.ts";
+import { withPinnedPaths } from "../../../common/platform/paths.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;
@@ -235,7 +236,16 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
   const { sessions = true, clock = realClock, random = realRandom } = options;
   const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
   if (problem !== null) throw new RangeError(`Cannot create a client: ${problem}`);
-  return { chosen: { clusterId: "" }, ...options, clusterName, timeoutMs, attemptTimeoutMs, sessions, clock, random };
+  return {
+    chosen: { clusterId: "" },
+    ...withPinnedPaths(options),
+    clusterName,
+    timeoutMs,
+    attemptTimeoutMs,
+    sessions,
+    clock,
+    random,
+  };
 }
 
 /** Returns why a timeout is invalid, or null. */
