@@ -44,9 +44,9 @@ import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../../c
 import { realPlatform } from "../../server/open.ts";
 import { validateNodeOptions } from "../../server/options.ts";
 import type { Platform } from "../../server/platform.ts";
-import { messageOf, StorageError } from "../../common/ports/file_system.ts";
+import { type FileSystem, messageOf, StorageError } from "../../common/ports/file_system.ts";
 import { createFile, type OutputFile } from "../../common/platform/nonblocking_files.ts";
-import { folderOf, NoDirectorySyncError } from "../../common/platform/real_file_system.ts";
+import { folderOf, lockFileName, NoDirectorySyncError } from "../../common/platform/real_file_system.ts";
 import { networkWith } from "../../common/platform/tls_network.ts";
 import type { ServiceClientOptions } from "../service/client/options.ts";
 import { sequenceAfterLoss } from "../service/sequence.ts";
@@ -58,6 +58,7 @@ import { realDisk } from "./disk.ts";
 import { isError, shareAcrossCopies } from "../../common/ports/errors.ts";
 import { nodeCrypto } from "../../common/platform/builtins.ts";
 import { absolutePath } from "../../common/platform/paths.ts";
+import { isNodeFile } from "../../storage/file_names.ts";
 
 const magic = "balsa-backup";
 const formatVersion = 1;
@@ -303,7 +304,7 @@ export interface RestoreOptions {
   readonly id: string;
   /** The addresses of all nodes of the new cluster by name, as in each node's `peers` option. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The node's data directory, which must be new or empty. */
+  /** The node's data directory, which must not have a node's files. */
   readonly dataDir: string;
   /** The name of the new cluster; default "balsa". */
   readonly clusterName?: string;
@@ -331,7 +332,7 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
     if (isError(error) && "code" in error && error.code === "ENOENT") return [];
     throw new BackupError(`Cannot restore into ${dataDir}: ${messageOf(error)}`, { cause: error });
   });
-  if (names.length > 0 && !names.includes(restoringName)) {
+  if (names.some(isNodeFile) && !names.includes(restoringName)) {
     throw new BackupError(
       `Cannot restore into ${dataDir}: it is not empty. Give a new directory, or move the existing files away`,
     );
@@ -362,15 +363,21 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
     await storage.write({ hardState: null, logStart: snapshot, entries: [] });
     await finishRestoring(fileSystem);
   } catch (error) {
-    const left = await fileSystem.list().catch(() => []);
-    // Remove the marker last, so that no node can open a partly deleted directory.
-    for (const name of [...left.filter((name) => name !== restoringName), restoringName]) {
-      await fileSystem.remove(name).catch(() => {});
-    }
+    const belongsToOther = error instanceof StorageError && ["locked", "foreign"].includes(error.code);
+    if (!belongsToOther) await undoRestore(fileSystem, names);
     const isKnown = error instanceof StorageError || error instanceof ShapeError || error instanceof CborError;
     if (!isKnown) throw error;
     throw new BackupError(`Cannot restore into ${dataDir}: ${error.message}`, { cause: error });
   }
+}
+
+/** Deletes the files of a failed restore. `before` lists the files that the restore found. */
+async function undoRestore(fileSystem: FileSystem, before: readonly string[]): Promise<void> {
+  const names = await fileSystem.list().catch(() => []);
+  const written = names.filter((name) => isNodeFile(name) && name !== restoringName);
+  if (!before.includes(lockFileName)) written.push(lockFileName);
+  // Remove the marker last, so that no node can open a partly deleted directory.
+  for (const name of [...written, restoringName]) await fileSystem.remove(name).catch(() => {});
 }
 
 /**
