@@ -90,7 +90,10 @@ export function stopOnSignal(cluster: { stop(): Promise<void> }): AbortSignal {
 export async function runShell(target: ClusterTarget, events: ReplEvents | null = null): Promise<number> {
   return await withShell(target, async (context) => {
     if (!Deno.stdin.isTerminal() || !target.output.isTerminal) return await runBatch(context, Deno.stdin.readable);
-    target.output.note(palette(target.output.colors).faint("Type help for the commands, Ctrl-D to leave."));
+    const colors = palette(target.output.colors);
+    // A shell that has started its own nodes has named them already.
+    if (events === null) target.output.note(colors.faint(`Servers: ${target.servers.join(", ")}`));
+    target.output.note(colors.faint("Type help for the commands, Ctrl-D to leave."));
     const history = History.open(historyFile((name) => Deno.env.get(name)));
     if (events !== null) return await runRepl(context, history, events);
     // The prompt must close before the process exits, to restore the terminal mode.

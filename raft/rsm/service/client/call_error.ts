@@ -92,3 +92,8 @@ export function withNewStack(error: unknown): unknown {
 
 /** The message for the reason "closed". At the top of a module, `await using` closes a client before any request. */
 export const closedMessage = "the client was closed, by close() or at the end of its `await using` block";
+
+/** Says why a server has stopped, as a part of a call's error message. */
+export function stoppedMessage(failure: Error): string {
+  return `this server has stopped after a failure: ${failure.message.replace(/\.$/, "")}`;
+}

@@ -62,7 +62,7 @@ export class Connector {
       : await connect(address, options);
     const { server } = client;
     if (server.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
-    const others = this.#servers.unverified(address, server.addresses);
+    const others = this.#settings.ownNode?.isInCluster ? [] : this.#servers.unverified(address, server.addresses);
     if (others.length > 0 && connect === undefined) {
       // If this server is far away, the others probably are too.
       const timeoutMs = clock.monotonicMs() - startedMs > askTimeoutMs ? roundTripTimeoutMs : askTimeoutMs;
@@ -81,6 +81,7 @@ export class Connector {
 
   /** Whether the client may use a server, as far as its cluster is concerned. */
   isInCluster(address: string, { server }: ServerConnection): boolean {
+    if (this.#settings.ownNode?.admits(server) === false) return false;
     return this.#servers.isInCluster(address, server);
   }
 

@@ -15,6 +15,7 @@ import type { ClusterScope } from "./cluster_scope.ts";
 import type { RpcClient } from "../../../wire/rpc_client.ts";
 import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../../common/arguments.ts";
 import { withPinnedPaths } from "../../../common/platform/paths.ts";
+import type { OwnNode } from "./own_node.ts";
 
 /** Maximum size of one call, in bytes. A request and a log entry may be up to 1.5 MiB. */
 export const maxCallBytes: number = 1.25 * 1024 * 1024;
@@ -179,6 +180,12 @@ export interface ServiceClientOptions {
    * @internal
    */
   readonly unavailableReason?: () => string;
+  /**
+   * The node that created the client. The client uses only that node's cluster.
+   *
+   * @internal
+   */
+  readonly ownNode?: OwnNode | undefined;
   /** Called about once a second while calls get no answer. The argument describes the reason. Must not throw. */
   readonly onWaiting?: ((state: ClientWaiting) => void) | undefined;
   /** Turns a failure into the error that the caller gets; `item` is the command or query. */
@@ -206,6 +213,7 @@ export const serviceClientKinds: Kinds<ServiceClientOptions> = {
   explain: "function",
   sendsTokenCommands: "unchecked",
   unavailableReason: "unchecked",
+  ownNode: "unchecked",
   connect: "unchecked",
 };
 
