@@ -8,6 +8,7 @@ import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";
 import type { RunOptions, SeedReport } from "./seed_report.ts";
 import { type Violation, violationOf } from "./violation.ts";
+import { withForeignFiles } from "./foreign_files.ts";
 
 /** The state and behaviour of a scenario for one seed. */
 export interface Scenario {
@@ -33,7 +34,7 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
     using _world = simulation;
     using _watch = options.watch?.(simulation, names);
     try {
-      await simulation.run(() => scenario.live(), { timeoutMs: scenarioTimeoutMs });
+      await simulation.run(() => withForeignFiles(simulation, () => scenario.live()), { timeoutMs: scenarioTimeoutMs });
     } catch (error) {
       const found = violationOf(error);
       if (options.only?.has(found.check) !== false) {

@@ -10,6 +10,7 @@ export type EndCheckName =
   | "node-failure"
   | "node-start"
   | "damage"
+  | "foreign-files"
   | "linearizability"
   | "acknowledged-writes"
   | "mutual-exclusion"
