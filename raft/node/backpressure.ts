@@ -10,7 +10,8 @@
  *   final, so this rule needs evidence: it uses the fastest of several samples, all taken since the queue was held. One
  *   slow command, or a slow phase that is short or has ended, refuses nothing early.
  *
- * The rules hold for a follower that forwards commands too, because its callers wait for its own machine.
+ * The rules hold for a follower that forwards commands too, because its callers wait for its own machine. A leader also
+ * holds the commands that would leave a majority's machines too far behind (`follower_limits.ts`).
  *
  * @module
  */
@@ -27,7 +28,7 @@ const thresholds = defineThresholds("backpressure", {
  * The share of a command's remaining time that the backlog may take. A follower allows more. Otherwise, its commands
  * would first wait there for the leader's backlog, and then be refused by the leader.
  */
-const backlogShares = { leader: 1 / 2, follower: 3 / 4 } as const;
+export const backlogShares = { leader: 1 / 2, follower: 3 / 4 } as const;
 
 /** A backlog of up to this many milliseconds is no overload, however short a timeout is. */
 const minBacklogMs = 10;
@@ -48,6 +49,10 @@ export class Backpressure {
   readonly #timeoutMs: number;
   readonly #backlog: () => number;
   #isHolding = false;
+  /** The followers' lag in milliseconds, if that is why the queue is held; otherwise 0. */
+  #followerLagMs = 0;
+  /** See {@link prepareStop}. */
+  #drainMs = Infinity;
   /** The first tick since the queue was held, in monotonic milliseconds; null while it is not held. */
   #heldSinceMs: number | null = null;
 
@@ -61,12 +66,25 @@ export class Backpressure {
 
   /** Whether the first queued command may leave the queue. If not, the queue is held. */
   admits({ deadlineMs }: Queued, nowMs: number, role: keyof typeof backlogShares): boolean {
-    this.#isHolding = deadlineMs !== undefined && this.#isBacklogTooLong(deadlineMs - nowMs, backlogShares[role]);
+    const maxMs = role === "follower" ? this.#drainMs : Infinity;
+    this.#followerLagMs = 0;
+    this.#isHolding = deadlineMs !== undefined &&
+      this.#isBacklogTooLong(Math.min(maxMs, deadlineMs - nowMs), backlogShares[role]);
+    if (this.#isHolding) this.#pace.held();
     return !this.#isHolding;
   }
 
-  /** Records that the queue is held for another lack of capacity. */
-  hold(): void {
+  /**
+   * Records that the node is closing, and will wait only `drainMs` for its commands. It forwards no more than it can
+   * apply in that time. The others stay in the queue, where their outcome is certain.
+   */
+  prepareStop(drainMs: number): void {
+    this.#drainMs = drainMs;
+  }
+
+  /** Records that the queue is held for another lack of capacity, such as the followers' lag. */
+  hold(followerLagMs = 0): void {
+    this.#followerLagMs = followerLagMs;
     this.#isHolding = true;
   }
 
@@ -93,10 +111,13 @@ export class Backpressure {
     const heldMs = nowMs - (this.#heldSinceMs ?? nowMs);
     let entries = this.#backlog();
     let bytes = 0;
-    this.#commands.refuseWaiting("overloaded", ({ encoded, startedMs = 0, deadlineMs = Infinity }) => {
+    this.#commands.refuseWaiting("overloaded", (command) => {
+      const { encoded, startedMs = 0, deadlineMs = Infinity } = command;
       const timeoutMs = deadlineMs - startedMs;
-      const paceMs = heldMs >= evidenceShare * timeoutMs ? sustainedMs : 0;
-      const appliedAtMs = nowMs + (entries + 1) * paceMs;
+      // The caller of a forwarded command waits for a follower's machine.
+      const followerMs = "onProposed" in command ? this.#followerLagMs : 0;
+      const expectedMs = Math.max((entries + 1) * sustainedMs, followerMs);
+      const appliedAtMs = nowMs + (heldMs >= evidenceShare * timeoutMs ? expectedMs : 0);
       const isLate = appliedAtMs > startedMs + timeoutShare * timeoutMs;
       if (this.#isHolding && isLate) return true;
       if (bytes >= maxQueuedBytes) return true;

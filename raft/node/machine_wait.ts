@@ -7,7 +7,7 @@ import type { LogIndex } from "../core/types.ts";
 import type { NodeContext } from "./context.ts";
 
 /** A call is reported as stuck once it has taken this long, in milliseconds. */
-const stuckMs = 5_000;
+export const stuckMs = 5_000;
 
 /** Whether `await` would wait for `value`. Query builders and the promises of another realm are no `Promise`. */
 export function isThenable<Value>(value: Value | PromiseLike<Value>): value is PromiseLike<Value> {

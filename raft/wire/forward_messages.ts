@@ -1,11 +1,11 @@
 /**
- * The messages with which a member passes commands to the leader. They are not part of Raft, and the core never sees
- * them. `node/forwarder.ts` explains the protocol, and `message_codec.ts` has the format.
+ * The messages with which a member passes commands to the leader (`node/forwarder.ts`), or slows them down
+ * (`node/follower_limits.ts`). They are not part of Raft, and the core never sees them. `message_codec.ts` has the format.
  *
  * @module
  */
-import type { MessageHeader } from "../core/message.ts";
-import type { EntryId, NodeId } from "../core/types.ts";
+import type { MessageHeader, PeerMessage } from "../core/message.ts";
+import type { EntryId, LogIndex, NodeId } from "../core/types.ts";
 
 /** Why a leader does not append a command. */
 export const refusals = [
@@ -57,8 +57,24 @@ export interface ForwardReply extends MessageHeader {
   readonly answers: readonly ForwardAnswer[];
 }
 
-/** Any message of this protocol. */
-export type ForwardMessage = Forward | ForwardReply;
+/** The progress of a follower's state machine. Sent to the leader of `term` while the machine is behind. */
+export interface ApplyReport extends MessageHeader {
+  readonly type: "ApplyReport";
+  readonly appliedIndex: LogIndex;
+  /** The machine's recent time per entry, in whole nanoseconds; 0 if it has caught up, or its pace is unknown. */
+  readonly paceNs: number;
+}
+
+/** Converts {@link ApplyReport.paceNs}. */
+export const nsPerMs = 1e6;
+
+/** Any message of a {@link ForwardChannel}. */
+export type ForwardMessage = Forward | ForwardReply | ApplyReport;
+
+/** Whether a message belongs to a {@link ForwardChannel}. */
+export function isForwardMessage(message: PeerMessage | ForwardMessage): message is ForwardMessage {
+  return message.type === "Forward" || message.type === "ForwardReply" || message.type === "ApplyReport";
+}
 
 /** Carries these messages on the links of a transport. Like Raft's messages, they may be lost, delayed or repeated. */
 export interface ForwardChannel {

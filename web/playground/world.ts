@@ -8,6 +8,7 @@
 import { Clerk, KvServer, type KvServerOptions, type Platform } from "../../mod.ts";
 import type { Message, PeerMessage } from "../../raft/core/message.ts";
 import type { Entry } from "../../raft/core/types.ts";
+import { isForwardMessage } from "../../raft/wire/forward_messages.ts";
 import { decodeMessage } from "../../raft/wire/message_codec.ts";
 import { type FrameInfo, type HeldFrame, Simulation, type Timer } from "../../raft/testing/mod.ts";
 import { describeMessage } from "./messages.ts";
@@ -351,7 +352,7 @@ function shorten(value: string): string {
 function readMessage(item: Uint8Array): PeerMessage | null {
   try {
     const message = decodeMessage(item);
-    return message?.type === "Forward" || message?.type === "ForwardReply" ? null : message;
+    return message === null || isForwardMessage(message) ? null : message;
   } catch {
     return null;
   }

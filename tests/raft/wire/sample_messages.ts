@@ -112,4 +112,5 @@ export const sampleMessages: readonly (readonly [message: WireMessage, fields: r
     },
     [257, "n1", "n2", 7, 5, 2, 32, [[0, 30, [9, 7]], [1, 31, "overloaded"]]],
   ],
+  [{ type: "ApplyReport", ...header, appliedIndex: 9, paceNs: 12e6 }, [258, "n1", "n2", 7, 9, 12e6]],
 ];
