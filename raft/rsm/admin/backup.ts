@@ -39,7 +39,8 @@ import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../common/encoding/fields.ts";
 import { frameOf } from "../../common/encoding/snapshot_frames.ts";
 import { originFrom } from "../../members/continued.ts";
-import { mintClusterId, mintMemberId } from "../../members/bootstrap.ts";
+import { mintSuccessorId } from "../../members/lineage.ts";
+import { mintMemberId } from "../../members/bootstrap.ts";
 import { encodeSnapshotHeader, openSnapshot, SnapshotFormatError } from "../../common/encoding/snapshot_header.ts";
 import { realPlatform } from "../../server/open.ts";
 import { validateNodeOptions } from "../../server/options.ts";
@@ -357,7 +358,8 @@ export async function restoreBackup({ info, chunks }: Backup, options: RestoreOp
       clock,
       isRestoring: true,
     });
-    await storage.meta.update(() => ({ clusterId: mintClusterId(random), origin: originFrom([info.clusterId]) }));
+    const origin = originFrom([info.clusterId]);
+    await storage.meta.update(() => ({ clusterId: mintSuccessorId(origin, clock, random), origin }));
     await storage.write({ hardState, logStart: null, entries: [] });
     await storage.saveSnapshot(snapshot, forNewCluster(chunks(), clock.wallMs()));
     await storage.write({ hardState: null, logStart: snapshot, entries: [] });

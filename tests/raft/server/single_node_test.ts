@@ -1,4 +1,5 @@
 /** Tests nodes that are started without `id`, `peers` and `join`. The default port is used only in memory. */
+import { cpSync } from "node:fs";
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import {
   KvServer,
@@ -65,6 +66,20 @@ for (const [layer, count] of Object.entries(layers)) {
     assertEquals(await count({ ...options, listen: "127.0.0.1:7002" }), 2);
   });
 
+  slow.test(`single node: a copied project with ${layer} starts with one warning`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const root = temporaryDirectory(stack);
+    const warnings: string[] = [];
+    const onEvent = ({ level, event }: NodeEvent): void => void (level !== "info" && warnings.push(event));
+    const original = { dataDir: `${root}/original`, listen: freeAddress(), timing: { tickMs: 5 }, onEvent };
+    const copy = { ...original, dataDir: `${root}/copy` };
+    await count(original);
+    cpSync(original.dataDir, copy.dataDir, { recursive: true });
+    assertEquals((await checkNode(copy)).problems, []);
+    assertEquals([await count(copy), await count(copy), await count(original)], [2, 3, 2]);
+    assertEquals(warnings.filter((event) => event === "directoryCopied").length, 1);
+  });
+
   Deno.test(`single node: ${layer} does not complete the options of any other node`, async () => {
     for (const [given, message] of refusals) {
       await assertRejects(
@@ -92,10 +107,10 @@ Deno.test("single node: a busy port names the option", async () => {
   await assertRejects(() => KvServer.start(options), Error, "the port is in use; give another address in `listen`");
 });
 
-slow.test("single node: it grows to three with its data, and then its directory refuses the defaults", async () => {
+slow.test("single node: it grows to three with its data, and then its directory refuses another address", async () => {
   await using stack = new AsyncDisposableStack();
   const root = temporaryDirectory(stack);
-  const single = { dataDir: `${root}/n1`, listen: "127.0.0.1:0" };
+  const single = { dataDir: `${root}/n1`, listen: freeAddress() };
   {
     await using server = await KvServer.start(single);
     await using clerk = server.clerk();
@@ -129,6 +144,7 @@ slow.test("single node: it grows to three with its data, and then its directory 
   await assertRefused();
   assertMatch((await checkNode(single)).problems.join(), /^dataDir,.*n1 is in a cluster with n2, n3\./);
   assertEquals((await checkNode({ ...single, id: "n1", listen: peers.n1, peers })).problems, []);
+  assertEquals((await checkNode({ ...single, listen: peers.n1 })).problems, []);
 
   // Nor is a damaged log repaired.
   const segment = `${single.dataDir}/${

@@ -1,0 +1,57 @@
+/**
+ * Orders the clusters that descend from one bootstrapped cluster, their *root*. The list of predecessors cannot do
+ * that: a backup names only its own cluster, so a restore knows nothing of other restores. The id of a successor
+ * therefore holds its root and its time. Earlier releases treat the id as an opaque string.
+ *
+ * ```text
+ * cluster id = random ["_" root "_" time]      time: of the restore or recovery, in ms since the Unix epoch, base 36
+ * ```
+ *
+ * @module
+ */
+import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
+import type { Clock, Random } from "../common/ports/clock.ts";
+import { mintClusterId } from "./bootstrap.ts";
+
+/** A cluster and its known predecessors. */
+export interface Lineage {
+  readonly clusterId: string;
+  readonly origin?: ClusterOrigin | null | undefined;
+}
+
+/** Creates the id of a successor. Its time is later than its predecessors', whatever the clock says. */
+export function mintSuccessorId({ formerIds }: ClusterOrigin, clock: Clock, random: Random): string {
+  const own = mintClusterId(random);
+  const timeMs = Math.max(Math.floor(clock.wallMs()), ...formerIds.map((id) => timeOf(id) + 1));
+  return [own, rootOf(formerIds[0] ?? own), timeMs.toString(36)].join("_");
+}
+
+/** Whether two different clusters are known to descend from the same one. Either may be that cluster itself. */
+export function areRelated(one: Lineage, other: Lineage): boolean {
+  const roots = rootsOf(one);
+  return one.clusterId !== other.clusterId && rootsOf(other).some((root) => roots.includes(root));
+}
+
+/** Whether `next` is active, and takes the place of `own`. Never true in both directions. */
+export function replaces(next: Lineage, own: Lineage): boolean {
+  if (next.origin?.isBegun !== true || !areRelated(next, own)) return false;
+  if (next.origin.formerIds.includes(own.clusterId)) return true;
+  if (own.origin?.formerIds.includes(next.clusterId)) return false;
+  // An inactive cluster only waits for its relatives, so that the operator can still choose it.
+  if (own.origin?.isBegun === false) return false;
+  return timeOf(next.clusterId) > timeOf(own.clusterId);
+}
+
+/** A successor that was made before release 0.7 looks like a root, so a cluster may have several. */
+function rootsOf({ clusterId, origin }: Lineage): string[] {
+  return [clusterId, ...origin?.formerIds ?? []].map(rootOf);
+}
+
+function rootOf(clusterId: string): string {
+  return clusterId.split("_")[1] ?? clusterId;
+}
+
+/** An id without a time counts as the oldest. */
+function timeOf(clusterId: string): number {
+  return parseInt(clusterId.split("_")[2] ?? "", 36) || 0;
+}
