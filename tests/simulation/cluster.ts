@@ -50,6 +50,11 @@ export class SwarmCluster {
   readonly addresses: string[];
   /** Called when a node refuses to start. Returns whether the refusal was justified. */
   onRefused: ((name: string, error: unknown) => boolean) | null = null;
+  /**
+   * Whether n1 starts with the single node's defaults. The operator replaces them, as the node's warning advises,
+   * before its directory or an address changes.
+   */
+  keepsDefaults: boolean;
   readonly #simulation: Simulation;
   readonly #plan: SwarmPlan;
   readonly #counters: Counters;
@@ -84,6 +89,7 @@ export class SwarmCluster {
   ) {
     this.#simulation = simulation;
     this.#plan = plan;
+    this.keepsDefaults = plan.grows;
     this.#counters = counters;
     this.#monitor = monitor;
     this.#onViolation = onViolation;
@@ -140,6 +146,7 @@ export class SwarmCluster {
 
   /** Overrides a node's flags from its next start. Null restores the correct flags. */
   overrideFlags(name: string, flags: NodeFlags | null): void {
+    if (name === "n1") this.keepsDefaults = false;
     if (flags === null) this.#wrongFlags.delete(name);
     else this.#wrongFlags.set(name, flags);
   }
@@ -151,6 +158,7 @@ export class SwarmCluster {
 
   /** Changes the address of a dead node. The node listens on the new address from its next start. */
   move(name: string, address: string): void {
+    this.keepsDefaults = false;
     this.addresses[this.ids.indexOf(name)] = address;
   }
 
@@ -176,6 +184,7 @@ export class SwarmCluster {
 
   /** Replaces the data directory of a node that is dead. An empty image simulates a new disk. */
   replaceDirectory(name: string, image: DirectoryImage): void {
+    if (name === "n1") this.keepsDefaults = false;
     this.#lost.add(this.#monitor.identityOf(name));
     this.process(name).disk.restore(dataDir, image, true);
   }
@@ -226,13 +235,12 @@ export class SwarmCluster {
       this.#onViolation(new Violation(check, `${id}#${life}: ${text}`, { cause: error }));
     };
     KvServer.start({
-      id,
       listen: this.addressOf(id),
       dataDir,
       timing,
       maxRaftState: this.#plan.hasProportionalSnapshots ? undefined : maxRaftState,
       platform,
-      ...(this.#wrongFlags.get(id) ?? this.flagsOf(id)),
+      ...this.#identityOf(id),
       timeoutMs: this.#plan.serverTimeoutMs,
       upgradeAfterMs,
       onStopped: (reason) => {
@@ -246,6 +254,15 @@ export class SwarmCluster {
       },
       (error) => failed("node-start", error),
     );
+  }
+
+  /** Returns the name and contacts for a node's next start. */
+  #identityOf(id: NodeId): Partial<NodeFlags & { id: string }> {
+    const { disk, lives } = this.process(id);
+    const isUnchanged = id === "n1" && this.keepsDefaults && !disk.list(dataDir).some(isSetAside);
+    if (!isUnchanged) return { id, ...this.#wrongFlags.get(id) ?? this.flagsOf(id) };
+    if (lives > 1) this.#counters.add("first node restarted with its defaults");
+    return {};
   }
 
   /** From now on it is not a violation if this node stops. */

@@ -61,6 +61,8 @@ export const faultNames = [
   ...nonVoterEvents,
   "node started at another address",
   "bootstrap disturbed",
+  "cluster grown from one node",
+  "first node restarted with its defaults",
   "node upgraded",
   "node downgraded",
   "program edited",

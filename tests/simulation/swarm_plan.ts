@@ -171,6 +171,8 @@ export interface SwarmPlan {
   readonly nodes: number;
   /** Number of further nodes, which join as non-voters; see `non_voters/`. */
   readonly nonVoters: number;
+  /** Whether the cluster starts as a single node, and grows; see `growth.ts`. */
+  readonly grows: boolean;
   /** The nodes' tick and timeout settings. */
   readonly timing: Timing;
   /** See `MachineOptions`. */
@@ -242,6 +244,7 @@ export function drawPlan(random: SeededRandom, meanChaosMs: number): SwarmPlan {
   return {
     nodes,
     nonVoters: 0,
+    grows: false,
     timing: {
       tickMs,
       heartbeatTicks,
