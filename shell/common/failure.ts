@@ -47,6 +47,7 @@ const bugs = new Set(["TypeError", "ReferenceError", "RangeError", "SyntaxError"
 
 /** Returns the command-line flag for a library option. The library's error messages name options in backticks. */
 function flagOf(option: string): string {
+  if (option === "tls") return "--tls-cert with --tls-key and --tls-ca";
   return option === "dataDir" ? "--data" : `--${option}`;
 }
 

@@ -1,5 +1,13 @@
 /** The later life of a node that began with the single node's defaults: growth, a lost disk, copies and restores. */
-import { assert, assertEquals, assertMatch, assertNotEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import {
+  assert,
+  assertAlmostEquals,
+  assertEquals,
+  assertMatch,
+  assertNotEquals,
+  assertRejects,
+  assertStringIncludes,
+} from "@std/assert";
 import { MembersClient, type NodeEvent } from "../../../mod.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
@@ -140,6 +148,46 @@ test("on an empty disk, it keeps waiting while the survivor is recovered", async
   world.killAll();
   await world.startSingle();
   assertEquals(await world.append("n1", "new"), "new");
+});
+
+test("its Clerk's snapshot() waits for a majority as long as other calls", async (world, simulation) => {
+  await world.grow();
+  for (const id of others) world.kill(id);
+  await simulation.sleep(2_000);
+  const keysWithin = (timeoutMs: number) =>
+    Array.fromAsync(world.client("reader", { timeoutMs }).snapshot(), ({ key }) => key);
+  const patient = keysWithin(30_000);
+  const startedMs = simulation.nowMs;
+  await assertRejects(() => keysWithin(5_000), Error, "A majority of the voters must be running");
+  assertAlmostEquals(simulation.nowMs - startedMs, 5_500, 501);
+  await world.startOthers();
+  assertEquals(await patient, ["log"]);
+});
+
+test("it joins its cluster again after it has set a damaged log aside", async (world, simulation) => {
+  await world.append("n1", "ultramarine");
+  await world.grow();
+  world.kill("n1");
+  // The others compact the entry that n1 loses.
+  for (let count = 0; count < 8; count++) await world.client().put("padding", "x".repeat(40_000));
+  const image = world.image();
+  for (const bytes of image.values()) {
+    const offset = new TextDecoder("latin1").decode(bytes).indexOf("ultramarine");
+    if (offset >= 0) bytes[offset] = 0;
+  }
+  simulation.process("n1").disk.restore(dataDir, image, false);
+  await world.startSingle();
+  assertStringIncludes(world.messages("damageFound").join(), "starts with an empty directory");
+  assertEquals(await world.append("n1", "b"), "aultramarineb");
+});
+
+test("member add names its loopback address, which another machine cannot reach", async (world) => {
+  const listen = "10.0.0.2:7002";
+  await world.start("n2", { listen, insecure: true, join: ["10.0.0.1:7009"] });
+  const progress: string[] = [];
+  const options = { ...world.platform(), timeoutMs: 5_000, onProgress: (text: string) => void progress.push(text) };
+  await assertRejects(() => new MembersClient([world.address("n1")], options).add("n2", listen));
+  assertMatch(progress.join(), /leader n1 at 127.0.0.1:7001.*--advertise/);
 });
 
 test("a copy warns once, and runs beside its grown original", async (world) => {

@@ -105,6 +105,13 @@ Deno.test("single node: a busy port names the option", async () => {
   using other = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   const options = { dataDir: temporaryDirectory(stack), listen: `127.0.0.1:${other.addr.port}` };
   await assertRejects(() => KvServer.start(options), Error, "the port is in use; give another address in `listen`");
+  await assertRejects(() => KvServer.start(options), Error, '"127.0.0.1:0" picks a free port');
+  await using _server = await KvServer.start({ ...options, listen: "127.0.0.1:0" });
+  await assertRejects(() => KvServer.start(options), StorageError, "globalThis.store ??=");
+});
+
+Deno.test("single node: a path in place of the options leads to the short form", async () => {
+  await assertRejects(() => KvServer.start("./data" as never), NodeOptionsError, "as in { dataDir }");
 });
 
 slow.test("single node: it grows to three with its data, and then its directory refuses another address", async () => {

@@ -45,7 +45,8 @@ Deno.test("renderStatus lays out one line for each server", () => {
 Deno.test("renderStatus reports when there is no leader", () => {
   assertEquals(
     renderStatus([follower], plain).split("\n").at(-1),
-    "No leader: a majority of the nodes must be up and connected before the cluster can answer.",
+    "No leader: a majority of the nodes must be up and connected before the cluster can answer. " +
+      "If their disks are lost, see docs/recovery.md.",
   );
 });
 
