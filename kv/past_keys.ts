@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { DirectoryLoss } from "../raft/mod.ts";
 import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/rsm/admin/replay.ts";
 import { encodeSnapshotHeader } from "../raft/common/encoding/snapshot_header.ts";
 import { RealFileSystem } from "../raft/common/platform/real_file_system.ts";
@@ -26,11 +27,13 @@ export interface PastKeys {
   readonly oldest: LogPoint;
   /** The end of the directory's log. */
   readonly newest: LogPoint;
+  /** Set if the directory is damaged. {@link newest} is then the last entry before the loss. */
+  readonly loss?: DirectoryLoss;
   /** Yields the keys. Of a sharded store, a directory has the shards that its group served at that point. */
   readonly entries: (options: ExportOptions) => AsyncIterable<SnapshotEntry>;
 }
 
-/** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, damaged, or not a store's. */
+/** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, has no state, or is not a store's. */
 export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise<PastKeys> {
   const fileSystem = new RealFileSystem(directory, { readOnly: true });
   const { machine, ...points } = await replayDataDirectory(fileSystem, limit, (clusterName) => {

@@ -9,9 +9,11 @@ export {
   type DecidedDirectory,
   decidesAlone,
   type DirectoryReport,
+  dropCommands,
   findForeignCommands,
+  findLoss,
   inspectDataDirectory,
-  recoverWithout,
+  salvageDataDirectory,
 } from "./rsm/admin/disk.ts";
 export {
   type Backup,
@@ -24,4 +26,5 @@ export {
   saveBackup,
 } from "./rsm/admin/backup.ts";
 export { checkNode, type NodeFindings } from "./server/open.ts";
+export type { DirectoryLoss } from "./rsm/admin/loss.ts";
 export type { LogPoint, ReplayLimit } from "./rsm/admin/replay.ts";

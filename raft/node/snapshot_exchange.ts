@@ -10,6 +10,7 @@ import { isSameEntry, type NodeId, type SnapshotMeta } from "../core/types.ts";
 import { defineThresholds } from "../common/hooks/thresholds.ts";
 import { DiskFullError } from "../storage/storage.ts";
 import type { NodeContext } from "./context.ts";
+import type { DamageResponse } from "./damage.ts";
 
 export const snapshotThresholds = defineThresholds("snapshot", {
   /** Maximum number of snapshot bytes in one InstallSnapshot message. */
@@ -45,6 +46,7 @@ const newStream: Stream = { requested: null, pipelined: null };
  */
 export class SnapshotExchange {
   readonly #node: NodeContext;
+  readonly #damage: DamageResponse;
   #saving: Promise<void> | null = null;
   readonly #received: InstallSnapshot[] = [];
   #storing: Promise<void> | null = null;
@@ -60,8 +62,9 @@ export class SnapshotExchange {
   #stopped = false;
   #isDiskFull = false;
 
-  constructor(node: NodeContext) {
+  constructor(node: NodeContext, damage: DamageResponse) {
     this.#node = node;
+    this.#damage = damage;
   }
 
   /** Whether the last snapshot of this node did not fit on the disk. */
@@ -192,7 +195,12 @@ export class SnapshotExchange {
   async #sendChunk(request: SnapshotSend): Promise<SnapshotSend | null> {
     const { id, storage, send, enqueue, metrics } = this.#node;
     const { to, term, snapshot, offset } = request;
-    const chunk = await storage.readSnapshotChunk(snapshot.last, offset, snapshotThresholds.chunkBytes);
+    const chunk = await storage.readSnapshotChunk(snapshot.last, offset, snapshotThresholds.chunkBytes).catch(
+      (error) => {
+        if (!this.#stopped) this.#damage.snapshotUnreadable(snapshot.last.index, error);
+        return null;
+      },
+    );
     if (this.#stopped) return null;
     if (chunk === null) {
       enqueue({ type: "snapshotUnavailable", to, snapshot: snapshot.last });

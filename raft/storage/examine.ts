@@ -8,6 +8,7 @@ import type { Configuration, EntryId, HardState, LogIndex, SnapshotMeta } from "
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborError } from "../common/encoding/cbor_value.ts";
 import { readEntry } from "../common/encoding/entry_codec.ts";
+import { shellWord } from "../common/ports/advice.ts";
 import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
 import { isSetAside, latestConfiguration, readDirectory, restoringName } from "./directory.ts";
@@ -201,7 +202,10 @@ class Examination {
       isConfirmed: recovered?.isConfirmed ?? false,
       repair,
       otherFiles: names.filter((name) => !known.has(name) && (isSetAside(name) || segmentNumbers([name]).length === 0)),
-      problems: this.#problems.map((problem) => ({ remedy: remedyOf(damaged), ...problem })),
+      problems: this.#problems.map((problem) => ({
+        remedy: remedyOf(this.#fileSystem.directory, damaged),
+        ...problem,
+      })),
     };
   }
 
@@ -312,7 +316,7 @@ class Examination {
 }
 
 /** Returns what an operator can do about damage. `damaged` is null if the missing entries cannot be identified. */
-function remedyOf(damaged: DamagedLog | null): string {
+function remedyOf(directory: string, damaged: DamagedLog | null): string {
   const missing = damaged === null ? [] : missingEntries(damaged);
   if (damaged !== null && missing.length === 0) {
     const found = damaged.isTailUncertain
@@ -322,12 +326,11 @@ function remedyOf(damaged: DamagedLog | null): string {
     return `${found} rewrites the log, and keeps these files as damaged-…`;
   }
   const { voters = [], learners = [] } = damaged?.configuration ?? {};
-  if (voters.length === 1 && learners.length === 0) {
-    return "There is no other member to repair it from: restore the directory as it was when the node last stopped";
-  }
+  const salvage = `\`balsa disk recover ${shellWord(directory)}\` says what can be kept`;
+  if (voters.length === 1 && learners.length === 0) return `There is no other member to repair it from: ${salvage}`;
   const startEmpty =
     "keeps these files as damaged-…, starts with an empty directory and catches up. If a majority of the nodes " +
-    "is damaged, do not start any of them. Restore their directories to the undamaged state instead";
+    `is damaged, do not start any of them. If this is the only copy, ${salvage}`;
   if (damaged === null) return `Start the node while a majority of the other members is up. It then ${startEmpty}`;
   return `Start the node. It fetches ${describeMissing(missing)} of ${damaged.last.index} from any member that ` +
     "has an intact copy, and keeps these files as damaged-…. " +

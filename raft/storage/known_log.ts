@@ -64,6 +64,8 @@ export class KnownLog {
    */
   #beyond: readonly TermRun[] = [];
   #runs: readonly TermRun[] | null = null;
+  /** No index in `#terms` is higher. It spares a scan for each batch that only appends. */
+  #maxIndex: LogIndex = 0;
 
   /**
    * Creates a log from runs. Entries after index `limit` are left out of {@link terms} and {@link runs}, but still help
@@ -71,6 +73,7 @@ export class KnownLog {
    */
   static of(runs: readonly TermRun[], limit: LogIndex): KnownLog {
     const log = new KnownLog();
+    log.#maxIndex = limit;
     log.#beyond = runs.filter(({ last }) => last > limit);
     for (const { term, first, last } of runs) {
       for (let index = first; index <= Math.min(last, limit); index++) log.#terms.set(index, term);
@@ -98,11 +101,14 @@ export class KnownLog {
       () => `entry ${index} has both term ${known} and term ${term}`,
     );
     this.#terms.set(index, term);
+    this.#maxIndex = Math.max(this.#maxIndex, index);
     this.#runs = null;
   }
 
   /** Drops all entries from `index` on. */
   truncateFrom(index: LogIndex): void {
+    if (index > this.#maxIndex) return;
+    this.#maxIndex = index - 1;
     for (const known of [...this.#terms.keys()]) if (known >= index) this.#terms.delete(known);
     this.#runs = null;
   }

@@ -9,6 +9,7 @@ import type { LogPoint, ReplayLimit } from "../../raft/internal_node.ts";
 import type { Command, Flags } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
+import { describeLoss } from "./disk_loss.ts";
 import { prefixOption, printKeys } from "./snapshot.ts";
 
 /** The `disk export` command. */
@@ -22,7 +23,8 @@ export const diskExportCommand: Command<Output> = {
     "`--max-raft-state`) unless the node has just caught up or moved shards. It",
     "changes no data, works on a read-only mount as `disk verify` does, and needs",
     "as much memory as the node. In a sharded store, run it for one server of",
-    "each group.",
+    "each group. Of a damaged directory, it prints the newest intact state, and",
+    "says what is lost.",
   ],
   options: [
     [
@@ -41,7 +43,7 @@ export const diskExportCommand: Command<Output> = {
 async function exportPast(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<void> {
   const before = flags.text("before");
   const limit = before === null ? { index: Infinity } : readLimit(before);
-  const { reached, oldest, newest, entries } = await pastKeysIn(directory, limit).catch((error) => {
+  const { reached, oldest, newest, loss, entries } = await pastKeysIn(directory, limit).catch((error) => {
     if (error instanceof StorageError || !(error instanceof Error)) throw error;
     const isSystemError = "errno" in error;
     if (isSystemError) throw new CommandFailed(`Cannot read ${directory}: ${error.message}`);
@@ -49,6 +51,7 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
       `Cannot print the keys of ${directory}: its state is not that of a key/value store (${error.message})`,
     );
   });
+  if (loss !== undefined) output.note(`${directory} is damaged.\n${describeLoss(loss)}`);
   const reach = `reaches from ${describe(oldest)} to ${describe(newest)}`;
   if (reached === null) {
     throw new CommandFailed(
@@ -56,7 +59,7 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
     );
   }
   output.note(`${directory} ${reach}. The keys are as of ${describe(reached)}.`);
-  if (reached.last.index === newest.last.index) {
+  if (loss === undefined && reached.last.index === newest.last.index) {
     output.note("That is the end of its log: the cluster may have later writes, or may have dropped the last ones.");
   }
   if (before === null) output.note("To get the keys before a mistake, add --before with its time.");

@@ -14,8 +14,10 @@ import { Timeline } from "../machine/timeline.ts";
 import { type FileSystem, StorageError } from "../../common/ports/file_system.ts";
 import { readDirectory } from "../../storage/directory.ts";
 import { lockToRead } from "../../storage/examine.ts";
+import { mayBeDamage, readSalvage } from "../../storage/salvage.ts";
 import type { SnapshotFile } from "../../storage/snapshot_file.ts";
 import { metaOf } from "./disk.ts";
+import { type DirectoryLoss, lossOf } from "./loss.ts";
 
 type AnyMachine = StateMachine<unknown, unknown, never, unknown>;
 
@@ -40,6 +42,8 @@ export interface Replay<Machine> {
   readonly oldest: LogPoint;
   /** The end of the log. Its last entries may be uncommitted, because a node does not store its commit index. */
   readonly newest: LogPoint;
+  /** Set if the directory is damaged. {@link newest} is then the last entry before the loss. */
+  readonly loss?: DirectoryLoss;
 }
 
 /** Applies the directory's entries before `limit` to the machine that `create` returns for the directory's cluster. */
@@ -48,9 +52,30 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
   limit: ReplayLimit,
   create: (clusterName: string) => Machine,
 ): Promise<Replay<Machine>> {
+  try {
+    return await replayIntact(fileSystem, limit, create);
+  } catch (error) {
+    if (!await mayBeDamage(fileSystem, error)) throw error;
+    using _lock = await lockToRead(fileSystem);
+    using salvage = await readSalvage(fileSystem);
+    if (salvage === null) throw error;
+    const starts: Start[] = [];
+    for (const { file, snapshot, entries } of [salvage.newest, ...salvage.older]) {
+      starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
+    }
+    const replayed = await replayFrom(starts, create(salvage.meta.clusterName), limit, fileSystem.directory);
+    return { ...replayed, loss: await lossOf(salvage) };
+  }
+}
+
+async function replayIntact<Machine extends AnyMachine>(
+  fileSystem: FileSystem,
+  limit: ReplayLimit,
+  create: (clusterName: string) => Machine,
+): Promise<Replay<Machine>> {
   const meta = await metaOf(fileSystem, "read");
   using _lock = await lockToRead(fileSystem);
-  const { found, log, state } = await readDirectory(fileSystem, meta, { keepsPast: true });
+  const { found, log } = await readDirectory(fileSystem, meta, { keepsPast: true });
   try {
     const starts: Start[] = [];
     for (const file of [...found.intact, null]) {
@@ -61,17 +86,26 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
       const entries = continuation.kind === "continues" ? continuation.suffix : [];
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
-    const latest = starts[0] ?? emptyStart;
-    const oldest = starts.at(-1) ?? emptyStart;
-    const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
-    const machine = create(meta.clusterName);
-    const reached = start === undefined ? null : await replay(machine, start, limit, fileSystem.directory);
-    const clusterTimeMs = latest.entries.reduce((ms, entry) => Math.max(ms, entry.clusterTimeMs), latest.clusterTimeMs);
-    const last = idOf(latest.entries.at(-1) ?? state.snapshot.last);
-    return { machine, reached, oldest: pointOf(oldest), newest: { last, clusterTimeMs } };
+    return await replayFrom(starts, create(meta.clusterName), limit, fileSystem.directory);
   } finally {
     for (const file of found.intact) file.close();
   }
+}
+
+/** Replays from the first of `starts`, which are ordered newest first, that is before the limit. */
+async function replayFrom<Machine extends AnyMachine>(
+  starts: readonly Start[],
+  machine: Machine,
+  limit: ReplayLimit,
+  directory: string,
+): Promise<Replay<Machine>> {
+  const latest = starts[0] ?? emptyStart;
+  const oldest = starts.at(-1) ?? emptyStart;
+  const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
+  const reached = start === undefined ? null : await replay(machine, start, limit, directory);
+  const clusterTimeMs = latest.entries.reduce((ms, entry) => Math.max(ms, entry.clusterTimeMs), latest.clusterTimeMs);
+  const last = idOf(latest.entries.at(-1) ?? latest.last);
+  return { machine, reached, oldest: pointOf(oldest), newest: { last, clusterTimeMs } };
 }
 
 /** A snapshot, or the empty state, with the entries after it. */

@@ -1,6 +1,7 @@
 /** Nodes whose log is mostly on disk: catch-ups, replays, repairs and damage. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { CatchUps } from "../../../raft/node/catch_ups.ts";
+import { DamageResponse } from "../../../raft/node/damage.ts";
 import { limitsOf, LogReader } from "../../../raft/node/log_reader.ts";
 import { type LayerContext, testLayers } from "../../support/layers.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
@@ -49,12 +50,16 @@ testEvicted("a restart loads no entry of a long log, and replay and catch-up rea
   await expectLines(context, "n3");
 });
 
-testEvicted("a leader that cannot read an entry stops, and repairs it from an evicted copy", async (context) => {
+testEvicted("a leader that cannot read an entry sends a snapshot, or else stops and is repaired", async (context) => {
   const { cluster } = context;
   const id = cluster.leader() ?? "";
   const { node } = cluster.server(id);
   damageEntry(context, id);
   await cluster.start("n3");
+  if (context.layer === "ReplicatedStateMachine") {
+    await cluster.until("the snapshot", () => cluster.server("n3").lines.length === lines.length);
+    return assertEquals([node.state, cluster.server("n3").calls], ["running", ["restore"]]);
+  }
   await cluster.until("the failure", () => node.state === "failed");
   assertMatch(node.failure?.message ?? "", /Cannot read entries .* damaged. Start the node again/);
   cluster.kill("n3");
@@ -70,7 +75,8 @@ Deno.test("a node goes on if entries are missing that its log no longer has", as
   node.compact();
   for (const [from, index, term, expected] of [[1, 2, 1, 0], [2, 2, 1, 1], [3, 4, 1, 0], [3, 4, 2, 1]] as const) {
     let failures = 0;
-    const reader = new LogReader(contextWith({ raft: node.raft, fail: () => failures++ }));
+    const context = contextWith({ raft: node.raft, fail: () => failures++ });
+    const reader = new LogReader(context, new DamageResponse(context));
     reader.load({ to: "b", from, last: { index, term } });
     await reader.idle();
     assertEquals(failures, expected, `${from} to ${index} of term ${term}`);

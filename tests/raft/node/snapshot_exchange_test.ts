@@ -10,6 +10,7 @@ import type { SnapshotMeta } from "../../../raft/core/types.ts";
 import { SnapshotExchange } from "../../../raft/node/snapshot_exchange.ts";
 import { type ChunkOutcome, DiskFullError, type SnapshotChunk, type Storage } from "../../../raft/storage/storage.ts";
 import { settle } from "../../support/manual_clock.ts";
+import { DamageResponse } from "../../../raft/node/damage.ts";
 import { contextWith } from "./support/context.ts";
 
 const configuration = simpleConfiguration(["n1", "n2"]);
@@ -49,13 +50,14 @@ function exchange(): {
     else waiting?.resolve(value);
     return settle();
   };
+  const context = contextWith({
+    storage,
+    send: (message) => sent.push(message),
+    enqueue: (event) => events.push(event),
+    fail: (error) => failures.push(error),
+  });
   return {
-    exchange: new SnapshotExchange(contextWith({
-      storage,
-      send: (message) => sent.push(message),
-      enqueue: (event) => events.push(event),
-      fail: (error) => failures.push(error),
-    })),
+    exchange: new SnapshotExchange(context, new DamageResponse(context)),
     events,
     sent,
     failures,
@@ -177,7 +179,8 @@ Deno.test("storage failures are reported; after stop, no events are reported", a
   await failing.answerChunk(new Error("unwritable"));
   failing.exchange.send({ to: "n2", snapshot, offset: 0, term: 2 });
   await failing.answerRead(new Error("unreadable"));
-  assertEquals(failing.failures.map(String), ["Error: unwritable", "Error: unreadable"]);
+  assertEquals(failing.failures.map(String), ["Error: unwritable"]);
+  assertEquals(failing.events.map(({ type }) => type), ["snapshotUnavailable"]);
 
   const stopped = exchange();
   stopped.exchange.receive(chunkAt(0));

@@ -85,6 +85,15 @@ Deno.test("only damage to the records that the snapshot covers is found later", 
   }
 });
 
+Deno.test("a segment that has vanished fails its reads, but no later snapshot", async () => {
+  const fileSystem = await directory();
+  await using storage = await open(fileSystem);
+  await fileSystem.remove((await segmentsOf(fileSystem))[0] ?? "");
+  await assertRejects(() => storage.readEntries(21, { index: 30, term: 1 }));
+  await save(storage, 50);
+  assertEquals(await storage.readEntries(51, { index: 60, term: 1 }), commands(51, 60, 1));
+});
+
 Deno.test("a snapshot is verified before it replaces the log", async () => {
   const fileSystem = await directory();
   {

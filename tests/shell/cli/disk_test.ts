@@ -204,3 +204,41 @@ Deno.test("balsa disk verify: given several directories, it picks the log with t
     await Deno.remove(parent, { recursive: true });
   }
 });
+
+slow.test("balsa disk: the commands in a damaged node's refusal give the intact keys, and name the loss", async () => {
+  const directory = await Deno.makeTempDir({ prefix: "balsa damage-" });
+  try {
+    {
+      await using server = await startServer(directory);
+      await using clerk = server.clerk();
+      for (const key of ["early", "kept", "victim", "later"]) await clerk.put(key, "x");
+    }
+    const log = `${directory}/wal-000000000001.log`;
+    const bytes = await Deno.readFile(log);
+    bytes.set([0], new TextDecoder("latin1").decode(bytes).indexOf("victim"));
+    await Deno.writeFile(log, bytes);
+    await Deno.writeTextFile(`${directory}/own.tmp`, "foreign");
+    const { message } = await assertRejects(() => startServer(directory), Error);
+    const [exporting = [], recovering = []] = [...message.matchAll(/`balsa (disk) (\w+) ["'](.+?)["'] ?(.*?)`/g)]
+      .map((match) => match.slice(1).filter((word) => word !== ""));
+    const loss = /up to entry (\d+) \(20.*Z\)\.\nLOST: entries \d+ to \d+, written from then until 20.*Z/;
+    const keysOf = (lines: string): string[] => lines.trim().split("\n").map((line) => JSON.parse(line).key);
+
+    const exported = await run(...exporting);
+    assertEquals([exported.exitCode, keysOf(exported.results)], [0, ["early", "kept"]]);
+    const [, keptIndex = ""] = loss.exec(exported.notes) ?? [];
+    assertEquals(keysOf((await run(...exporting, "--before", keptIndex)).results), ["early"]);
+    const preview = await run("disk", "recover", directory);
+    assertMatch(preview.notes, loss);
+    assertEquals([preview.exitCode, await Deno.readFile(log)], [2, bytes]);
+
+    assertMatch((await run(...recovering)).results, loss);
+    await using server = await startServer(directory);
+    await using clerk = server.clerk();
+    assertEquals([await clerk.get("kept"), await clerk.get("later")], ["x", ""]);
+    assertEquals(await Deno.readFile(`${directory}/damaged-3-wal-000000000001.log`), bytes);
+    assertEquals(await Deno.readTextFile(`${directory}/own.tmp`), "foreign");
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+});
