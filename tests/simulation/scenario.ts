@@ -60,7 +60,7 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
 }
 
 /** Scenarios replace clusters on purpose, and the clients' warnings would fill the report. */
-function hideClusterChanges(): Disposable {
+export function hideClusterChanges(): Disposable {
   const { warn } = console;
   console.warn = (...parts) => {
     if (!String(parts[0]).includes("was replaced by cluster")) warn(...parts);
