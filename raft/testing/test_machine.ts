@@ -37,13 +37,20 @@ import { timeOf } from "../rsm/service/records.ts";
 import { tables } from "../rsm/replicate/program/system_area.ts";
 import { StateError } from "../rsm/replicate/state/copy.ts";
 import { CallError } from "../rsm/service/client/call_error.ts";
-import type { RepeatContext, ServedMachine } from "../rsm/service/served_machine.ts";
+import { isServed, type RepeatContext, type ServedMachine } from "../rsm/service/served_machine.ts";
 import { realPlatform } from "../server/open.ts";
 import type { Platform } from "../server/platform.ts";
 import { Service } from "../rsm/service/server/server.ts";
-import type { ServiceOptions } from "../rsm/service/server/serving_node.ts";
+import { plainNode, type StateMachineTest } from "./plain_nodes.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { Simulation } from "./simulation.ts";
+import {
+  type Applied,
+  MachineTestError,
+  type MachineTestRuns,
+  type StartNode,
+  type TestedNode,
+} from "./tested_node.ts";
 
 /**
  * Instruments `machine` so that it calls `onApplied` after each command. The arguments are the command's sequence
@@ -99,14 +106,6 @@ export type MachineCall<Commands> = {
     : never;
 }[keyof Commands];
 
-/** Selects how many runs a test has, and which seeds they use. */
-export interface MachineTestRuns {
-  /** Number of runs, each with different faults; 20 by default. */
-  readonly seeds?: number;
-  /** The first seed; 1 by default. To repeat a single run, set `firstSeed` to that run's seed and `seeds` to 1. */
-  readonly firstSeed?: number;
-}
-
 /** A test of a state and its commands. */
 export interface MachineTest<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>
   extends MachineTestRuns {
@@ -142,50 +141,6 @@ export interface ServedMachineTest<Command, Result, Query, Answer, Machine> exte
   readonly command: (random: SeededRandom) => Command;
   /** Returns false or throws if the machine's state is invalid. Called after each command on each node. */
   readonly invariant?: (machine: Machine) => boolean;
-}
-
-/** A command that a node has executed. */
-export interface Applied {
-  /**
-   * The command's sequence number. It is null if the leader has executed the command speculatively, before the commit.
-   * Only the leader does that, so `digest` is then not compared between replicas.
-   */
-  readonly number: number | null;
-  /** The id of the log entry, if the node has replayed the leader's changes. */
-  readonly entry?: number | undefined;
-  /** Digest of the result and of the state after the command. */
-  readonly digest: number;
-  /** Returns the command as text. */
-  readonly text: () => string;
-  /** Checks the invariant. */
-  readonly invariantHolds: () => boolean;
-  /**
-   * The error message if a migration, or a command run by a timer, was refused. Migrations and timers have no caller
-   * that could receive the error, so it is reported here.
-   */
-  readonly refusal?: string | null;
-}
-
-/** A node under test. */
-export interface TestedNode {
-  /** Executes the next command. Rejects with a {@link MachineTestError} if the command is invalid. */
-  call(random: SeededRandom): Promise<unknown>;
-  /** Resolves when the node has applied all acknowledged commands. */
-  caughtUp(): Promise<unknown>;
-  /**
-   * Returns the due times of the pending timers in ascending order. They are in cluster time, which is the replicated
-   * clock of the state machine.
-   */
-  dueTimes?(): number[];
-}
-
-/** Starts a node with a new machine. */
-export type StartNode = (options: ServiceOptions, onApplied: (applied: Applied) => void) => Promise<TestedNode>;
-
-/** Thrown when a run fails. The message describes the problem and how to reproduce the run. */
-export class MachineTestError extends Error {
-  /** The class name, for logs. */
-  override readonly name = "MachineTestError";
 }
 
 /** Returns a function that starts a node in the same way as `replicate()`. */
@@ -371,6 +326,8 @@ const shownFaults = 8;
 export function testMachine<Command, Result, Query, Answer, Machine>(
   test: ServedMachineTest<Command, Result, Query, Answer, Machine>,
 ): Promise<void>;
+/** Tests a machine in the form that `ReplicatedStateMachine` accepts. */
+export function testMachine<Command, Machine>(test: StateMachineTest<Command, Machine>): Promise<void>;
 /** Tests a state and its commands, in the form that `replicate()` accepts. */
 export function testMachine<State extends object, Commands extends Record<string, ReplicatedCommand<State>>>(
   test: MachineTest<State, Commands>,
@@ -383,12 +340,30 @@ export async function testMachine<
   Query,
   Answer,
   Machine,
->(test: MachineTest<State, Commands> | ServedMachineTest<Command, Result, Query, Answer, Machine>): Promise<void> {
+>(
+  test:
+    | MachineTest<State, Commands>
+    | ServedMachineTest<Command, Result, Query, Answer, Machine>
+    | StateMachineTest<Command, Machine>,
+): Promise<void> {
   const { seeds = 20, firstSeed = 1 } = test;
   const versions = "state" in test.machine
     ? versionsOf(test as MachineTest<State, Commands>)
-    : [servedNodes(test as ServedMachineTest<Command, Result, Query, Answer, Machine>)];
+    : [machineNodes(test as ServedMachineTest<Command, Result, Query, Answer, Machine>)];
   for (let seed = firstSeed; seed < firstSeed + seeds; seed++) await new Run(seed).run(versions);
+}
+
+/** Returns a function that starts a node on the layer that fits the test's machine. */
+function machineNodes<Command, Result, Query, Answer, Machine>(
+  test: ServedMachineTest<Command, Result, Query, Answer, Machine> | StateMachineTest<Command, Machine>,
+): StartNode {
+  return (options, onApplied) => {
+    const machine = test.machine();
+    const start = isServed<Command, Result, Query, Answer>(machine)
+      ? servedNodes<Command, Result, Query, Answer, Machine>({ ...test, machine: () => machine })
+      : plainNode<Command, Machine>(test, machine);
+    return start(options, onApplied);
+  };
 }
 
 /** Returns the functions that start the nodes of each version of a program, oldest first. */
