@@ -20,6 +20,7 @@ import { LayersFaults } from "./faults.ts";
 import { History } from "./history.ts";
 import type { LayersContext } from "./machine.ts";
 import { drawLayersPlan, type LayersPlan } from "./plan.ts";
+import { checkSlowFollowers } from "./slow_followers.ts";
 import type { FileContents } from "./state_file.ts";
 
 /** The time limit of each step after healing, in milliseconds. A slow machine may have to replay the whole run. */
@@ -68,7 +69,12 @@ class Layers implements Scenario {
     await Promise.all([faults.run(), this.#operate()]);
     for (const id of cluster.ids) await this.#checkServes(id);
     load.abort();
-    await this.#checkEnd();
+    await this.#checkAgreement();
+    if (this.plan.hasSlowFollowers) {
+      await checkSlowFollowers(this.#context, cluster, callers);
+      await this.#checkAgreement();
+    }
+    for (const program of [...cluster.programs.values()]) await program.close();
   }
 
   #newHistory(): History {
@@ -142,7 +148,7 @@ class Layers implements Scenario {
     await this.#until(`a command of ${id} succeeds`, () => callers.write(writer()));
   }
 
-  async #checkEnd(): Promise<void> {
+  async #checkAgreement(): Promise<void> {
     const { history } = this.#context;
     const { programs } = this.#cluster;
     const all = () => [...programs.values()];
@@ -152,7 +158,6 @@ class Layers implements Scenario {
       () => all().every(({ machine }) => machine.state.count === history.count),
     );
     for (const [id, { machine }] of programs) history.checkState(`at the end, ${id}`, machine.state);
-    for (const program of all()) await program.close();
   }
 
   async #until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {

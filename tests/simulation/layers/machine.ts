@@ -39,6 +39,10 @@ export class Machine {
   state: State;
   /** Called with the index of each command. */
   onApply: ((index: number) => void) | null = null;
+  /** Called at the end of each commit. */
+  onCommit: ((state: State) => void) | null = null;
+  /** If set, each command takes exactly this long, in milliseconds. */
+  applyMs: number | null = null;
   readonly #context: LayersContext;
   readonly #name: string;
   readonly #clock: Clock;
@@ -49,6 +53,8 @@ export class Machine {
   #running: string | null = null;
   /** Whether the state is still the one that was found in the file. */
   #isFromFile: boolean;
+  /** Number of commands since the last commit. */
+  #uncommitted = 0;
 
   constructor(context: LayersContext, name: string, clock: Clock, file: StateFile) {
     this.#context = context;
@@ -66,6 +72,8 @@ export class Machine {
     const { index, term, clusterTimeMs = 0 } = slot;
     const id = Number(decoder.decode(command));
     const waits = id % plan.waitsEvery === 0;
+    if (plan.isDurable && this.isFull()) history.fail("state-machine-safety", `the batch of ${this.#name} overflows`);
+    this.#uncommitted++;
     this.onApply?.(index);
     if (waits) counters.add("apply awaited");
     if (this.#isFromFile) counters.add("state resumed from its file");
@@ -86,6 +94,24 @@ export class Machine {
     this.#begin(call);
     this.#running = null;
     return this.state;
+  }
+
+  /** Answers a query. One that overlaps a restore gives a wrong state, which must not reach the caller. */
+  query(): State | Promise<State> {
+    const { plan, counters, random } = this.#context;
+    if (plan.queries === "synchronous") return this.view("query");
+    counters.add("query awaited");
+    if (plan.queries === "exclusive") return this.#run("query", true, () => this.state);
+    const state = this.view("query");
+    const answer = (): State => this.#running === "restore" ? { ...state, hash: -1 } : state;
+    return sleep(this.#clock, 6_000 * random.next() ** 8).then(answer);
+  }
+
+  /** Like {@link snapshot}, but may wait before it copies the file. `finish` makes the result. */
+  lateSnapshot<Result>(finish: (bytes: Uint8Array) => Result): Result | Promise<Result> {
+    const waits = this.#drawWait();
+    if (waits) this.#context.counters.add("snapshot awaited");
+    return this.#run("snapshot", waits, () => finish(this.snapshot()));
   }
 
   /** Returns a copy of the file, which includes its position. */
@@ -115,9 +141,16 @@ export class Machine {
 
   commit(position: Uint8Array): void | Promise<void> {
     return this.#run("commit", this.#drawWait(), () => {
+      if (this.isFull()) this.#context.counters.add("full batch committed");
+      this.#uncommitted = 0;
       // The microtasks of a killed process still run.
       if (this.#context.simulation.process(this.#name).isAlive) this.#file.commit({ state: this.state, position });
+      this.onCommit?.(this.state);
     });
+  }
+
+  isFull(): boolean {
+    return this.#uncommitted >= this.#context.plan.maxBatch;
   }
 
   reset(): void | Promise<void> {
@@ -140,6 +173,7 @@ export class Machine {
       this.#running = null;
       return effect();
     };
+    if (call === "apply" && this.applyMs !== null) return sleep(this.#clock, this.applyMs).then(end);
     if (!waits) return end();
     if (this.#maxWaitMs === 0) return Promise.resolve().then(end);
     return sleep(this.#clock, this.#context.random.between(0, this.#maxWaitMs)).then(end);

@@ -39,12 +39,21 @@ export async function startProgram(
 }
 
 async function startLog(plan: LayersPlan, machine: Machine, options: Options): Promise<Program> {
-  const snapshotIfDue = ({ count, index }: State): void | Promise<void> => {
-    if (count % plan.snapshotEvery !== 0) return undefined;
-    const saved = server.snapshot(index, machine.snapshot()).catch((error) => {
+  const snapshotsInCommit = plan.isDurable && plan.snapshotsInCommit;
+  const save = (index: number, bytes: Uint8Array): Promise<void> =>
+    server.snapshot(index, bytes).catch((error) => {
       if (server.node.state === "running") throw error;
     });
+  const snapshotIfDue = ({ count, index }: State): void | Promise<void> => {
+    if (snapshotsInCommit || count % plan.snapshotEvery !== 0) return undefined;
+    const saved = save(index, machine.snapshot());
     return plan.waitsEvery === 1 ? saved : undefined;
+  };
+  let savedCount = 0;
+  machine.onCommit = (state) => {
+    if (!snapshotsInCommit || state.count < savedCount + plan.snapshotEvery) return;
+    savedCount = state.count;
+    void save(state.index, new TextEncoder().encode(JSON.stringify({ state, position: null })));
   };
   const server: RaftServer = await RaftServer.start({
     ...options,
@@ -66,15 +75,16 @@ async function startLog(plan: LayersPlan, machine: Machine, options: Options): P
 
 async function startStateMachine(plan: LayersPlan, machine: Machine, options: Options): Promise<Program> {
   const { snapshotEvery, maxPaddingBytes } = plan;
-  const server = await ReplicatedStateMachine.start<Uint8Array, State, null, State>({
+  const server = await ReplicatedStateMachine.start<Uint8Array, State, null, State | Promise<State>>({
     ...options,
     maxRaftState: snapshotEvery === Infinity ? -1 : snapshotEvery * (entryBytes + maxPaddingBytes / 2),
     machine: {
       ...plan.isDurable && { durable: machine },
       apply: (command, context) => machine.apply(command, context, (state) => state),
-      query: () => machine.view("query"),
+      query: () => machine.query(),
+      exclusiveQueries: plan.queries === "exclusive",
       digest: () => machine.view("digest").hash,
-      snapshot: () => sourceOf([machine.snapshot()]),
+      snapshot: () => machine.lateSnapshot((bytes) => sourceOf([bytes])),
       restore: (chunks) => machine.restore(chunks),
     },
   });
@@ -82,7 +92,7 @@ async function startStateMachine(plan: LayersPlan, machine: Machine, options: Op
     node: server.node,
     machine,
     write: (command, options) => server.submit(command, options),
-    read: (options) => server.read(null, options),
+    read: async (options) => await server.read(null, options),
     close: () => server.close(),
   };
 }
