@@ -21,6 +21,7 @@ export {
   backupIn,
   type BackupInfo,
   clusterIdOfBackup,
+  layerOf,
   openBackup,
   restoreBackup,
   saveBackup,

@@ -5,6 +5,7 @@
  */
 import { KvMachine } from "./machine.ts";
 import type { Backup } from "../../raft/mod.ts";
+import { layerOf } from "../../raft/rsm/admin/backup.ts";
 import { openSnapshot } from "../../raft/common/encoding/snapshot_header.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import { withTtls } from "./leased_keys.ts";
@@ -60,6 +61,7 @@ export async function* entriesOf(
     readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
   } = {},
 ): AsyncGenerator<SnapshotEntry> {
+  if (await layerOf(chunks()) !== "service") throw new ForeignStateError();
   const slices = async function* (): AsyncGenerator<Uint8Array> {
     yield* innerSlices((await openSnapshot(chunks())).chunks);
   };

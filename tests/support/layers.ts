@@ -4,17 +4,27 @@
  *
  * @module
  */
-import { type DurableState, MembersClient, RaftServer, ReplicatedStateMachine } from "../../mod.ts";
+import {
+  type DurableState,
+  MembersClient,
+  RaftServer,
+  type RaftServerOptions,
+  ReplicatedStateMachine,
+} from "../../mod.ts";
 import type { RaftNode } from "../../raft/node/node.ts";
 import type { ReplicaOptions } from "../../raft/node/options.ts";
 import type { NodeStatus } from "../../raft/node/status.ts";
-import type { NodeOptions, Platform, SubmitOptions } from "../../raft/mod.ts";
+import type { ImportOptions, NodeOptions, Platform, SnapshotSource, SubmitOptions } from "../../raft/mod.ts";
 import { sourceOf } from "../../raft/rsm/machine/state_machine.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { type ClusterOptions, SimulatedCluster } from "./simulated_cluster.ts";
 
 /** What a test may change about the program. */
 export interface ProgramOptions extends ReplicaOptions {
+  /** If set, the program imports its state before it starts. */
+  readonly imports?: ImportOptions | undefined;
+  /** Replaces the `snapshot` of a state machine. */
+  readonly snapshotOf?: ((program: Program) => SnapshotSource | Promise<SnapshotSource>) | undefined;
   /** Runs in `apply`, before the line is added. If it returns a promise, so does `apply`. */
   readonly beforeApply?: ((line: string, program: Program) => void | Promise<void>) | undefined;
   /** Runs in `restore`, after each chunk. */
@@ -92,8 +102,8 @@ class LogProgram extends Program {
   server!: RaftServer;
 
   async start(): Promise<Program> {
-    const { beforeApply: _, afterChunk: __, durableOf, ...options } = this.options;
-    this.server = await RaftServer.start({
+    const { beforeApply: _, afterChunk: __, snapshotOf: ___, imports, durableOf, ...options } = this.options;
+    const all: RaftServerOptions = {
       ...options,
       durable: durableOf?.(this),
       apply: ({ index, data }) =>
@@ -101,7 +111,9 @@ class LogProgram extends Program {
           if (decode(data) === snapshotLine) this.server.snapshot(index, this.snapshot()).catch(() => {});
         }),
       restore: (chunks) => this.restore(chunks),
-    });
+    };
+    if (imports) await RaftServer.importState(all, this.snapshot(), imports);
+    this.server = await RaftServer.start(all);
     return this;
   }
 
@@ -119,7 +131,7 @@ class MachineProgram extends Program {
   server!: ReplicatedStateMachine<string, number, null, string[]>;
 
   async start(): Promise<Program> {
-    const { beforeApply: _, afterChunk: __, durableOf, ...options } = this.options;
+    const { beforeApply: _, afterChunk: __, snapshotOf, imports, durableOf, ...options } = this.options;
     const machine = {
       commandCodec: { encode, decode },
       durable: durableOf?.(this),
@@ -130,9 +142,10 @@ class MachineProgram extends Program {
           return index;
         }),
       query: () => [...this.lines],
-      snapshot: () => sourceOf([this.snapshot()]),
+      snapshot: () => snapshotOf?.(this) ?? sourceOf([this.snapshot()]),
       restore: (chunks: AsyncIterable<Uint8Array>) => this.restore(chunks),
     };
+    if (imports) await ReplicatedStateMachine.importState({ ...options, machine }, imports);
     this.server = await ReplicatedStateMachine.start<string, number, null, string[]>({ ...options, machine });
     return this;
   }

@@ -5,7 +5,8 @@
  *            1   f64   cluster time in milliseconds
  *            9   f64   index of the last entry applied
  *           17   f64   term of that entry
- *           25   u8    flags: 1 = the replica's digest is known, 2 = the machine's digest is known
+ *           25   u8    flags: 1 = the replica's digest is known, 2 = the machine's digest is known,
+ *                      4 = this is the backup of a `RaftServer`
  *           26   u32   the replica's digest (`replica_digest.ts`), 0 if it is not known
  *           30   u32   the machine's digest, 0 if it is not known
  *           34         the machine's bytes
@@ -28,6 +29,7 @@ const formatVersion = 2;
 const headerBytes: Readonly<Record<number, number>> = { 1: 25, 2: 34 };
 const hasReplicaDigest = 1;
 const hasMachineDigest = 2;
+const logFlag = 4;
 
 /** The header before the machine's bytes. */
 export interface SnapshotHeader {
@@ -39,6 +41,8 @@ export interface SnapshotHeader {
   readonly replicaDigest: number | null;
   /** The machine's digest of the state in the snapshot, an integer in [0, 2^32); null if there is no digest. */
   readonly machineDigest: number | null;
+  /** Set in the backup of a `RaftServer`, whose stored snapshots have no header. */
+  readonly isOfLog?: true;
 }
 
 /** Thrown when bytes are not a valid snapshot. */
@@ -55,7 +59,8 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
   view.setFloat64(1, header.clusterTimeMs);
   view.setFloat64(9, header.applied.index);
   view.setFloat64(17, header.applied.term);
-  view.setUint8(25, (replicaDigest === null ? 0 : hasReplicaDigest) + (machineDigest === null ? 0 : hasMachineDigest));
+  const known = (replicaDigest === null ? 0 : hasReplicaDigest) + (machineDigest === null ? 0 : hasMachineDigest);
+  view.setUint8(25, known + (header.isOfLog ? logFlag : 0));
   view.setUint32(26, replicaDigest ?? 0);
   view.setUint32(30, machineDigest ?? 0);
   return bytes;
@@ -78,6 +83,7 @@ function decodeHeader(bytes: Uint8Array): SnapshotHeader {
     applied: { index: view.getFloat64(9), term: view.getFloat64(17) },
     replicaDigest: (known & hasReplicaDigest) === 0 ? null : view.getUint32(26),
     machineDigest: (known & hasMachineDigest) === 0 ? null : view.getUint32(30),
+    ...(known & logFlag) !== 0 && { isOfLog: true },
   };
 }
 

@@ -7,7 +7,7 @@ import { withPrototypes } from "./state/copy.ts";
 import { ObjectMachine } from "./object_machine.ts";
 import { versionCounter } from "./program/program.ts";
 import { tables } from "./program/system_area.ts";
-import type { Backup } from "../admin/backup.ts";
+import { type Backup, layerOf } from "../admin/backup.ts";
 import { CborError } from "../../common/encoding/cbor.ts";
 import { ShapeError } from "../../common/encoding/fields.ts";
 import { openSnapshot } from "../../common/encoding/snapshot_header.ts";
@@ -30,6 +30,7 @@ export interface StoredProgram {
  * another kind of state machine.
  */
 export async function programIn({ chunks }: Backup): Promise<StoredProgram | null> {
+  if (await layerOf(chunks()) !== "service") return null;
   const machine = new ObjectMachine<object>({}, {});
   try {
     await new SpeculativeSessions(machine).restore((await openSnapshot(chunks())).chunks);

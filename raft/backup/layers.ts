@@ -1,0 +1,103 @@
+/**
+ * The snapshot in a backup, by the layer that it comes from:
+ *
+ * | layer | server | after the header (`snapshot_header.ts`) |
+ * |---|---|---|
+ * | "log" | `RaftServer` | the program's bytes; only the backup has a header, which says so |
+ * | "machine" | `ReplicatedStateMachine` | the machine's bytes |
+ * | "service" | a store, `replicate()`, a `Service` | a frame that begins with one of Balsa's magic strings |
+ *
+ * @module
+ */
+import { CborError } from "../common/encoding/cbor.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { endFrame } from "../common/encoding/snapshot_frames.ts";
+import { encodeSnapshotHeader, openSnapshot } from "../common/encoding/snapshot_header.ts";
+import { StorageError } from "../common/ports/file_system.ts";
+import type { EntryId } from "../core/types.ts";
+import type { Position } from "../node/position.ts";
+import { chunksToSave } from "../node/snapshot_chunks.ts";
+import type { FileStorage } from "../storage/file_storage.ts";
+import type { TakenView } from "../wire/views.ts";
+
+/** The layer that can use a backup. */
+export type BackupLayer = "log" | "machine" | "service";
+
+const serviceMagics = ["balsa-sessions", "balsa-shards"];
+/** A magic string ends within this many bytes. */
+const magicBytes = 32;
+
+/** Returns the layer of a snapshot. Reads only its beginning. */
+export async function layerOf(snapshot: AsyncIterable<Uint8Array>): Promise<BackupLayer> {
+  const { header, chunks } = await openSnapshot(snapshot);
+  const start: number[] = [];
+  for await (const chunk of chunks) {
+    start.push(...chunk.subarray(0, magicBytes));
+    if (start.length >= magicBytes) break;
+  }
+  if (header.isOfLog) return "log";
+  try {
+    const reader = new CborReader(Uint8Array.from(start.slice(endFrame.length)));
+    reader.array();
+    return serviceMagics.includes(reader.text()) ? "service" : "machine";
+  } catch (error) {
+    if (error instanceof CborError) return "machine";
+    throw error;
+  }
+}
+
+/** Throws if the directory was restored from a service's backup. Those of the other layers record their kind. */
+export async function refuseServiceBackup(storage: FileStorage, directory: string): Promise<void> {
+  const { machineKind, origin } = storage.meta.meta;
+  const mayBeRestored = machineKind === undefined && origin !== null && storage.newestSnapshot !== null;
+  if (!mayBeRestored || await layerOf(storage.readSnapshot()) !== "service") return;
+  throw new StorageError(
+    "foreign",
+    `Cannot open data directory ${directory} for a custom state machine: it holds the state of a key/value store, a ` +
+      "replicate() program or another service. Start the owner, or use another directory.",
+  );
+}
+
+/** Yields the newest snapshot of a `RaftServer`, with the header of a backup. */
+export async function* newestSnapshot(storage: FileStorage): AsyncGenerator<Uint8Array> {
+  const applied = storage.newestSnapshot;
+  if (applied === null) {
+    throw new Error("a RaftServer's backup is its newest snapshot, and it has none; call snapshot() in its program");
+  }
+  const chunks = storage.readSnapshot();
+  try {
+    // The first read selects the file, so it must begin before a newer one can appear.
+    const first = await chunks.next();
+    yield encodeSnapshotHeader({ applied, clusterTimeMs: 0, replicaDigest: null, machineDigest: null, isOfLog: true });
+    if (!first.done) yield first.value;
+    yield* chunks;
+  } finally {
+    await chunks.return(null);
+  }
+}
+
+/** Returns the entry after which a new cluster continues a state. The state may contain indexes, so they go on. */
+export function lastEntryOf(position: Position | null): EntryId {
+  return { index: position?.index ?? 1, term: position?.term ?? 1 };
+}
+
+/** Calls a machine's `snapshot`. */
+export type TakeSource = () => TakenView["source"];
+
+/** Yields the snapshot of a machine that no node drives. */
+export async function* idleMachineSnapshot(
+  take: TakeSource,
+  position: Position | null,
+  signal: AbortSignal = new AbortController().signal,
+): AsyncGenerator<Uint8Array> {
+  const applied = lastEntryOf(position);
+  const clusterTimeMs = position?.progress[0] ?? 0;
+  // All replicas of the new cluster continue from this digest, so any value will do.
+  yield encodeSnapshotHeader({ applied, clusterTimeMs, replicaDigest: 0, machineDigest: null });
+  const source = take();
+  try {
+    yield* chunksToSave(applied.index, source.chunks(), signal);
+  } finally {
+    source.release();
+  }
+}

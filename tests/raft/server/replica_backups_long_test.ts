@@ -1,0 +1,93 @@
+/** The backups of the two lower layers, with real files, sockets and commands. */
+import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { RaftServer, ReplicatedStateMachine } from "../../../mod.ts";
+import { BackupError, NodeOptionsError, saveBackup } from "../../../raft/mod.ts";
+import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
+import { TestCertificates } from "../../support/certificates.ts";
+import { freeAddress } from "../../support/free_ports.ts";
+import { runScript } from "../../support/script.ts";
+import { until } from "../../support/until.ts";
+
+function setUp() {
+  const path = Deno.makeTempDirSync();
+  const events = [];
+  const state = { text: "", position: null };
+  const bytes = () => new TextEncoder().encode(state.text);
+  const restore = async (chunks) => void (state.text = await new Response(ReadableStream.from(chunks)).text());
+  const machine = {
+    apply: (text) => state.text += text,
+    query: () => state.text,
+    snapshot: () => sourceOf([bytes()]),
+    restore,
+  };
+  return {
+    path,
+    state,
+    machine,
+    node: (name) => ({ listen: freeAddress(), dataDir: `${path}/${name}`, onEvent: (event) => events.push(event) }),
+    messageOf: (name) => events.find(({ event }) => event === name)?.message,
+    [Symbol.dispose]: () => Deno.removeSync(path, { recursive: true }),
+  };
+}
+
+Deno.test("the commands in the warning of a reset bring the state back", async () => {
+  using test = setUp();
+  const { state, machine } = test;
+  machine.durable = {
+    position: () => state.position,
+    commit: (position) => state.position = position,
+    reset: () => Object.assign(state, { text: "", position: null }),
+  };
+  const run = async (node, text) => {
+    await using server = await ReplicatedStateMachine.start({ ...node, machine });
+    return await server.submit(text);
+  };
+  await run(test.node("data"), "a");
+  const mistyped = test.node("it's; wrong");
+  assertEquals(await run(mistyped, "b"), "b");
+  await runScript(test.messageOf("stateRebuilt").match(/(?<=`)(?:mv|balsa) [^`]+/g).join("\n"), test.path);
+  assertEquals(await run(mistyped, "c"), "ac");
+});
+
+Deno.test("a machine saves scheduled backups, and serves its state only to its operators", async () => {
+  using test = setUp();
+  const certificates = await TestCertificates.make();
+  const foreign = { ...(await TestCertificates.make()).of("client"), ca: certificates.path("ca.crt") };
+  const backups = { directory: `${test.path}/backups` };
+  const options = { ...test.node("data"), machine: test.machine, tls: certificates.of("node"), backups };
+  test.state.text = "old";
+  assertEquals(await ReplicatedStateMachine.importState(options), true);
+  assertEquals(await ReplicatedStateMachine.importState(options), false);
+  {
+    await using _server = await ReplicatedStateMachine.start(options);
+    await until("a backup", () => test.messageOf("backupSaved") !== undefined);
+    const save = (tls) => saveBackup(`${test.path}/fetched`, [options.listen], { tls });
+    for (const tls of [undefined, foreign]) await assertRejects(() => save(tls), BackupError);
+    assertEquals(test.messageOf("audit"), undefined);
+    await save(certificates.of("client"));
+    assertStringIncludes(test.messageOf("audit"), "save a backup");
+  }
+  await runScript("balsa snapshot restore backups/* --data new", test.path);
+  test.state.text = "";
+  await using restored = await ReplicatedStateMachine.start({ ...test.node("new"), machine: test.machine });
+  assertEquals(await restored.read(null), "old");
+});
+
+Deno.test("a RaftServer backs up its newest snapshot, and says what is missing", async () => {
+  using test = setUp();
+  const backups = { directory: `${test.path}/backups`, everyMs: 1_000 };
+  const options = { ...test.node("data"), apply() {}, backups };
+  await assertRejects(() => RaftServer.start(options), NodeOptionsError, "add `restore`");
+  await using raft = await RaftServer.start({ ...options, restore: test.machine.restore });
+  const { index } = await raft.propose(new Uint8Array(1));
+  await assertRejects(() => saveBackup(`${test.path}/file`, [raft.address]), BackupError, "call snapshot()");
+  await raft.snapshot(index, new Uint8Array());
+  await until("a backup", () => test.messageOf("backupSaved") !== undefined);
+  const printed = await runScript(
+    `balsa snapshot save file --servers ${raft.address}; balsa snapshot verify file; ! balsa snapshot export file`,
+    test.path,
+  );
+  for (const part of [`entry ${index}`, "lacks the commands", "only its own program", "not a snapshot of the key"]) {
+    assertStringIncludes(printed, part);
+  }
+});
