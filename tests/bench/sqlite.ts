@@ -68,10 +68,7 @@ async function growTo(megabytes: number): Promise<void> {
 }
 
 function recordPeak(): void {
-  for (const { process } of example.nodes.values()) {
-    const kibibytes = /VmHWM:\s+(\d+)/.exec(Deno.readTextFileSync(`/proc/${process.pid}/status`))?.[1];
-    peakMebibytes = Math.max(peakMebibytes, Math.round(Number(kibibytes) / 1024));
-  }
+  peakMebibytes = Math.max(peakMebibytes, example.peakMebibytes);
 }
 
 /** Returns the time from the start of the process to its first linearizable read. */

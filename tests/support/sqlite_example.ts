@@ -9,6 +9,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { forNode, rootPath } from "../../tools/targets.ts";
 import { consecutivePorts } from "./free_ports.ts";
+import { runScript } from "./script.ts";
 import { Subprocess } from "./subprocess.ts";
 import { until } from "./until.ts";
 
@@ -65,6 +66,28 @@ export class SqliteExample implements AsyncDisposable {
     this.nodes.set(node, new Subprocess([...this.#commands[runtime], `n${node}`], { cwd: this.#directory }));
   }
 
+  /** Returns the path of a file in the nodes' working directory. */
+  path(name: string): string {
+    return join(this.#directory, name);
+  }
+
+  /** Runs the block of commands in the guide that contains `text`. Returns what it printed. */
+  async runGuide(text: string): Promise<string> {
+    const guide = await Deno.readTextFile(join(rootPath, "docs/state_machine.md"));
+    const block = guide.match(/(?<=```sh elsewhere\n)[^`]+/g)?.find((commands) => commands.includes(text));
+    if (block === undefined) throw new Error(`The guide has no commands with ${text}`);
+    return await runScript(this.#withOwnPorts(block).replace("examples/", ""), this.#directory);
+  }
+
+  /** The highest `VmHWM` of the running nodes, in MiB. Linux only. */
+  get peakMebibytes(): number {
+    const peaks = this.nodes.values().map(({ process }) => {
+      const status = Deno.readTextFileSync(`/proc/${process.pid}/status`);
+      return Math.round(Number(/VmHWM:\s+(\d+)/.exec(status)?.[1]) / 1024);
+    });
+    return Math.max(...peaks);
+  }
+
   async kill(node: number): Promise<void> {
     await this.nodes.get(node)?.stop("SIGKILL");
     this.nodes.delete(node);
@@ -90,11 +113,15 @@ export class SqliteExample implements AsyncDisposable {
     rmSync(this.#directory, { recursive: true });
   }
 
-  async #writePrograms(): Promise<void> {
-    const path = this.#directory;
-    const source = (await Deno.readTextFile(join(rootPath, "examples/sqlite.ts")))
+  #withOwnPorts(text: string): string {
+    return text
       .replace(/\b700(\d)\b/g, (_, node) => `${this.#basePort + Number(node)}`)
       .replace(/\b8000\b/, `${this.#basePort + maxNodes}`);
+  }
+
+  async #writePrograms(): Promise<void> {
+    const path = this.#directory;
+    const source = this.#withOwnPorts(await Deno.readTextFile(join(rootPath, "examples/sqlite.ts")));
     const imports = { "@balsa/balsa": join(rootPath, "mod.ts") };
     await Deno.writeTextFile(join(path, "sqlite.ts"), source);
     await Deno.writeTextFile(join(path, "deno.json"), JSON.stringify({ imports, lock: false }));
