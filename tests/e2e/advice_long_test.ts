@@ -436,10 +436,10 @@ test("the status finds the controller empty", { voters: 1, isGroup: true }, asyn
   await site.follow(await site.statusLine("lost its disks", "shards", "status"));
 });
 
-test("a member is started as a single node", { voters: 2 }, async (site) => {
+test("a member is started as a single node, at another address", { voters: 2 }, async (site) => {
   await site.stop("n1");
   const { message } = await assertRejects(
-    () => KvServer.start({ dataDir: site.dataDir("n1"), listen: site.address("n1") }),
+    () => KvServer.start({ dataDir: site.dataDir("n1"), listen: site.address("n2") }),
     Error,
   );
   await site.bootWith(passage(message, "--id"));

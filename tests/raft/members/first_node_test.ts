@@ -15,8 +15,10 @@ import { type Backup, restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { singleNodeAt } from "../../../raft/server/single_node.ts";
+import { syncMarkerName } from "../../../raft/storage/file_names.ts";
 import { type DirectoryImage, Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
+import { entryPlaces } from "../../support/entry_damage.ts";
 import { slow } from "../../support/slow.ts";
 
 const others = ["n2", "n3"];
@@ -179,6 +181,21 @@ test("it joins its cluster again after it has set a damaged log aside", async (w
   await world.startSingle();
   assertStringIncludes(world.messages("damageFound").join(), "starts with an empty directory");
   assertEquals(await world.append("n1", "b"), "aultramarineb");
+});
+
+test("it asks the others before it drops a last write that it may have acknowledged", async (world, simulation) => {
+  await world.grow();
+  await simulation.sleep(2_000);
+  const { disk } = simulation.process("n1");
+  const marker = disk.bytes(dataDir, syncMarkerName).slice();
+  await world.client().put("last", "write");
+  await simulation.sleep(100);
+  world.kill("n1");
+  const { file, offset } = [...entryPlaces(world.image()).values()].at(-1)!;
+  disk.overwrite(dataDir, syncMarkerName, marker);
+  disk.flipBit(dataDir, file, offset, 0);
+  await world.startSingle();
+  assertMatch(world.messages("damageFound").join(), /perhaps the last write.*repaired with copies/);
 });
 
 test("member add names its loopback address, which another machine cannot reach", async (world) => {
