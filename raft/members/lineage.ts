@@ -32,11 +32,16 @@ export function areRelated(one: Lineage, other: Lineage): boolean {
   return one.clusterId !== other.clusterId && rootsOf(other).some((root) => roots.includes(root));
 }
 
+/** Whether `next` lists `former` as a predecessor. Unlike the times in their ids, that proves their order. */
+export function descendsFrom(next: Lineage, former: Lineage): boolean {
+  return next.origin?.formerIds.includes(former.clusterId) === true;
+}
+
 /** Whether `next` is active, and takes the place of `own`. Never true in both directions. */
 export function replaces(next: Lineage, own: Lineage): boolean {
   if (next.origin?.isBegun !== true || !areRelated(next, own)) return false;
-  if (next.origin.formerIds.includes(own.clusterId)) return true;
-  if (own.origin?.formerIds.includes(next.clusterId)) return false;
+  if (descendsFrom(next, own)) return true;
+  if (descendsFrom(own, next)) return false;
   // An inactive cluster only waits for its relatives, so that the operator can still choose it.
   if (own.origin?.isBegun === false) return false;
   return timeOf(next.clusterId) > timeOf(own.clusterId);

@@ -79,8 +79,9 @@ class World extends KvCluster {
   }
 
   /** Restores n1 as a single node, and starts it. */
-  async restore(backup: Backup, clockErrorMs = 0): Promise<void> {
-    this.replaceDisk("n1");
+  async restore(backup: Backup, clockErrorMs = 0, folder = dataDir): Promise<void> {
+    this.kill("n1");
+    if (folder === dataDir) this.replaceDisk("n1");
     const machine = this.simulation.process("n1").start();
     const clock = {
       wallMs: () => machine.clock.wallMs() + clockErrorMs,
@@ -88,9 +89,9 @@ class World extends KvCluster {
       after: machine.clock.after.bind(machine.clock),
     };
     const platform = { ...machine, clock: { ...machine.clock, ...clock } };
-    await restoreBackup(backup, { id: "n1", peers: { n1: this.address("n1") }, dataDir, platform });
+    await restoreBackup(backup, { id: "n1", peers: { n1: this.address("n1") }, dataDir: folder, platform });
     this.kill("n1");
-    await this.startSingle();
+    await this.start("n1", { ...singleNodeAt(this.address("n1")), dataDir: folder });
   }
 
   async untilOthersYield(): Promise<void> {
@@ -289,6 +290,28 @@ test("a stale member does not stop a cluster that was restored with a slow clock
   await world.start("n3", { dataDir: "/stale" });
   await simulation.sleep(5_000);
   assertEquals(await world.append("n1", "b"), "ab");
+});
+
+test("a cluster that has given way because of a slow clock serves again after a restart", async (world, simulation) => {
+  const backup = await world.backup();
+  await world.restore(backup);
+  await world.append("n1", "stale");
+  await world.restore(backup, -3_600_000, "/right");
+  await world.grow();
+  await world.append("n1", "b");
+  world.kill("n1");
+  await world.startSingle();
+  await world.untilOthersYield();
+
+  // The other cluster may only be restarting.
+  world.kill("n1");
+  await simulation.sleep(5_000);
+  await assertRejects(() => world.client("reader", {}, [world.address("n2")]).get("log", { consistency: "stale" }));
+  const advice = world.waiting("n2");
+  world.killAll();
+  for (const id of others) await world.start(id);
+  assertEquals(await world.append("n2", "c"), "abc");
+  assertMatch(advice, /judging by the clocks.*stop the new cluster, then restart n2/);
 });
 
 test("the restored backup of an unrelated cluster stops nobody", async (world, simulation) => {
