@@ -26,6 +26,15 @@ Deno.test("the prompt of deno task start", { ignore: Deno.build.os !== "linux" }
   const [statusPage = "", api = ""] = greeting.match(/(?<=(?:page|browser): )http\S+/g) ?? [];
   const stored = (key: string): Promise<string> => read(`${api}/v1/kv/${key}`);
 
+  await test.step("a second shell names its servers", async () => {
+    const servers = /(?<=shell --servers )[\d.:,]*\d/.exec(greeting)?.[0] ?? "";
+    const command = shellCommand([Deno.execPath(), "task", "shell", "--servers", servers]);
+    await using second = new Terminal(`stty cols 80 rows 24 && exec ${command}`, directory);
+    await second.type("", /balsa> $/);
+    assertStringIncludes(second.shown, `Servers: ${servers.replaceAll(",", ", ")}\n`);
+    assertEquals(await second.exit(), 0);
+  });
+
   await test.step("quoted lines are a value, and Up recalls all of it", async () => {
     await terminal.type("put cache warm\r", ok);
     await terminal.type('append runbook "Reset:\r\ndel cache\r\r', /\.\.\.> $/);

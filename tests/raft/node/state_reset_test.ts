@@ -2,6 +2,8 @@
 import { assert, assertEquals, assertGreater, assertRejects, assertStringIncludes } from "@std/assert";
 import { restoreBackup } from "../../../raft/mod.ts";
 import { decodePosition, encodePosition } from "../../../raft/node/position.ts";
+import { singleNodeAt } from "../../../raft/server/single_node.ts";
+import { dataDir } from "../../support/simulated_cluster.ts";
 import { testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { crashesAt, Database, fetchBackup } from "../backup/support.ts";
@@ -66,6 +68,19 @@ testLayers("a single node that starts afresh is reset during start, with a warni
   await database.start(context.cluster, "n1", empty);
   assertEquals([database.lines, database.resets], [[], [false]]);
   assertStringIncludes(database.warnings.at(-1), context.layer === "RaftServer" ? "cannot save" : "/empty/state-");
+});
+
+testLayers("the state of a copied project is rebuilt once, with all its data", alone, async (context) => {
+  const { cluster, simulation } = context;
+  const database = await usedDatabase(context);
+  database.isGuarded = true;
+  await cluster.stopAll();
+  const { disk } = simulation.process("n1");
+  disk.restore("/copy", disk.image(dataDir), true);
+  const copy = { ...singleNodeAt(cluster.address("n1")), dataDir: "/copy" };
+  await (await database.start(cluster, "n1", copy)).add("b");
+  assertEquals(await (await database.start(cluster, "n1", copy)).read(), ["a", "b"]);
+  assertEquals([database.resets, rescued(context, "/copy")], [[true], []]);
 });
 
 testMachine("a state whose backup fails is not reset", async (context) => {
