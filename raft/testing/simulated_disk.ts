@@ -98,7 +98,8 @@ export type DiskErrorCode = "EIO" | "ENOSPC";
 
 /** Returns the error for a code, with Deno's message. */
 export function diskError(code: DiskErrorCode): Error {
-  return new Error(code === "EIO" ? "Input/output error (os error 5)" : "No space left on device (os error 28)");
+  const message = code === "EIO" ? "Input/output error (os error 5)" : "No space left on device (os error 28)";
+  return Object.assign(new Error(message), { code });
 }
 
 /** The planned faults of a disk. */

@@ -3,6 +3,8 @@
  *
  * @module
  */
+import { StorageError } from "../../../common/ports/file_system.ts";
+import { codeOf } from "../../../common/ports/network.ts";
 import { shareAcrossCopies } from "../../../common/ports/errors.ts";
 
 /** Why a call has failed. */
@@ -93,7 +95,13 @@ export function withNewStack(error: unknown): unknown {
 /** The message for the reason "closed". At the top of a module, `await using` closes a client before any request. */
 export const closedMessage = "the client was closed, by close() or at the end of its `await using` block";
 
-/** Says why a server has stopped, as a part of a call's error message. */
+/**
+ * Says why a server has stopped, as a part of a call's error message. That message may reach callers without a token,
+ * so it omits the failure's own text, which can hold paths and data.
+ */
 export function stoppedMessage(failure: Error): string {
-  return `this server has stopped after a failure: ${failure.message.replace(/\.$/, "")}`;
+  const what = failure instanceof StorageError
+    ? `of its storage (${codeOf(failure.cause) ?? failure.code})`
+    : `(${failure.name})`;
+  return `this server has stopped after a failure ${what}; its log has the details`;
 }

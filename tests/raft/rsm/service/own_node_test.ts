@@ -101,8 +101,31 @@ for (const [kind, start] of Object.entries(kinds)) {
     assertEquals(reported, [failures[0].message]);
     for (const error of errors) {
       // A remote client gets only the text.
-      if (kind === "ShardServer") assertStringIncludes(error.message, failures[0].message.slice(0, -1));
+      if (kind === "ShardServer") assertStringIncludes(error.message, "a failure of its storage (EIO)");
       else assert(error.cause === failures[0], error.message);
     }
+  });
+}
+
+test("a call's message, which may reach anybody, does not quote the failure", async ({ platform, start, disk }) => {
+  const own = (await start("private-path")).clerk();
+  await own.put("a", "1");
+  disk.inject({ operation: "sync", effect: "error" });
+  assertStringIncludes((await assertRejects(() => own.put("a", "2"))).cause.message, "private-path");
+  for (const clerk of [own, new Clerk([address], platform)]) {
+    const { message } = await assertRejects(() => clerk.get("a"), Error, "stopped after a failure");
+    assert(!message.includes("private-path"), message);
+  }
+});
+
+for (const listener of ["", "onEvent", "onStopped"]) {
+  test(`replicate prints a failure only without a listener: ${listener || "none"}`, async ({ platform, disk }) => {
+    const printed = [];
+    using _error = stub(console, "error", (...parts) => printed.push(parts.at(-1)));
+    const write = await kinds.replicate({ dataDir: "data", platform, ...listener && { [listener]() {} } });
+    await write();
+    disk.inject({ operation: "sync", effect: "error" });
+    const { cause } = await assertRejects(write);
+    assertEquals(printed, listener === "" ? [cause] : []);
   });
 }
