@@ -12,21 +12,35 @@ export interface WebApp {
 
 /** Wraps an app's handler. It misses the requests of a frozen app, and of a server that was given the handler earlier. */
 export class PendingRequests {
-  #count = 0;
+  /** Whether any request has passed through the wrapper. */
+  hasSeenAny = false;
+  /** The number of requests whose handler has not returned the response yet. */
+  unanswered = 0;
+  /** The number of requests whose response has not been sent to the end of its body. */
+  incomplete = 0;
 
   constructor(app: WebApp) {
-    const counting = new Proxy(app.fetch, { apply: (...call) => this.#track(Reflect.apply(...call)) });
+    const counting = new Proxy(app.fetch, {
+      apply: (handler, self, parts) => {
+        this.hasSeenAny = true;
+        this.#trackCompletion(parts[1]?.completed);
+        return this.#trackAnswer(Reflect.apply(handler, self, parts));
+      },
+    });
     Reflect.set(app, "fetch", counting);
   }
 
-  /** A request counts until its handler has returned the response, whose body may still be streaming. */
-  get count(): number {
-    return this.#count;
+  #trackAnswer(response: unknown): unknown {
+    if (!(response instanceof Promise)) return response;
+    this.unanswered++;
+    return response.finally(() => this.unanswered--);
   }
 
-  #track(response: unknown): unknown {
-    if (!(response instanceof Promise)) return response;
-    this.#count++;
-    return response.finally(() => this.#count--);
+  /** `completed` is from `Deno.ServeHandlerInfo`. Other callers of the handler do not pass it. */
+  #trackCompletion(completed: unknown): void {
+    if (!(completed instanceof Promise)) return;
+    this.incomplete++;
+    const finish = (): void => void this.incomplete--;
+    completed.then(finish, finish);
   }
 }
