@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { permittedVariable } from "../../raft/internal.ts";
 import type { Command } from "../common/command.ts";
 import { printPages } from "../commands/local_nodes.ts";
 import { runBatch } from "../repl/line_runner.ts";
@@ -94,7 +95,7 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
     // A shell that has started its own nodes has named them already.
     if (events === null) target.output.note(colors.faint(`Servers: ${target.servers.join(", ")}`));
     target.output.note(colors.faint("Type help for the commands, Ctrl-D to leave."));
-    const history = History.open(historyFile((name) => Deno.env.get(name)));
+    const history = History.open(historyFile(permittedVariable));
     if (events !== null) return await runRepl(context, history, events);
     // The prompt must close before the process exits, to restore the terminal mode.
     using termination = new Termination();
@@ -111,7 +112,8 @@ function greet(output: Output, cluster: LocalCluster, dataDir: string): void {
   printPages(output, cluster);
   output.note(colors.faint(`Data and logs: ${dataDir}`));
   // `deno task` sets INIT_CWD. Its user has a clone, and may not have installed `balsa`.
-  const isTask = Deno.env.has("INIT_CWD") && /^file:.*\/shell\/main\.ts$/.test(Deno.mainModule);
+  const isTask = permittedVariable("INIT_CWD") !== undefined &&
+    /^file:.*\/shell\/main\.ts$/.test(Deno.mainModule);
   output.note(colors.faint(`Connect: ${isTask ? "deno task" : "balsa"} shell --servers ${cluster.servers.join(",")}`));
   // Not n1, which serves the pages above.
   output.note(colors.faint("To see a failover: leader transfer n3, stop n3, status, restart n3"));
