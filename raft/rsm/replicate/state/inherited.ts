@@ -14,11 +14,15 @@
  *   ordinary key.
  * - `isDeepStrictEqual` asks for `constructor`.
  *
+ * The guesses miss a library that compares constructors, and a call inside `try`. So a name that has yielded undefined
+ * in the last run causes a warning.
+ *
  * `__proto__` is always an ordinary key.
  *
  * @module
  */
 import { Buffer } from "node:buffer";
+import { warnAbout } from "../../../common/arguments.ts";
 import { rejectedFunctions, StateError } from "./copy.ts";
 
 const members = new Map<string, unknown>(
@@ -46,6 +50,8 @@ export class InheritedNames {
    * really a key.
    */
   #assigned: string | null = null;
+  /** The names that have yielded undefined in this run. */
+  #hidden: Set<string> | null = null;
 
   constructor(invocation: Invocation) {
     this.#invocation = invocation;
@@ -66,9 +72,29 @@ export class InheritedNames {
     this.#guesses ??= new Map<string, boolean>();
     const guesses = this.#guesses;
     if (!guesses.has(name)) guesses.set(name, this.#guess(name));
-    if (!guesses.get(name)) return name === "constructor" && isComparing() ? Object : undefined;
-    this.#last = name;
-    return members.get(name);
+    if (guesses.get(name)) {
+      this.#last = name;
+      return members.get(name);
+    }
+    if (name === "constructor" && isComparing()) return Object;
+    this.#hidden ??= new Set();
+    this.#hidden.add(name);
+    return undefined;
+  }
+
+  /** Warns that the last run may have computed another result than JavaScript would; once for each function and name. */
+  warnOfHidden(): void {
+    if (this.#hidden === null) return;
+    const functionName = this.#invocation.code?.name;
+    const reader = functionName ? `${functionName}()` : "a command or selector";
+    for (const name of this.#hidden) {
+      warnAbout(
+        `inherited ${name} in ${reader}`,
+        `${reader} read "${name}" of an object in the state, and got undefined instead of the inherited member. That ` +
+          "is right if the name is a key. Otherwise the result may be wrong, as with fast-deep-equal and dequal: use " +
+          "isDeepStrictEqual from node:util or Object.hasOwn, or pass structuredClone(object) to the library",
+      );
+    }
   }
 
   #guess(name: string): boolean {
@@ -106,6 +132,7 @@ export class InheritedNames {
     if (name === null || this.#corrected?.has(name)) return false;
     this.#corrected ??= new Set();
     this.#corrected.add(name);
+    this.#hidden = null;
     this.#guesses.set(name, !this.#guesses.get(name));
     return true;
   }
