@@ -46,14 +46,18 @@ export type Cell = readonly [
     readonly flags?: string;
     /** The option `shutdownTimeoutMs`. */
     readonly timeoutMs?: number;
-    /** How the outcome differs from that without a node: on Deno, and on Node and Bun. */
+    /** How the outcome differs from that without a node: on Deno, under `deno serve` of 2.7, and on Node and Bun. */
     readonly differs?: string;
+    readonly differsOnOldServe?: string;
     readonly differsOnNode?: string;
   },
 ];
 
 const endsAtTimeout = { differs: "idle, exit 143 instead of idle, runs on" };
-const endsFollow = { differs: "answered, exit 0 instead of cut, runs on" };
+const endsFollow = {
+  differs: "answered, exit 0 instead of cut, runs on",
+  differsOnOldServe: "answered, exit 143 instead of cut, exit 143",
+};
 const isCutOff = { differs: "cut, exit 143 instead of answered, exit 0" };
 const closesLate = { differs: "answered, exit 0, node closed after 9 s instead of answered, exit 0" };
 

@@ -100,7 +100,7 @@ async function observe(app: Program, [, signal, , request]: Cell): Promise<strin
 function differenceOf([host, , , , more]: Cell, { version }: Runtime): string | undefined {
   if (!version.startsWith("deno")) return more?.differsOnNode;
   // There, `deno serve` handles no signal, so the process ends at once.
-  if (host === "deno serve" && version.startsWith("deno 2.7.")) return undefined;
+  if (host === "deno serve" && version.startsWith("deno 2.7.")) return more?.differsOnOldServe;
   return more?.differs;
 }
 
@@ -123,7 +123,8 @@ Deno.test("a web app reacts to signals as it would without a node", async (test)
       const difference = differenceOf(cell, runtime);
       const check = Promise.all([observe(app, cell), observe(reference, cell)]).then(([found, wanted]) => {
         assertEquals(found === wanted ? undefined : `${found} instead of ${wanted}`, difference, app.printed);
-        if (difference?.includes("exit 143")) assertMatch(app.printed, /s after SIGTERM.*shutdownTimeoutMs/);
+        const hasTimedOut = found.includes("exit 143") && !wanted.includes("exit 143");
+        if (hasTimedOut) assertMatch(app.printed, /s after SIGTERM.*shutdownTimeoutMs/);
       });
       check.catch(() => {});
       const name = [version, ...cell.slice(0, 4), cell[4]?.timeoutMs, difference].filter(Boolean).join(" | ");
