@@ -1,103 +1,222 @@
 /**
- * Range reads across shards: how many entries to request from each shard, and how to merge their pages into one.
+ * Reads one page of a range from many shards.
+ *
+ * Any shard may have the first keys, so each is asked for more than its share, and most of that is dropped. A request
+ * can limit only the number of entries, not their size. So a sample from one shard comes first. If its values are
+ * small, the shards list keys with values. Otherwise they list only keys, and the values that fit are read afterwards.
+ *
+ * Invariants:
+ *
+ * 1. A page has at most `limit` entries and `maxPageBytes`, counted as an unsharded store counts them. It has a cursor
+ *    only if it has an entry.
+ * 2. No key is skipped: a page ends at or before the earliest cursor of any shard.
+ * 3. A page shows one state of each shard. A listing comes from one request, and a value that is read later must have
+ *    the listed version. Otherwise the shard is listed again, with values.
+ * 4. Values are fetched within a budget that does not depend on the number of shards: at most two pages' worth with the
+ *    listings, and one page's worth in each later round. Only requests in flight can exceed a budget, and only if
+ *    their values are larger than those seen before. They are at most `maxRequests`, each of at most `maxPageBytes`.
+ * 5. Besides replies in flight, about three pages' worth is held. A folder is held once for each shard that lists it.
+ * 6. Nothing is kept between pages, and every request is an ordinary range. So shards may move at any time.
  *
  * @module
  */
 import type { KeyAndVersion, Page } from "../../client/options.ts";
 import { maxPageBytes, maxPageKeys } from "../../limits.ts";
+import { bytesOf, PageDraft, type PageEntry, type ShardListing, type Slot } from "./page_draft.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("shardPages", {
   /** Number of entries to request from each shard beyond its expected share. */
   extraEntries: { normal: 8, tiny: 0 },
+  /** Maximum number of requests in flight. The sample and the default 256 shards then take eight round trips. */
+  maxRequests: { normal: 37, tiny: 1 },
+  /** Maximum bytes to fetch with the listings, and between two trims. Records of a kilobyte stay below it. */
+  surplusBytes: { normal: 2 * maxPageBytes, tiny: 16 },
 });
 
 /** See {@link limitPerShard}. */
 const marginDeviations = 4;
 
-/** A further request to a shard asks for this multiple of the entries that it has returned so far. */
-const growthFactor = 4;
+/** A listing that was too short is repeated with this multiple of its limit. */
+const growthFactor = 5;
+
+/** Maximum number of entries in the sample. It covers a shard's listing for a default page of the default shards. */
+const sampleEntries = 20;
+
+/** A round reads at most this many values for each value whose size is known, or this many if none is. */
+const valuesPerSample = 8;
+
+/** The cost of reading values separately, as bytes that could be fetched instead: for a round, and for each value. */
+const roundCostBytes = 512 * 1024;
+const valueCostBytes = 8 * 1024;
+
+/** Reads from the shard at a position. Without a cursor, it reads from the start of the page. */
+type ShardRead<Entry> = (
+  shard: number,
+  part: { readonly limit: number; readonly cursor?: string },
+) => Promise<Page<Entry>>;
+
+/** The argument of {@link readShardedPage}. */
+export interface PageRequest<Entry> {
+  readonly shardCount: number;
+  readonly limit: number;
+  readonly reverse: boolean;
+  /** Reads entries as the page has them. */
+  readonly read: ShardRead<Entry>;
+  /** Reads the same entries without values; null if `read` does that. */
+  readonly readKeys: ShardRead<KeyAndVersion> | null;
+}
+
+/** Reads a page from all shards. */
+export function readShardedPage<Entry extends PageEntry>(request: PageRequest<Entry>): Promise<Page<Entry>> {
+  const { shardCount, limit, read } = request;
+  // A shard's client rejects an invalid limit.
+  const isValid = Number.isInteger(limit) && limit >= 1 && limit <= maxPageKeys;
+  return shardCount === 1 || !isValid ? read(0, { limit }) : new PageReader(request).read();
+}
 
 /**
- * Returns how many entries to request from each shard. Any shard may have the first keys of the range, so all shards
- * are queried. But keys are distributed randomly, so each shard is asked only for its mean share of a page plus four
- * standard deviations (of a Poisson distribution). A shard that holds more of the page's keys, as with hash tags, is
- * asked again; see {@link filledPage}.
+ * Keys are distributed randomly, so each shard is asked for its mean share of a page plus four standard deviations (of
+ * a Poisson distribution). A shard that holds more of the page's keys, as with hash tags, is asked again.
  */
-export function limitPerShard(limit: number, shardCount: number): number {
-  // Pass an invalid limit on unchanged, so that the shards reject it.
-  if (!Number.isInteger(limit) || limit < 1 || limit > maxPageKeys) return limit;
+function limitPerShard(limit: number, shardCount: number): number {
   const share = limit / shardCount;
   return Math.min(limit, Math.ceil(share + marginDeviations * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
-/**
- * Merges the first pages of all shards. While a shard's page cuts the result short, reads on in that shard. `readOn`
- * returns the page of the shard at that position in `first`, after `cursor`. `asked` is the limit of the first pages.
- *
- * A page with fewer entries than requested has reached its limit in bytes, and ends the result. The limit grows
- * geometrically, so a shard is asked only a few times, and for a few times the entries that the result takes from it.
- */
-export async function filledPage<Entry extends KeyAndVersion>(
-  first: readonly Page<Entry>[],
-  { limit, asked, reverse }: { readonly limit: number; readonly asked: number; readonly reverse: boolean },
-  readOn: (at: number, cursor: string, limit: number) => Promise<Page<Entry>>,
-): Promise<Page<Entry>> {
-  const pages = [...first];
-  const expected = first.map(() => asked);
-  for (;;) {
-    const merged = mergedPage(pages, limit, reverse);
-    const at = pages.findIndex(({ cursor }) => cursor === merged.cursor);
-    const { entries = [] } = pages[at] ?? {};
-    const missing = limit - merged.entries.length;
-    if (merged.cursor === null || missing === 0 || entries.length !== expected[at]) return merged;
-    if (bytesOf(merged.entries) >= maxPageBytes) return merged;
-    // A folder (version 0) can be in every shard. Then all pages are too short, and reading on one by one would take a
-    // round trip for each shard.
-    const hasFolders = merged.entries.some(({ version }) => version === 0);
-    await Promise.all(pages.map(async ({ entries, cursor, index }, shard) => {
-      if (cursor === null || entries.length !== expected[shard]) return;
-      if (shard !== at && !hasFolders) return;
-      const count = Math.min(missing, growthFactor * entries.length, limit - entries.length);
-      if (count === 0) return;
-      const more = await readOn(shard, cursor, count);
-      // Keep the earlier index: if the next page has the same sum, nothing has changed since either read.
-      pages[shard] = { entries: [...entries, ...more.entries], cursor: more.cursor, index };
-      expected[shard] = entries.length + count;
-    }));
+class PageReader<Entry extends PageEntry> {
+  readonly #request: PageRequest<Entry>;
+  readonly #draft: PageDraft;
+  #fetchedBytes = 0;
+  /** `#fetchedBytes` at the last trim. */
+  #trimmedAtBytes = 0;
+  /** Listings include values until `#fetchedBytes` reaches this. */
+  #listingBudgetBytes: number;
+  /** The number and total size of the entries in the sample, or in the last round of values. */
+  #sample = { count: 0, bytes: 0 };
+
+  constructor(request: PageRequest<Entry>) {
+    this.#request = request;
+    this.#draft = new PageDraft(request.shardCount, request.limit, request.reverse);
+    this.#listingBudgetBytes = Math.min(thresholds.surplusBytes, roundCostBytes + request.limit * valueCostBytes);
+  }
+
+  async read(): Promise<Page<Entry>> {
+    await this.#listAll();
+    for (;;) {
+      const shortest = this.#draft.shortest();
+      const { slots, bytes, overflow } = this.#draft.merge(shortest?.cursor ?? null);
+      const missing = slots.filter(({ lacksValue }) => lacksValue).length;
+      const isFull = overflow !== null || slots.length === this.#request.limit;
+      const wouldBeFull = isFull || bytes + missing * this.#meanBytes > maxPageBytes;
+      if (shortest !== null && !shortest.isCapped && !wouldBeFull) await this.#listMore(shortest, slots);
+      else if (missing > 0) await this.#readValues(this.#nextValues(slots));
+      else return this.#pageOf(slots, shortest === null && overflow === null);
+    }
+  }
+
+  get #meanBytes(): number {
+    return this.#sample.bytes / Math.max(1, this.#sample.count);
+  }
+
+  #pageOf(slots: readonly Slot[], isLast: boolean): Page<Entry> {
+    const entries = slots.map(({ entry }) => entry as Entry);
+    const index = this.#draft.listings.reduce((sum, { index }) => sum + index, 0);
+    return { entries, cursor: isLast ? null : entries.at(-1)?.key ?? null, index };
+  }
+
+  async #listAll(): Promise<void> {
+    const { limit, shardCount, readKeys } = this.#request;
+    const asked = limitPerShard(limit, shardCount);
+    const [first] = this.#draft.listings;
+    if (first !== undefined && readKeys !== null) {
+      await this.#list(first, Math.min(asked, sampleEntries));
+      this.#addToSample(first.slots.map(({ entry }) => entry));
+      const entriesPerShard = first.cursor === null ? first.slots.length : asked;
+      const expectedBytes = shardCount * entriesPerShard * this.#meanBytes;
+      if (this.#sample.count === 0 || expectedBytes > this.#listingBudgetBytes) this.#listingBudgetBytes = 0;
+    }
+    const unlisted = this.#draft.listings.filter((listing) => listing.asked < asked);
+    await forEachConcurrently(unlisted, (listing) => this.#list(listing, asked));
+  }
+
+  async #listMore(shortest: ShardListing, slots: readonly Slot[]): Promise<void> {
+    // A folder can be in every shard. Then all listings are too short, and each would take a round trip of its own.
+    const hasFolders = slots.some(({ entry }) => entry.version === 0);
+    const isShort = ({ cursor, isCapped }: ShardListing): boolean => cursor !== null && !isCapped;
+    const listings = hasFolders ? this.#draft.listings.filter(isShort) : [shortest];
+    await forEachConcurrently(listings, (listing) => this.#list(listing, growthFactor * listing.asked));
+  }
+
+  async #list(listing: ShardListing, count: number): Promise<void> {
+    const { read, readKeys } = this.#request;
+    const limit = Math.min(count, this.#request.limit);
+    const isWhole = readKeys === null || listing.isContended || this.#fetchedBytes < this.#listingBudgetBytes;
+    const page = await (isWhole ? read : readKeys)(listing.shard, { limit });
+    listing.replace(page, limit, !isWhole);
+    this.#received(page.entries);
+  }
+
+  /** Chooses the missing values that are expected to fill the page; at least one. */
+  #nextValues(slots: readonly Slot[]): Slot[] {
+    const maxCount = valuesPerSample * Math.max(1, this.#sample.count);
+    const chosen: Slot[] = [];
+    let expectedBytes = 0;
+    for (const slot of slots) {
+      if (expectedBytes > maxPageBytes || chosen.length === maxCount) break;
+      expectedBytes += slot.lacksValue ? this.#meanBytes : bytesOf(slot.entry);
+      if (slot.lacksValue) chosen.push(slot);
+    }
+    return chosen;
+  }
+
+  async #readValues(slots: readonly Slot[]): Promise<void> {
+    const budgetBytes = this.#fetchedBytes + maxPageBytes;
+    this.#sample = { count: 0, bytes: 0 };
+    await forEachConcurrently([...Map.groupBy(slots, ({ listing }) => listing)], async ([listing, wanted]) => {
+      if (this.#fetchedBytes <= budgetBytes) await this.#readValuesOf(listing, new Set(wanted));
+    });
+  }
+
+  async #readValuesOf(listing: ShardListing, wanted: ReadonlySet<Slot>): Promise<void> {
+    const start = listing.slots.findIndex((slot) => wanted.has(slot));
+    if (start === -1) return; // They were trimmed.
+    const end = listing.slots.findLastIndex((slot) => wanted.has(slot)) + 1;
+    const previous = listing.slots[start - 1];
+    const part = { limit: end - start, ...(previous && { cursor: previous.entry.key }) };
+    const { entries } = await this.#request.read(listing.shard, part);
+    listing.isContended = !listing.addValues(start, entries);
+    this.#addToSample(entries);
+    this.#received(entries);
+    // One more entry, so that the listing's cursor does not end the page.
+    if (listing.isContended) await this.#list(listing, end + 1);
+  }
+
+  #addToSample(entries: readonly PageEntry[]): void {
+    for (const entry of entries) {
+      if (entry.version === 0) continue;
+      this.#sample.count++;
+      this.#sample.bytes += bytesOf(entry);
+    }
+  }
+
+  #received(entries: readonly PageEntry[]): void {
+    // Lengths are close enough for a budget, and need no pass over values that will be dropped.
+    for (const { key, value = "" } of entries) this.#fetchedBytes += key.length + value.length;
+    if (this.#fetchedBytes - this.#trimmedAtBytes <= thresholds.surplusBytes) return;
+    this.#trimmedAtBytes = this.#fetchedBytes;
+    this.#draft.trim();
   }
 }
 
-function bytesOf(entries: readonly (KeyAndVersion & { readonly value?: string | Uint8Array })[]): number {
-  return entries.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0);
-}
-
-/**
- * Merges the pages and returns the first `limit` entries. A shard's page is incomplete if the shard may have more keys
- * after it. The result stops at the earliest end of an incomplete page, because keys could be missing from there on.
- */
-export function mergedPage<Entry extends KeyAndVersion>(
-  pages: readonly Page<Entry>[],
-  limit: number,
-  reverse: boolean,
-): Page<Entry> {
-  const isBefore = (left: string, right: string): boolean => reverse ? left > right : left < right;
-  // Find the earliest cursor. A page has a cursor if its shard may have more keys.
-  let end: string | null = null;
-  for (const { cursor } of pages) {
-    if (cursor === null) continue;
-    if (end === null || isBefore(cursor, end)) end = cursor;
-  }
-  const known = pages.flatMap(({ entries }) => entries)
-    .filter(({ key }) => end === null || key === end || isBefore(key, end))
-    .sort((left, right) => isBefore(left.key, right.key) ? -1 : 1)
-    // Several shards can list the same folder.
-    .filter(({ key }, at, all) => key !== all[at - 1]?.key);
-  const entries = known.slice(0, limit);
-  const isComplete = end === null && entries.length === known.length;
-  return {
-    entries,
-    cursor: isComplete ? null : entries.at(-1)?.key ?? null,
-    index: pages.reduce((sum, { index }) => sum + index, 0),
+/** Starts `call` for the items in order. Starts no more once one has failed. */
+async function forEachConcurrently<Item>(items: readonly Item[], call: (item: Item) => Promise<void>): Promise<void> {
+  // A loop that throws closes the generator for all the others.
+  const remaining = (function* (): Generator<Item> {
+    yield* items;
+  })();
+  const work = async (): Promise<void> => {
+    for (const item of remaining) await call(item);
   };
+  await Promise.all(Array.from({ length: Math.min(items.length, thresholds.maxRequests) }, work));
 }

@@ -1,89 +1,145 @@
-/** Merging the pages of several shards into one. */
-import { assertEquals } from "@std/assert";
-import type { KeyAndVersion, Page } from "../../../../kv/client/options.ts";
+/** The invariants of a page that spans shards, against shards in memory. */
+import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
+import type { Page } from "../../../../kv/client/options.ts";
+import { maxPageBytes } from "../../../../kv/limits.ts";
+import { readShardedPage } from "../../../../kv/shards/client/pages.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
-import { filledPage, limitPerShard, mergedPage } from "../../../../kv/shards/client/pages.ts";
 import { slow } from "../../../support/slow.ts";
 
-Deno.test("pages of several shards: the merged page ends where a shard may have unread keys", () => {
-  const page = (cursor: string | null, ...keys: string[]) => {
-    return { entries: keys.map((key) => ({ key, version: 1 })), cursor, index: keys.length };
-  };
-  const keysOf = ({ entries, cursor }: Page<KeyAndVersion>): unknown => [entries.map(({ key }) => key), cursor];
-  assertEquals(keysOf(mergedPage([page(null, "a", "d"), page(null, "b")], 10, false)), [["a", "b", "d"], null]);
-  assertEquals(keysOf(mergedPage([page(null, "a", "d"), page(null, "b")], 2, false)), [["a", "b"], "b"]);
-  assertEquals(keysOf(mergedPage([page("b", "a", "b"), page(null, "c")], 10, false)), [["a", "b"], "b"]);
-  assertEquals(keysOf(mergedPage([page("c", "d", "c"), page(null, "b")], 10, true)), [["d", "c"], "c"]);
-  assertEquals(mergedPage([page(null, "a"), page(null, "b", "c")], 10, false).index, 3);
-});
+interface Entry {
+  readonly key: string;
+  readonly version: number;
+  readonly value: Uint8Array;
+}
 
-slow.test("pages of several shards: each shard is asked for a little more than its share of the limit, and the merged pages are full", () => {
-  const shardCount = 256;
-  const all = Array.from({ length: 20_000 }, (_, at) => `key ${at}`).toSorted();
-  const limit = limitPerShard(1_000, shardCount);
-  assertEquals(limit, 20);
-  const pageAfter = (cursor: string, shard: (key: string) => number): Page<KeyAndVersion> => {
-    const pages = Array.from({ length: shardCount }, (_, at) => {
-      const rest = all.filter((key) => shard(key) === at && key > cursor);
-      const entries = rest.slice(0, limit).map((key) => ({ key, version: 1 }));
-      return { entries, cursor: rest.length > limit ? entries.at(-1)?.key ?? null : null, index: 1 };
-    });
-    return mergedPage(pages, 1_000, false);
-  };
-  const keysOf = ({ entries }: Page<KeyAndVersion>): string[] => entries.map(({ key }) => key);
-  const spread = pageAfter("", (key) => shardOf(key, shardCount));
-  assertEquals([keysOf(spread), spread.cursor], [all.slice(0, 1_000), all[999]]);
-  const gathered = pageAfter("key 1", () => 7);
-  assertEquals([keysOf(gathered), gathered.cursor], [all.slice(2, 22), all[21]]);
-});
+const zeros = new Uint8Array(1024 * 1024);
+const sizeOf = ({ key, value }: Entry): number => key.length + value.length + 16;
+const totalOf = (entries: readonly Entry[]): number => entries.reduce((sum, entry) => sum + sizeOf(entry), 0);
+const summaryOf = (entries: readonly Entry[]): string =>
+  entries.map(({ key, value }) => `${key}:${value.length}`).join();
 
-Deno.test("pages of several shards: an invalid limit is passed on, for the shards to reject", () => {
-  assertEquals([3, 0, -1, 1.5, 20_000].map((limit) => limitPerShard(limit, 256)), [3, 0, -1, 1.5, 20_000]);
-});
+function entriesOf(count: number, bytes: (at: number) => number): Entry[] {
+  return Array.from(
+    { length: count },
+    (_, at) => ({ key: `${100_000 + at}`, version: 1, value: zeros.subarray(0, bytes(at)) }),
+  );
+}
 
-Deno.test("pages of several shards: a shard that cuts the page short is asked again, unless its bytes were the limit", async () => {
-  const keys = Array.from({ length: 1_500 }, (_, at) => `${1_000 + at}`);
-  for (
-    const [reverse, maxEntries, expected] of [[false, Infinity, 1_000], [true, Infinity, 1_000], [
-      false,
-      50,
-      70,
-    ]] as const
-  ) {
-    const all = reverse ? keys.toReversed() : keys;
-    const shards = [all.slice(600), [], all.slice(0, 600)];
-    let requests = 0;
-    const read = (at: number, cursor: string | null, limit: number): Page<KeyAndVersion> => {
-      requests++;
-      const rest = shards[at]?.filter((key) => cursor === null || (reverse ? key < cursor : key > cursor)) ?? [];
-      const entries = rest.slice(0, Math.min(limit, maxEntries)).map((key) => ({ key, version: 1 }));
-      return { entries, cursor: rest.length > entries.length ? entries.at(-1)?.key ?? null : null, index: 1 };
-    };
-    const first = shards.map((_, at) => read(at, null, 20));
-    const page = await filledPage(
-      first,
-      { limit: 1_000, asked: 20, reverse },
-      (...request) => Promise.resolve(read(...request)),
-    );
-    assertEquals([page.entries.map(({ key }) => key), page.cursor], [all.slice(0, expected), all[expected - 1]]);
-    assertEquals(requests, expected === 70 ? 4 : 8);
+/** The page of an unsharded store. */
+function plainPage(all: readonly Entry[], limit: number, cursor: string | null, reverse: boolean): Page<Entry> {
+  const entries: Entry[] = [];
+  let bytes = 0;
+  for (const entry of reverse ? all.toReversed() : all) {
+    if (cursor !== null && (reverse ? entry.key >= cursor : entry.key <= cursor)) continue;
+    bytes += sizeOf(entry);
+    if (entries.length === limit || bytes > maxPageBytes) return { entries, cursor: entries.at(-1)!.key, index: 1 };
+    entries.push(entry);
   }
+  return { entries, cursor: null, index: 1 };
+}
+
+class Shards {
+  readonly contents: Entry[][];
+  fetchedBytes = 0;
+  requests = 0;
+  roundTrips = 0;
+  beforeRead = (_shard: number): void => {};
+
+  constructor(all: readonly Entry[], count: number, tagOf = (key: string) => key) {
+    this.contents = Array.from({ length: count }, () => []);
+    for (const entry of all) this.contents[shardOf(tagOf(entry.key), count)]!.push(entry);
+  }
+
+  page(limit: number, start: string | null = null, reverse = false): Promise<Page<Entry>> {
+    const none = new Uint8Array();
+    const reader = (hasValues: boolean) => async (shard: number, part: { limit: number; cursor?: string }) => {
+      this.beforeRead(shard);
+      const all = this.contents[shard]!.map((entry) => hasValues ? entry : { ...entry, value: none });
+      const page = plainPage(all, part.limit, part.cursor ?? start, reverse);
+      this.requests++;
+      this.fetchedBytes += totalOf(page.entries);
+      const trip = this.roundTrips + 1;
+      await Promise.resolve();
+      this.roundTrips = Math.max(this.roundTrips, trip);
+      return page;
+    };
+    return readShardedPage({
+      shardCount: this.contents.length,
+      limit,
+      reverse,
+      read: reader(true),
+      readKeys: reader(false),
+    });
+  }
+}
+
+const sizes: Record<string, (at: number) => number> = {
+  "small": () => 100,
+  "50 kB": () => 50_000,
+  "small, then large": (at) => at < 500 ? 10 : 300_000,
+  "rarely huge": (at) => at % 37 === 0 ? zeros.length : 10,
+};
+
+for (const [name, bytes] of Object.entries(sizes)) {
+  slow.test(`sharded pages: they equal those of an unsharded store, with values that are ${name}`, async () => {
+    const all = entriesOf(600, bytes);
+    for (const count of [2, 16, 256, 1024]) {
+      for (const tagLength of [6, 4]) {
+        for (const [limit, reverse] of [[1_000, false], [70, true]] as const) {
+          const shards = new Shards(all, count, (key) => key.slice(0, tagLength));
+          let cursor: string | null = null;
+          do {
+            const expected = plainPage(all, limit, cursor, reverse);
+            const page: Page<Entry> = await shards.page(limit, cursor, reverse);
+            assertEquals(summaryOf(page.entries), summaryOf(expected.entries.slice(0, page.entries.length)));
+            // A shard's own page may end up to one value short of the limit.
+            if (totalOf(page.entries) < maxPageBytes - zeros.length - 32) assertEquals(page.cursor, expected.cursor);
+            assertEquals(
+              page.cursor,
+              page.entries.at(-1) === all.at(reverse ? 0 : -1) ? null : page.entries.at(-1)?.key,
+            );
+            assertEquals(page.index, count);
+            cursor = page.cursor;
+          } while (cursor !== null);
+          if (name === "50 kB") assertLessOrEqual(shards.fetchedBytes, 2 * totalOf(all));
+        }
+      }
+    }
+  });
+}
+
+Deno.test("sharded pages: records of up to a kilobyte take one request for each shard", async () => {
+  const shards = new Shards(entriesOf(8_000, () => 1_000), 256);
+  const { entries } = await shards.page(1_000);
+  assertEquals([entries.length, shards.requests, shards.roundTrips], [1_000, 256, 8]);
 });
 
-Deno.test("pages of several shards: folders that are in every shard fill a page in two more round trips", async () => {
-  const folders = Array.from({ length: 300 }, (_, at) => ({ key: `${1000 + at}/`, version: 0 }));
-  const pageAfter = (cursor: string, limit: number) => {
-    const entries = folders.filter(({ key }) => key > cursor).slice(0, limit);
-    return { entries, cursor: entries.at(-1)!.key, index: 1 };
+Deno.test("sharded pages: a misleading sample costs only the requests in flight", async () => {
+  const all = entriesOf(10_000, (at) => shardOf(`${100_000 + at}`, 1024) === 0 ? 1 : 50_000);
+  const shards = new Shards(all, 1024);
+  assertEquals((await shards.page(1_000)).cursor, plainPage(all, 1_000, null, false).cursor);
+  assertLessOrEqual(shards.fetchedBytes, totalOf(all) / 10);
+});
+
+Deno.test("sharded pages: a page is full and shows one state of each shard, although each changes before every read", async () => {
+  const shards = new Shards(entriesOf(400, () => 50_000), 8);
+  shards.beforeRead = (shard) => {
+    shards.contents[shard] = shards.contents[shard]!.slice(1).map((entry) => ({
+      ...entry,
+      version: entry.version + 1,
+    }));
   };
-  const asked = limitPerShard(100, 64);
-  let [inFlight, roundTrips] = [0, 0];
-  const first = Array.from({ length: 64 }, () => pageAfter("", asked));
-  const page = await filledPage(first, { limit: 100, asked, reverse: false }, async (_shard, cursor, limit) => {
-    if (inFlight++ === 0) roundTrips++;
-    await Promise.resolve();
-    inFlight--;
-    return pageAfter(cursor, limit);
-  });
-  assertEquals([page.entries, roundTrips], [folders.slice(0, 100), 2]);
+  const { entries, cursor } = await shards.page(60);
+  assertEquals(entries.length, 60);
+  assert(entries.every(({ value }) => value.length === 50_000));
+  const latest = shards.contents.flat().filter(({ key }) => key <= cursor!);
+  const versionsOf = (some: readonly Entry[]) => some.map(({ key, version }) => `${key}@${version}`);
+  assertEquals(versionsOf(entries), versionsOf(latest).sort());
+});
+
+Deno.test("sharded pages: folders that are in every shard take no round trip for each shard", async () => {
+  const folders = entriesOf(300, () => 0).map((entry) => ({ ...entry, version: 0 }));
+  const shards = new Shards([], 32);
+  shards.contents.fill(folders);
+  assertEquals([(await shards.page(100)).entries, shards.roundTrips], [folders.slice(0, 100), 4]);
 });
