@@ -4,3 +4,5 @@
  * @module
  */
 export { CompressionError, compressionOf, decompressed } from "./input/compression.ts";
+export { splitInputs } from "./input/splits.ts";
+export { submitTasks } from "./coordinator/coordinator_client.ts";

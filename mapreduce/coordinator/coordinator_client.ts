@@ -5,7 +5,7 @@
  */
 import { coordinatorProtocol } from "../protocol/codec.ts";
 import { CoordinatorUnreachableError, invalidArgument, JobError } from "../errors.ts";
-import { writeInputs } from "../input/inputs.ts";
+import { type MapInput, writeInputs } from "../input/inputs.ts";
 import { hashModule } from "../job.ts";
 import { maxMessageCharacters } from "../limits.ts";
 import type { Command, CommandResult, JobSettings } from "../protocol/protocol.ts";
@@ -140,6 +140,14 @@ export async function submitJob(client: CoordinatorClient, description: JobDescr
   for (const paths of description.inputs) {
     jobCheck.assertArguments("submitJob()", { "an item of inputs": [paths, "strings"] });
   }
+  await submitTasks(client, description);
+}
+
+/** Like {@link submitJob}, but a map task may read parts of files. */
+export async function submitTasks(
+  client: CoordinatorClient,
+  description: Omit<JobDescription, "inputs"> & { readonly inputs: readonly (readonly MapInput[])[] },
+): Promise<void> {
   const { inputs, ...given } = description;
   const settings = {
     ...given,

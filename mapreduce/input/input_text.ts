@@ -6,22 +6,23 @@
  */
 import { decompressed } from "./compression.ts";
 import { accessHint, JobError } from "../errors.ts";
+import { type FilePart, partOf } from "./inputs.ts";
 import { inputBlockBytes } from "../limits.ts";
 import { readLines, readText, TextError } from "../../raft/common/encoding/text.ts";
 
 /** Reads a file's whole text. Calls `onInvalid` if it is not valid UTF-8. */
 export async function readFileText(path: string, onInvalid: () => void): Promise<string> {
   try {
-    return await readText(blocksOf(path), { onInvalid });
+    return await readText(blocksOf(partOf(path)), { onInvalid });
   } catch (error) {
     throw unreadable(error);
   }
 }
 
-/** Yields a file's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
-export async function* readFileLines(path: string, onInvalid: () => void): AsyncGenerator<readonly string[]> {
+/** Yields a part's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
+export async function* readFileLines(part: FilePart, onInvalid: () => void): AsyncGenerator<readonly string[]> {
   try {
-    yield* readLines(blocksOf(path), { onInvalid });
+    yield* readLines(blocksOf(part), { onInvalid, linesBefore: part.linesBefore });
   } catch (error) {
     throw unreadable(error);
   }
@@ -32,10 +33,14 @@ function unreadable(error: unknown): JobError {
   return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${hint}`, { cause: error });
 }
 
-/** Yields a file's content, decompressed if necessary. Each block is valid until the next one is requested. */
-async function* blocksOf(path: string): AsyncGenerator<Uint8Array> {
+/** Yields a part's content, decompressed if necessary. Each block is valid until the next one is requested. */
+async function* blocksOf({ path, start, end }: FilePart): AsyncGenerator<Uint8Array> {
   using file = Deno.openSync(path, { read: true });
-  const blocks = fileBlocks(file);
+  const blocks = fileBlocks(file, (end ?? Infinity) - start);
+  if (start > 0) {
+    file.seekSync(start, Deno.SeekMode.Start);
+    return yield* blocks;
+  }
   const first = blocks.next();
   if (first.done) return;
   const isComplete = yield* decompressed(first.value, blocks);
@@ -46,11 +51,12 @@ function reasonOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function* fileBlocks(file: Deno.FsFile): Generator<Uint8Array> {
+function* fileBlocks(file: Deno.FsFile, maxBytes: number): Generator<Uint8Array> {
   const buffer = new Uint8Array(inputBlockBytes);
-  for (;;) {
-    const count = file.readSync(buffer);
+  for (let left = maxBytes; left > 0;) {
+    const count = file.readSync(buffer.subarray(0, left));
     if (count === null) return;
+    left -= count;
     if (count > 0) yield buffer.subarray(0, count);
   }
 }

@@ -2,7 +2,7 @@
  * The files of a job: the input files of each map task, and the layout of the work directory.
  *
  * ```text
- * <work>/map-<m>                           the paths of the input files of map task m, as JSON
+ * <work>/map-<m>                           the input files of map task m, or parts of them, as JSON
  * <work>/map-<m>.<attempt>/reduce-<r>      pairs of map task m for reduce task r, sorted
  * <work>/reduce-<r>.<attempt>/mr-out-<r>   output of reduce task r
  * <work>/result/mr-out-<r>                 output of the winning attempts, moved here by the publish task
@@ -70,6 +70,28 @@ export interface InputFile {
   readonly textBytes: number;
 }
 
+/** Consecutive lines of a file; see `splits.ts`. */
+export interface FilePart {
+  readonly path: string;
+  /** The offset of the first byte. */
+  readonly start: number;
+  /** The offset after the last byte; null for the end of the file. */
+  readonly end: number | null;
+  readonly linesBefore: number;
+  /** Whether an earlier part has invalid UTF-8, so that this one must not count the file again. */
+  readonly isInvalidBefore: boolean;
+}
+
+/** What a map task reads: the path of a whole file, or a part. Workers up to release 0.6.0 know only paths. */
+export type MapInput = string | FilePart;
+
+/** Returns an input as a part, which may be the whole file. */
+export function partOf(input: MapInput): FilePart {
+  return typeof input === "string"
+    ? { path: input, start: 0, end: null, linesBefore: 0, isInvalidBefore: false }
+    : input;
+}
+
 /** Returns an input file's size. Throws {@link JobError} if it cannot be read. */
 export function examineInput(path: string): InputFile {
   try {
@@ -95,28 +117,36 @@ export function examineInput(path: string): InputFile {
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
   argumentsCheck.assertArguments("groupInputs()", { files: [files, "array"], workers: [workers, "number"] });
-  const cost = ({ textBytes }: InputFile): number => textBytes + openingBytes;
+  return groupBySize(files, workers).map((group) => group.map(({ path }) => path));
+}
+
+/** See {@link groupInputs}. */
+export function groupBySize<Item extends Pick<InputFile, "textBytes">>(
+  files: readonly Item[],
+  workers: number,
+): Item[][] {
+  const cost = ({ textBytes }: Item): number => textBytes + openingBytes;
   const total = files.reduce((sum, file) => sum + cost(file), 0);
   const count = Math.min(maxMaps, Math.max(tasksPerWorker * workers, Math.ceil(total / usualMapBytes)));
-  const groups: string[][] = Array.from({ length: count }, () => []);
+  const groups: Item[][] = Array.from({ length: count }, () => []);
   let before = 0;
   for (const file of files) {
-    groups[Math.floor(count * (before + cost(file) / 2) / total)]?.push(file.path);
+    groups[Math.floor(count * (before + cost(file) / 2) / total)]?.push(file);
     before += cost(file);
   }
   return groups.filter((group) => group.length > 0);
 }
 
 /** Writes the list of files of each map task. */
-export async function writeInputs(workDirectory: string, groups: readonly (readonly string[])[]): Promise<void> {
+export async function writeInputs(workDirectory: string, groups: readonly (readonly MapInput[])[]): Promise<void> {
   await Deno.mkdir(workDirectory, { recursive: true, mode: 0o700 });
-  for (const [map, paths] of groups.entries()) {
-    await Deno.writeTextFile(inputsPath(workDirectory, map), JSON.stringify(paths));
+  for (const [map, inputs] of groups.entries()) {
+    await Deno.writeTextFile(inputsPath(workDirectory, map), JSON.stringify(inputs));
   }
 }
 
 /** Reads the list of files of a map task. Rejects with {@link JobError} if the list cannot be read. */
-export async function readInputs(workDirectory: string, map: number): Promise<readonly string[]> {
+export async function readInputs(workDirectory: string, map: number): Promise<readonly MapInput[]> {
   const path = inputsPath(workDirectory, map);
   try {
     return JSON.parse(await Deno.readTextFile(path));

@@ -12,7 +12,7 @@ import type { Progress, TaskContext } from "../context.ts";
 import { JobError } from "../errors.ts";
 import { checkedPartition, combineGroup, GroupBuffer } from "./group_buffer.ts";
 import { readFileLines, readFileText } from "../input/input_text.ts";
-import { mapDirectory, runPath } from "../input/inputs.ts";
+import { mapDirectory, type MapInput, partOf, runPath } from "../input/inputs.ts";
 import type { Job, KeyValue, KeyValues, PartitionFunction } from "../job.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
 import type { TaskGrant } from "../protocol/protocol.ts";
@@ -40,7 +40,7 @@ interface PairSink {
  * Executes a map task on these files. Rejects if the job's code throws (with that error), or if files cannot be read or
  * written.
  */
-export async function runMapTask(grant: TaskGrant, files: readonly string[], tools: TaskTools): Promise<void> {
+export async function runMapTask(grant: TaskGrant, files: readonly MapInput[], tools: TaskTools): Promise<void> {
   const { id, settings } = grant;
   const directory = mapDirectory(settings.workDirectory, id.index, id.attempt);
   await Deno.mkdir(directory, { recursive: true });
@@ -56,18 +56,20 @@ export async function runMapTask(grant: TaskGrant, files: readonly string[], too
 export async function mapFile(
   { job, context, progress }: Pick<TaskTools, "job" | "context" | "progress">,
   inputDirectory: string,
-  file: string,
+  input: MapInput,
   sink: PairSink,
 ): Promise<void> {
+  const part = partOf(input);
+  const file = part.path;
   const path = isAbsolute(file) ? file : `${inputDirectory}/${file}`;
   const onInvalid = (): void => context.invalidUtf8();
-  context.begin(file);
+  context.begin(part);
   const { map, mapLine } = job;
   if (map !== null) {
     const contents = await readFileText(path, onInvalid);
     await takePairs(map(file, contents, context), sink);
   } else if (mapLine !== null) {
-    for await (const lines of readFileLines(path, onInvalid)) {
+    for await (const lines of readFileLines({ ...part, path }, onInvalid)) {
       for (const line of lines) {
         context.nextLine();
         // Pairs are usually available synchronously. Awaiting each line would cost more than processing it.

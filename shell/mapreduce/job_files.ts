@@ -5,7 +5,7 @@
  */
 import { examineInput, type InputFile, JobError, maxTextBytes } from "../../mapreduce/mod.ts";
 import { globSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /**
@@ -39,6 +39,28 @@ function noFile(pattern: string, [match]: readonly string[]): JobError {
     ? `to select the files in a directory, write '${match.replace(/\/+$/, "")}/*'`
     : "it is not a regular file, or is a broken link";
   return new JobError(`Cannot find input: "${pattern}" matches no file, only ${match}; ${hint}`);
+}
+
+/** With more input files than this, workers may read the files' directories. */
+const maxListedInputs = 64;
+
+/** Windows limits a command line to 32,767 characters, and Linux an argument to 128 KiB. */
+const maxListedBytes = Deno.build.os === "windows" ? 24_000 : 120_000;
+
+/**
+ * Returns the paths that workers must be allowed to read: the inputs, or their directories. While the list is too long
+ * for a command line, its deepest directories are replaced by their parents.
+ */
+export function readablePaths(inputs: readonly string[]): string[] {
+  // A path that contains a comma cannot appear in a permission list, so its directory is listed instead.
+  const isListed = (path: string): boolean => inputs.length <= maxListedInputs && !path.includes(",");
+  const depthOf = (path: string): number => resolve(path).split(sep).length;
+  let paths = [...new Set(inputs.map((path) => isListed(path) ? path : dirname(path)))];
+  while (new TextEncoder().encode(paths.join()).length > maxListedBytes) {
+    const maxDepth = paths.reduce((max, path) => Math.max(max, depthOf(path)), 0);
+    paths = [...new Set(paths.map((path) => depthOf(path) === maxDepth ? join(path, "..") : path))];
+  }
+  return paths;
 }
 
 /** Checks that each file fits in a single string. Returns the size of the largest file in bytes. */

@@ -29,6 +29,10 @@ export interface TextOptions {
    * invalid bytes are an error.
    */
   readonly onInvalid?: (() => void) | undefined;
+  /** The number of lines that precede the input in its file. If there are any, the input is UTF-8 without a BOM. */
+  readonly linesBefore?: number;
+  /** Called with each block, as UTF-8, before it is buffered. It may throw to refuse the input. */
+  readonly onBlock?: (block: Uint8Array) => void;
 }
 
 /** Thrown when the input cannot be decoded. The message gives the position and says what to do. */
@@ -45,13 +49,13 @@ const lineFeed = 10;
  */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
-  { maxLineBytes = maxTextBytes, keepsCr = false, onInvalid }: TextOptions = {},
+  { maxLineBytes = maxTextBytes, keepsCr = false, onInvalid, linesBefore = 0, onBlock }: TextOptions = {},
 ): AsyncGenerator<readonly string[]> {
   const pending = new PendingBytes();
-  let count = 0;
-  const checkLength = (bytes: number, linesBefore: number): void => {
+  let count = linesBefore;
+  const checkLength = (bytes: number, index: number): void => {
     if (bytes <= maxLineBytes) return;
-    throw new TextError(`line ${linesBefore + 1} is too long: it has more than ${maxLineBytes} bytes`);
+    throw new TextError(`line ${index + 1} is too long: it has more than ${maxLineBytes} bytes`);
   };
   const take = (length: number, isEnd = false): string[] => {
     const text = decodeUtf8(pending.take(length), onInvalid, count);
@@ -65,7 +69,8 @@ export async function* readLines(
     count += lines.length;
     return lines;
   };
-  for await (const block of utf8Blocks(blocks, onInvalid)) {
+  for await (const block of linesBefore > 0 ? blocks : utf8Blocks(blocks, onInvalid)) {
+    onBlock?.(block);
     const first = block.indexOf(lineFeed);
     const last = block.lastIndexOf(lineFeed);
     checkLength(pending.length + (first === -1 ? block.length : first), count);
@@ -101,6 +106,11 @@ export function decodeText(bytes: Uint8Array): string {
   return encoding === "utf-8"
     ? decodeUtf8(rest, undefined, 0)
     : decodeUtf16(new TextDecoder(encoding, utf16Options), rest);
+}
+
+/** Whether an input with these first bytes is read as UTF-8. Throws {@link TextError} for UTF-32. */
+export function startsAsUtf8(head: Uint8Array): boolean {
+  return encodingOf(head).encoding === "utf-8";
 }
 
 /** The encoding detected from the first bytes of the input. */

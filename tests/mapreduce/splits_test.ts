@@ -1,0 +1,53 @@
+/** The parts of a file must read like the whole file. */
+import { assertEquals } from "@std/assert";
+import { Buffer } from "node:buffer";
+import { gzipSync } from "node:zlib";
+import { Progress, TaskContext } from "../../mapreduce/context.ts";
+import type { MapInput } from "../../mapreduce/input/inputs.ts";
+import { splitFile } from "../../mapreduce/input/splits.ts";
+import { type JobContext, jobFromModule } from "../../mapreduce/mod.ts";
+import { mapFile } from "../../mapreduce/tasks/map_task.ts";
+import { captureWarnings } from "../support/warnings.ts";
+
+const job = jobFromModule({
+  mapLine: (value: string, { file, line }: JobContext) => [{ key: `${file}:${line}`, value }],
+  reduce: () => "",
+}, "job");
+
+async function mapped(inputs: readonly MapInput[]): Promise<unknown> {
+  const progress = new Progress();
+  const context = new TaskContext({}, progress);
+  const pairs: string[][] = [];
+  for (const input of inputs) {
+    await mapFile({ job, context, progress }, "", input, { add: (...pair) => pairs.push(pair) });
+  }
+  return [pairs, context.counters];
+}
+
+const files: readonly (readonly [name: string, bytes: Uint8Array, maxParts: number])[] = [
+  ["empty lines", Buffer.from("\n\ngrün\n\nblau\n"), 5],
+  ["CRLF, and a CR in an unfinished line", Buffer.from("one\r\ntwo\r\nthree\rfour"), 3],
+  ["lines that look like the start of a file", Buffer.from("\ufeffone\n\ufefftwo\na\0b\0\n"), 3],
+  ["invalid bytes in two lines", Buffer.from("one\n\x1f\x8b\x08\nthree\n\xff\xfe\n", "latin1"), 4],
+  ["lines across blocks", Buffer.from(`${"€".repeat(150_000)}\n`.repeat(3)), 3],
+  ["only CR", Buffer.from("one\rtwo\r"), 1],
+  ["UTF-16", Buffer.from("\ufeffone\ntwo\n", "utf16le"), 1],
+  ["gzip", gzipSync("one\ntwo\n", { level: 0 }), 1],
+];
+
+for (const [name, bytes, maxParts] of files) {
+  Deno.test(`splits: lines, their numbers and counters are those of the whole file, with ${name}`, async () => {
+    using _warnings = captureWarnings();
+    const path = await Deno.makeTempFile();
+    try {
+      await Deno.writeFile(path, bytes);
+      assertEquals((await splitFile(path, 1)).length, maxParts);
+      const expected = await mapped([path]);
+      for (const partBytes of [1, 6, bytes.length]) {
+        assertEquals(await mapped(await splitFile(path, partBytes)), expected);
+      }
+    } finally {
+      await Deno.remove(path);
+    }
+  });
+}
