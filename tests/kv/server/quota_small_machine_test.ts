@@ -44,10 +44,10 @@ for (const { name, quota, storeBytes = 100, isFirstTerm = false, options = {}, c
   });
 }
 
-/** Starts a node, writes at once, and returns the quota in MiB when the node emits `awaited`. */
+/** Starts a node, writes at once, and returns the quota in MiB when the node emits `awaited` or changes it. */
 async function quotaAt(awaited, options) {
   const { promise, resolve } = Promise.withResolvers();
-  const onEvent = ({ event }) => event === awaited && resolve(null);
+  const onEvent = ({ event }) => [awaited, "quotaChanged"].includes(event) && resolve(null);
   await using server = await KvServer.start({ listen: "127.0.0.1:0", onEvent, ...options });
   await using clerk = server.clerk();
   await clerk.put("early", "write");

@@ -244,6 +244,8 @@ test("a copy gives way when the members of its original come back", async (world
   assertStringIncludes(world.waiting("n1"), "it is a copy");
   await assertRejects(() => clerk.append("log", "y"));
   assertEquals(await world.client("newcomer").get("log"), "ab");
+  await world.simulation.sleep(70_000);
+  assertEquals(world.messages("twoClusters").length, 1);
 });
 
 test("a copy is refused if it has had other members, even after a recovery", async (world, simulation) => {
