@@ -115,7 +115,7 @@ export class CoordinatorClient implements AsyncDisposable {
   }
 }
 
-/** The argument of {@link submitJob}. */
+/** The argument of {@link submitJob}. Each worker resolves relative directories against its own working directory. */
 export type JobDescription = Omit<JobSettings, "moduleHash"> & {
   /** The input files of each map task; see `groupInputs`. */
   readonly inputs: readonly (readonly string[])[];
@@ -148,14 +148,8 @@ export async function submitTasks(
   client: CoordinatorClient,
   description: Omit<JobDescription, "inputs"> & { readonly inputs: readonly (readonly MapInput[])[] },
 ): Promise<void> {
-  const { inputs, ...given } = description;
-  const settings = {
-    ...given,
-    inputDirectory: absolutePath(given.inputDirectory),
-    workDirectory: absolutePath(given.workDirectory),
-    outputDirectory: absolutePath(given.outputDirectory),
-  };
-  await writeInputs(settings.workDirectory, inputs);
+  const { inputs, ...settings } = description;
+  await writeInputs(absolutePath(settings.workDirectory), inputs);
   const moduleHash = await hashModule(settings.module);
   const result = await client.command({ kind: "submit", spec: { ...settings, moduleHash, maps: inputs.length } });
   if (result.kind === "refused") throw new JobError(`The coordinator refused the job: ${result.message}`);
