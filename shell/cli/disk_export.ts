@@ -7,7 +7,7 @@ import { pastKeysIn } from "../../kv/internal_node.ts";
 import { StorageError } from "../../raft/internal.ts";
 import type { LogPoint, ReplayLimit } from "../../raft/internal_node.ts";
 import type { Command, Flags } from "../common/command.ts";
-import { CommandFailed, UsageError } from "../common/failure.ts";
+import { CommandFailed, exitFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 import { describeLoss } from "./disk_loss.ts";
 import { prefixOption, printKeys } from "./snapshot.ts";
@@ -23,8 +23,8 @@ export const diskExportCommand: Command<Output> = {
     "`--max-raft-state`) unless the node has just caught up or moved shards. It",
     "changes no data, works on a read-only mount as `disk verify` does, and needs",
     "as much memory as the node. In a sharded store, run it for one server of",
-    "each group. Of a damaged directory, it prints the newest intact state, and",
-    "says what is lost.",
+    "each group. Of a damaged directory, it prints the newest intact state,",
+    "says what is lost, and exits with 1.",
   ],
   options: [
     [
@@ -40,7 +40,7 @@ export const diskExportCommand: Command<Output> = {
   run: exportPast,
 };
 
-async function exportPast(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<void> {
+async function exportPast(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const before = flags.text("before");
   const limit = before === null ? { index: Infinity } : readLimit(before);
   const { reached, oldest, newest, loss, entries } = await pastKeysIn(directory, limit).catch((error) => {
@@ -64,6 +64,8 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
   }
   if (before === null) output.note("To get the keys before a mistake, add --before with its time.");
   await printKeys(output, flags, directory, entries);
+  // A script must not take a partial export for a complete one.
+  return loss === undefined ? exitOk : exitFailed;
 }
 
 /** Requires a zone, because a guess that is an hour off would export the wrong state without an error. */

@@ -225,7 +225,7 @@ slow.test("balsa disk: the commands in a damaged node's refusal give the intact 
     const keysOf = (lines: string): string[] => lines.trim().split("\n").map((line) => JSON.parse(line).key);
 
     const exported = await run(...exporting);
-    assertEquals([exported.exitCode, keysOf(exported.results)], [0, ["early", "kept"]]);
+    assertEquals([exported.exitCode, keysOf(exported.results)], [1, ["early", "kept"]]);
     const [, keptIndex = ""] = loss.exec(exported.notes) ?? [];
     assertEquals(keysOf((await run(...exporting, "--before", keptIndex)).results), ["early"]);
     const preview = await run("disk", "recover", directory);
