@@ -58,9 +58,28 @@ export class DamageResponse {
 
   /** Reports when the damage is covered. Call it once per election timeout. */
   tick(): void {
-    if (this.#awaitedIndex === null || this.#snapshotIndex < this.#awaitedIndex) return;
+    this.#reportIfCovered(this.#snapshotIndex);
+  }
+
+  /** Whether damage has been found, and no snapshot is known to cover it. */
+  get isPending(): boolean {
+    return this.#awaitedIndex !== null;
+  }
+
+  /** Waits for the snapshot before an orderly stop, which discards the state, and reports the outcome. */
+  async finish(): Promise<void> {
+    this.#reportIfCovered(await this.#node.applier.finishRequestedSnapshot?.() ?? this.#snapshotIndex);
+    if (!this.isPending) return;
+    this.#report(
+      "The node stops before a snapshot has replaced the damaged data",
+      "Its next start repairs the directory, or says how to recover what is left",
+    );
+  }
+
+  #reportIfCovered(snapshotIndex: LogIndex): void {
+    if (this.#awaitedIndex === null || snapshotIndex < this.#awaitedIndex) return;
     this.#awaitedIndex = null;
-    const saved = `The snapshot at index ${this.#snapshotIndex} is saved, and replaces the damaged data`;
+    const saved = `The snapshot at index ${snapshotIndex} is saved, and replaces the damaged data`;
     this.#node.tell?.("damageFound", `${saved}. Nothing is lost, and the node can be restarted`);
   }
 

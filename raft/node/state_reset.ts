@@ -44,6 +44,7 @@ export async function resetState(node: NodeContext, unusable: UnusableState, sto
     canRebuild ? "The node rebuilds it" : "This cluster is new and empty, so the node calls `reset`",
   ];
   if (bytes !== null && mayBeOnlyCopy(node, position)) {
+    if (position !== null) await refuseUnsavedLoss(node, position);
     sentences.push("The state may be the only copy of some commands", await rescue(node, bytes, stopped));
   }
   if (stopped.aborted) return;
@@ -83,6 +84,18 @@ function mayBeOnlyCopy({ id, raft: { log }, members, resetGuard }: NodeContext, 
   }
   const isInherited = memberId === id || resetGuard?.formerIds.includes(clusterId) === true;
   return !(isInherited && isInLog);
+}
+
+/** Throws if the state has commands that a salvage has cut from the log, and the node cannot save it. */
+async function refuseUnsavedLoss({ id, members, resetGuard }: NodeContext, position: Position): Promise<void> {
+  if (resetGuard === undefined || resetGuard.rescue !== undefined) return;
+  const isFromFormerLog = position.memberId === id && position.clusterId !== members?.clusterId;
+  if (!isFromFormerLog || !await resetGuard.isCutBefore(position.index)) return;
+  throw new Error(
+    `Cannot reset the state on disk: it ends at index ${position.index}, and may be the only copy of the commands ` +
+      "that the damaged log has lost. Move its files aside, and the node rebuilds it without them. To keep them, " +
+      "call `importState` with `replacesCluster` and a new `dataDir`",
+  );
 }
 
 async function rescue({ resetGuard }: NodeContext, bytes: Uint8Array, stopped: AbortSignal): Promise<string> {

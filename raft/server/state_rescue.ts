@@ -11,7 +11,7 @@ import { shellWord } from "../common/ports/advice.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import type { RescueState, ResetGuard } from "../node/durable_state.ts";
 import { decodePosition } from "../node/position.ts";
-import { rescuedName, rescuingName } from "../storage/file_names.ts";
+import { damagedPrefix, rescuedName, rescuingName } from "../storage/file_names.ts";
 import { type NodeOptions, type OpenedRaft, realPlatform } from "./open.ts";
 import { contactsOf } from "./options.ts";
 
@@ -21,6 +21,12 @@ export function resetGuardOf(options: NodeOptions, { storage }: OpenedRaft, take
     isAlone: Object.keys(contactsOf(options)).length === 0,
     formerIds: storage.meta.meta.origin?.formerIds ?? [],
     rescue: take && stateRescue(options, take),
+    async isCutBefore(index): Promise<boolean> {
+      const { firstEntry } = storage.meta.meta;
+      if (firstEntry?.isRecovery !== true || index < firstEntry.index) return false;
+      const { dataDir, platform = realPlatform } = options;
+      return (await platform.fileSystem(dataDir).list()).some((name) => name.startsWith(damagedPrefix));
+    },
   };
 }
 

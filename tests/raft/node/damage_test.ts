@@ -1,10 +1,11 @@
 /** A running node whose state is the only intact copy. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { type NodeEvent, StorageError } from "../../../raft/mod.ts";
+import { type NodeEvent, salvageDataDirectory, StorageError } from "../../../raft/mod.ts";
 import { entryPlaces } from "../../support/entry_damage.ts";
 import { type LayerContext, type Program, snapshotLine, testLayer, testLayers } from "../../support/layers.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { setThresholds } from "../../support/thresholds.ts";
+import { Database } from "../backup/support.ts";
 
 const alone = { size: 1 };
 const lines = Array.from({ length: 40 }, (_, at) => `line ${at}`);
@@ -135,4 +136,54 @@ testLayer("RaftServer", "read errors at the start never cost a write", alone, as
   simulation.process("n1").disk.faults.clear();
   await restart(context, "n1");
   assertEquals(await cluster.server("n1").read(), lines);
+});
+
+/** Lets a single node meet damage, and closes it at once. Its snapshot awaits `pause` before each byte. */
+async function closeAfterDamage(context: LayerContext, pause: () => Promise<void>): Promise<string[]> {
+  const { cluster } = context;
+  using _tiny = setThresholds({ "log.cachedBytes": 1024 });
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    for (const byte of new TextEncoder().encode(JSON.stringify(lines))) yield pause().then(() => Uint8Array.of(byte));
+  }
+  const reports = await restart(context, "n1", { snapshotOf: () => ({ chunks, release() {} }) });
+  for (const line of lines) await cluster.server("n1").add(line);
+  flipEntry(context);
+  await cluster.server("n1").node.readEvicted(10);
+  await cluster.server("n1").server.close();
+  return reports;
+}
+
+testLayer("ReplicatedStateMachine", "close() waits for a slow snapshot over damage", alone, async (context) => {
+  const reports = await closeAfterDamage(context, () => context.simulation.sleep(200));
+  await restart(context, "n1");
+  assertEquals(await context.cluster.server("n1").read(), lines);
+  assertMatch(reports.at(-1) ?? "", /Nothing is lost/);
+});
+
+testLayer("ReplicatedStateMachine", "close() gives up a stalled snapshot, and says so", alone, async (context) => {
+  const reports = await closeAfterDamage(context, () => new Promise(() => {}));
+  assertMatch(reports.at(-1) ?? "", /stops before a snapshot/);
+});
+
+testLayers("a state that is ahead of a salvaged log is saved, or left alone", alone, async (context) => {
+  const { cluster, simulation, layer } = context;
+  const database = new Database();
+  const program = await database.start(cluster, "n1");
+  for (const line of lines) await program.add(line);
+  await cluster.stopAll();
+  flipEntry(context);
+  const process = simulation.process("n1");
+  await salvageDataDirectory(dataDir, process.start());
+  process.kill();
+  if (layer === "RaftServer") {
+    await assertRejects(() => database.start(cluster, "n1"), Error, "Move its files aside");
+    const imported = await database.start(cluster, "n1", { dataDir: "/new", imports: { replacesCluster: true } });
+    assertEquals(await imported.read(), lines);
+  } else {
+    await database.start(cluster, "n1");
+    const backup = process.disk.list(dataDir).find((name) => name.endsWith(".backup")) ?? "";
+    assertMatch(new TextDecoder().decode(process.disk.bytes(dataDir, backup)), /line 39/);
+  }
+  const kept = await (await new Database().start(cluster, "n1")).read();
+  assertEquals(kept, lines.slice(0, Math.max(1, kept.length)));
 });
