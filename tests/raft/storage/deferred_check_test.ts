@@ -130,3 +130,13 @@ Deno.test("a log that stays on disk has the same terms, configurations and size 
   };
   assertEquals(await viewWith(2_000, 0), await viewWith(20_000, 22));
 });
+
+Deno.test("no write goes to a segment in which a read has found damage, however small it is", async () => {
+  const fileSystem = new CrashFileSystem();
+  await using storage = await open(fileSystem, { walLimits: {} });
+  await storage.write(batch(commands(1, 40, 1)));
+  await damage(fileSystem, segmentName(1));
+  assertEquals(await storage.readEntries(1, { index: 40, term: 1 }), null);
+  await storage.write(batch(commands(41, 41, 1)));
+  assertEquals(await segmentsOf(fileSystem), [segmentName(1), segmentName(2)]);
+});
