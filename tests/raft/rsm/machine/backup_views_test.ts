@@ -29,14 +29,15 @@ const test = (name, options, body) =>
 
 test("slow backups and snapshots take turns", {}, async ({ cluster, leader }) => {
   leader.readMs = 20_000;
-  await leader.add(snapshotLine);
+  await leader.add("a");
   for (const backup of await Promise.all([fetchBackup(cluster), fetchBackup(cluster)])) {
-    await assertHolds(backup, [snapshotLine]);
+    await assertHolds(backup, ["a"]);
   }
   const backup = fetchBackup(cluster);
   await cluster.until("the view", () => leader.hasView);
   const index = await leader.add(snapshotLine);
-  await assertHolds(await backup, [snapshotLine]);
+  await assertHolds(await backup, ["a"]);
+  await assertHolds(await fetchBackup(cluster), ["a", snapshotLine]);
   await cluster.until("the snapshot", () => leader.status().snapshot.last.index === index, 30_000);
 });
 
@@ -100,4 +101,30 @@ test("a slow download does not make commands fail", { maxRaftState: 1_000 }, asy
   const download = assertRejects(() => Array.fromAsync(view.chunks, () => simulation.sleep(2_000)), Error, "outgrew");
   for (let count = 0; count < 20; count++) await leader.add("x".repeat(500));
   await download;
+});
+
+test("a busy node can be backed up over a slow link", { maxRaftState: 1_000 }, async (context) => {
+  const { cluster, leader, simulation } = context;
+  await leader.add(snapshotLine);
+  await cluster.until("a snapshot", () => leader.status().snapshot.last.index > 0);
+  await leader.add("a");
+  leader.padding = 2 ** 20;
+  const view = await fetchView(cluster.addresses, cluster.platform());
+  leader.padding = 0;
+  const parts = [];
+  for await (const chunk of view.chunks) {
+    parts.push(chunk.slice());
+    for (let count = 0; count < 5; count++) await leader.add("x".repeat(1_000));
+    await simulation.sleep(1_000);
+  }
+  await assertHolds({ chunks: () => ReadableStream.from(parts) }, [snapshotLine, "a"]);
+});
+
+test("a busy node can be backed up without space for a snapshot", {}, async ({ cluster, leader, simulation }) => {
+  await leader.add(snapshotLine);
+  await cluster.until("a snapshot", () => leader.status().snapshot.last.index > 0);
+  await leader.add("a");
+  const { faults } = simulation.process("n1").disk;
+  faults.add({ operation: "write", effect: "error", name: /^snapshot-/, code: "ENOSPC", times: Infinity });
+  await assertHolds(await fetchBackup(cluster), [snapshotLine, "a"]);
 });
