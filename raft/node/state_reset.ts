@@ -7,6 +7,7 @@
  * | empty | of another cluster, or damaged | unless the node bootstraps | yes |
  * | any | of this cluster | yes | if the log of the only voter lacks it |
  * | has entries | of another cluster | yes | unless the log has inherited that entry |
+ * | is only an import | missing | yes | if the state has changed since |
  * | has entries | missing or damaged | yes | no: a reset or a restore was interrupted |
  *
  * The node takes no part in its cluster before the reset. So if that fails, an empty log stays empty, and the next start
@@ -47,12 +48,15 @@ export async function resetState(node: NodeContext, unusable: UnusableState, sto
     if (position !== null) await refuseUnsavedLoss(node, position);
     sentences.push("The state may be the only copy of some commands", await rescue(node, bytes, stopped));
   }
+  if (bytes === null && await hasChangedSinceImport(node, stopped)) {
+    sentences.push("Its snapshot differs from the imported one, which replaces it", await rescue(node, null, stopped));
+  }
   if (stopped.aborted) return;
   if (bytes !== null || canRebuild) node.tell?.("stateRebuilt", sentences.join(". "));
   try {
     await state.reset({ canRebuild });
   } catch (cause) {
-    throw stateError("reset", cause, canRebuild ? rebuildAdvice(node) : keepAdvice);
+    throw stateError("reset", cause, canRebuild && bytes !== null ? rebuildAdvice(node) : keepAdvice);
   }
 }
 
@@ -98,7 +102,16 @@ async function refuseUnsavedLoss({ id, members, resetGuard }: NodeContext, posit
   );
 }
 
-async function rescue({ resetGuard }: NodeContext, bytes: Uint8Array, stopped: AbortSignal): Promise<string> {
+async function hasChangedSinceImport(
+  { raft: { log }, resetGuard }: NodeContext,
+  stopped: AbortSignal,
+): Promise<boolean> {
+  // A state without a position is imported at index 1. With a longer log, the node has run, and so has reset it.
+  const isFirstStart = log.last.index === 1;
+  return isFirstStart && await resetGuard?.differsFromImport(stopped) === true;
+}
+
+async function rescue({ resetGuard }: NodeContext, bytes: Uint8Array | null, stopped: AbortSignal): Promise<string> {
   if (resetGuard?.rescue === undefined) {
     return "The node cannot save it. To keep a state from an empty cluster, throw in `reset` unless `canRebuild` is set";
   }

@@ -14,6 +14,7 @@ import { decodePosition } from "../node/position.ts";
 import { damagedPrefix, rescuedName, rescuingName } from "../storage/file_names.ts";
 import { type NodeOptions, type OpenedRaft, realPlatform } from "./open.ts";
 import { contactsOf } from "./options.ts";
+import { isImported } from "./state_import.ts";
 
 /** Returns the guard of a node's state. `take` is undefined if the node cannot take a snapshot of it. */
 export function resetGuardOf(options: NodeOptions, { storage }: OpenedRaft, take: TakeSource | undefined): ResetGuard {
@@ -27,16 +28,34 @@ export function resetGuardOf(options: NodeOptions, { storage }: OpenedRaft, take
       const { dataDir, platform = realPlatform } = options;
       return (await platform.fileSystem(dataDir).list()).some((name) => name.startsWith(damagedPrefix));
     },
+    async differsFromImport(signal) {
+      if (take === undefined || !isImported(storage.meta.meta)) return false;
+      // After a crash in `reset`, the state may be unreadable.
+      const present = await checksumOf(idleMachineSnapshot(take, null, signal)).catch(() => null);
+      return present !== null && present !== await checksumOf(storage.readSnapshot());
+    },
   };
+}
+
+async function checksumOf(chunks: AsyncIterable<Uint8Array>): Promise<number> {
+  let checksum = 0;
+  for await (const chunk of chunks) checksum = crc32(chunk, checksum);
+  return checksum;
+}
+
+function labelOf(bytes: Uint8Array | null): string {
+  if (bytes === null) return "after-import";
+  const position = decodePosition(bytes);
+  return position === null ? `unknown-${crc32(bytes)}` : `${position.clusterId}-${position.index}`;
 }
 
 function stateRescue(options: NodeOptions, take: TakeSource): RescueState {
   const { dataDir, clusterName = "balsa", platform = realPlatform } = options;
   return async (bytes, signal) => {
     const fileSystem = platform.fileSystem(dataDir);
-    const position = decodePosition(bytes);
+    const position = bytes && decodePosition(bytes);
     const clusterId = position?.clusterId ?? "";
-    const label = position === null ? `unknown-${crc32(bytes)}` : `${clusterId}-${position.index}`;
+    const label = labelOf(bytes);
     const name = rescuedName(label);
     // After a crash in `reset`, the state may be incomplete, and still have its position.
     if (!(await fileSystem.list()).includes(name)) {

@@ -1,9 +1,10 @@
 /** A reset does not destroy the only copy of a state. */
 import { assert, assertEquals, assertGreater, assertRejects, assertStringIncludes } from "@std/assert";
-import { restoreBackup } from "../../../raft/mod.ts";
+import { ReplicatedStateMachine, restoreBackup } from "../../../raft/mod.ts";
 import { decodePosition, encodePosition } from "../../../raft/node/position.ts";
 import { singleNodeAt } from "../../../raft/server/single_node.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
+import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
 import { testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { crashesAt, Database, fetchBackup } from "../backup/support.ts";
@@ -120,6 +121,30 @@ testMachine("a state that is ahead of the only voter's log is saved", async (con
   await database.start(context.cluster, "n1");
   assertEquals(rescued(context, "/data"), [["a", "b"]]);
 });
+
+/** Imports the line "a" into the empty directory of n1, without starting the node. */
+async function importLine({ cluster, simulation }) {
+  cluster.kill("n1");
+  const node = { ...empty, id: "n1", peers: cluster.peers, listen: cluster.address("n1") };
+  const machine = { snapshot: () => sourceOf([new TextEncoder().encode('["a"]')]), restore() {} };
+  await ReplicatedStateMachine.importState({ ...node, machine, platform: simulation.process("n1").start() });
+}
+
+testMachine("a state that has changed since its import is saved", async (context) => {
+  await importLine(context);
+  const database = new Database(["a", "b"]);
+  assertEquals(await (await database.start(context.cluster, "n1", empty)).read(), ["a"]);
+  assertEquals(rescued(context, "/empty"), [["a", "b"]]);
+  assertStringIncludes(database.warnings.at(-1), "/empty/state-after-import.backup");
+});
+
+for (const [name, snapshotOf] of [["unchanged"], ["half reset", () => Promise.reject(new Error("no table"))]]) {
+  testMachine(`an imported state that is ${name} is not saved`, async (context) => {
+    await importLine(context);
+    const program = await new Database(["a"]).start(context.cluster, "n1", { ...empty, snapshotOf });
+    assertEquals([await program.read(), rescued(context, "/empty")], [["a"], []]);
+  });
+}
 
 slow(testMachine)("a power failure at any step leaves the state or its backup", async (context) => {
   const { cluster } = context;
