@@ -7,7 +7,7 @@ import { crc32, mixWord } from "../common/encoding/checksums.ts";
 import { NotDoneError, UnknownOutcomeError } from "../node/errors.ts";
 import { durableStateOf, takeSource } from "../rsm/machine/machine_check.ts";
 import { ReplicatedStateMachine } from "../rsm/machine/replicated_state_machine.ts";
-import type { ApplyContext, AsyncStateMachine } from "../rsm/machine/state_machine.ts";
+import type { ApplyContext, AsyncStateMachine, SnapshotResult } from "../rsm/machine/state_machine.ts";
 import { digestOf } from "../rsm/machine/value_digest.ts";
 import { realPlatform } from "../server/open.ts";
 import { sleep } from "../common/ports/clock.ts";
@@ -21,7 +21,7 @@ export interface StateMachineTest<Command, Machine> extends MachineTestRuns {
    * timers. States are compared by `digest()`, or else by the bytes of their snapshots. A `durable` machine without a
    * digest is compared only by its results.
    */
-  readonly machine: () => Machine & AsyncStateMachine<Command, unknown, never, unknown>;
+  readonly machine: () => Machine & AsyncStateMachine<Command, unknown, never, unknown, SnapshotResult>;
   /** Returns the next command. The function must take all its random choices from `random`. */
   readonly command: (random: SeededRandom) => Command;
   /** Returns false or throws if the machine's state is invalid. Called after each command on each node. */
@@ -38,7 +38,7 @@ const catchUpMs = 500;
 /** Returns a function that starts `machine` on a node. */
 export function plainNode<Command, Machine>(
   { command, invariant = () => true }: Omit<StateMachineTest<Command, Machine>, "machine">,
-  machine: Machine & AsyncStateMachine<Command, unknown, never, unknown>,
+  machine: Machine & AsyncStateMachine<Command, unknown, never, unknown, SnapshotResult>,
 ): StartNode {
   return async (options, onApplied) => {
     observe(machine, (applied) => onApplied({ ...applied, invariantHolds: () => invariant(machine) }));
@@ -69,7 +69,7 @@ export function plainNode<Command, Machine>(
 
 /** Instruments `machine` so that it calls `onApplied` after each command. */
 function observe<Command>(
-  machine: AsyncStateMachine<Command, unknown, never, unknown>,
+  machine: AsyncStateMachine<Command, unknown, never, unknown, SnapshotResult>,
   onApplied: (applied: Omit<Applied, "invariantHolds">) => void,
 ): void {
   const apply = machine.apply.bind(machine);
@@ -83,7 +83,9 @@ function observe<Command>(
   };
 }
 
-async function digestOfState<Command>(machine: AsyncStateMachine<Command, unknown, never, unknown>): Promise<number> {
+async function digestOfState<Command>(
+  machine: AsyncStateMachine<Command, unknown, never, unknown, SnapshotResult>,
+): Promise<number> {
   if (machine.digest !== undefined) return machine.digest();
   // Its snapshot is valid only after a commit, and may contain the node's own position.
   if (durableStateOf(machine) !== undefined) return 0;
