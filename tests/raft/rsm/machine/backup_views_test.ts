@@ -128,3 +128,11 @@ test("a busy node can be backed up without space for a snapshot", {}, async ({ c
   faults.add({ operation: "write", effect: "error", name: /^snapshot-/, code: "ENOSPC", times: Infinity });
   await assertHolds(await fetchBackup(cluster), [snapshotLine, "a"]);
 });
+
+test("a node that has stopped ends its backups", {}, async ({ cluster, leader }) => {
+  leader.padding = 2 ** 20;
+  await leader.add(snapshotLine);
+  const view = await fetchView(cluster.addresses, cluster.platform());
+  await leader.node.stop();
+  await assertRejects(() => Array.fromAsync(view.chunks), Error, "has stopped");
+});
