@@ -66,16 +66,15 @@ export class Backpressure {
 
   /** Whether the first queued command may leave the queue. If not, the queue is held. */
   admits({ deadlineMs }: Queued, nowMs: number, role: keyof typeof backlogShares): boolean {
-    const maxMs = role === "follower" ? this.#drainMs : Infinity;
     this.#followerLagMs = 0;
     this.#isHolding = deadlineMs !== undefined &&
-      this.#isBacklogTooLong(Math.min(maxMs, deadlineMs - nowMs), backlogShares[role]);
+      this.#isBacklogTooLong(Math.min(this.#drainMs, deadlineMs - nowMs), backlogShares[role]);
     if (this.#isHolding) this.#pace.held();
     return !this.#isHolding;
   }
 
   /**
-   * Records that the node is closing, and will wait only `drainMs` for its commands. It forwards no more than it can
+   * Records that the node is closing, and will wait only `drainMs` for its commands. It admits no more than it can
    * apply in that time. The others stay in the queue, where their outcome is certain.
    */
   prepareStop(drainMs: number): void {

@@ -119,9 +119,9 @@ export class CommandFlow {
     this.#lag.tick(nowMs, isRestoring ? null : machineLagMs);
   }
 
-  /** See {@link Backpressure.prepareStop}. */
+  /** See {@link Backpressure.prepareStop}. Without forwarding, the log takes all that it can, to be applied later. */
   prepareStop(drainMs: number): void {
-    this.#backpressure.prepareStop(drainMs);
+    if (this.#forwarder !== null) this.#backpressure.prepareStop(drainMs);
   }
 
   /** Called when the node has stopped. */
