@@ -259,6 +259,10 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
           target = state.root;
           for (let count = reader.array(); count > 0; count--) target = childOf(target, plain.read(1));
         }
+        if (code === changeCodes.assign && target instanceof LargeCollection) {
+          inverses.push(replay(code, target, readRecorded(bytes, reader), undefined));
+          continue;
+        }
         // The exact depth of the values is not tracked, so pass the minimum depth of 1.
         const first = code === changeCodes.clear ? undefined : plain.read(1);
         const second = hasSecond(code) ? plain.read(1) : undefined;
@@ -270,6 +274,14 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
     for (const inverse of inverses.reverse()) inverse();
     throw error;
   }
+}
+
+/** Reads the changes of a large collection without copying their bytes, which the collection does not keep. */
+function readRecorded(bytes: Uint8Array, reader: CborReader): unknown {
+  const sharing = new CborReader(bytes, reader.offset);
+  const recorded = new PlainReader(sharing, []).read(1);
+  reader.rewind(sharing.offset);
+  return recorded;
 }
 
 function childOf(container: unknown, key: unknown): unknown {
