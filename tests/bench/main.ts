@@ -20,7 +20,8 @@ import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { metrics } from "./sections/metrics.ts";
-import { catchUp, pauses, start } from "./sections/nodes.ts";
+import { mixes } from "./sections/mixes.ts";
+import { catchUp, start } from "./sections/nodes.ts";
 import { nonVoters } from "./sections/non_voters.ts";
 import { overload } from "./sections/overload.ts";
 import { paste } from "./sections/paste.ts";
@@ -30,6 +31,7 @@ import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
+import { steady, steadyBulk } from "./sections/steady.ts";
 import { tls } from "./sections/tls.ts";
 import { idleWatches, watches } from "./sections/watches.ts";
 import { web } from "./sections/web.ts";
@@ -38,6 +40,9 @@ import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.
 const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = {
   "concurrency": concurrency,
   "reads": reads,
+  "mixes": mixes,
+  "steady": steady,
+  "steady-bulk": steadyBulk,
   "tls": tls,
   "watches": watches,
   "idle-watches": idleWatches,
@@ -59,7 +64,6 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "metrics": metrics,
   "catch-up": catchUp,
   "slow-catch-up": slowCatchUp,
-  "pauses": pauses,
   "failover": failover,
   "busy-failover": busyFailover,
   "overload": overload,

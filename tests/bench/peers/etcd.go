@@ -1,6 +1,6 @@
 // Puts load on etcd with etcd's own client, and prints the result as JSON. `etcd.ts` runs this program.
 //
-//	etcd-load -urls URL,URL… [flags] put|get|lock|offer
+//	etcd-load -urls URL,URL… [flags] put|get|lock|offer|fill|mix|steady
 //
 // The client is that of etcd 3.4, which works with all later servers.
 package main
@@ -54,14 +54,17 @@ func main() {
 		connected = append(connected, client)
 	}
 	tasks := map[string]func() result{
-		"put":   func() result { return closedLoop(put) },
-		"get":   func() result { return closedLoop(get) },
-		"lock":  contend,
-		"offer": offer,
+		"put":    func() result { return closedLoop(put) },
+		"get":    func() result { return closedLoop(get) },
+		"lock":   contend,
+		"offer":  offer,
+		"fill":   fill,
+		"mix":    func() result { return closedLoop(mixedCall) },
+		"steady": steady,
 	}
 	task, isKnown := tasks[flag.Arg(0)]
 	if !isKnown {
-		check(fmt.Errorf("the task %q is not put, get, lock or offer", flag.Arg(0)))
+		check(fmt.Errorf("the task %q is not put, get, lock, offer, fill, mix or steady", flag.Arg(0)))
 	}
 	check(json.NewEncoder(os.Stdout).Encode(task()))
 }
@@ -97,7 +100,7 @@ func closedLoop(call func() error) result {
 	begun := time.Now()
 	latencies := runFor(call, duration(), *minCalls)
 	rate := float64(len(latencies)) / time.Since(begun).Seconds()
-	return result{"calls": float64(serial.Load()), "perSecond": rate, "p50Ms": median(latencies)}
+	return result{"calls": float64(serial.Load()), "perSecond": rate, "p50Ms": median(latencies), "p99Ms": quantile(latencies, 0.99)}
 }
 
 func runFor(call func() error, length time.Duration, calls int64) []float64 {

@@ -24,8 +24,11 @@ export const etcdWithClient: Packages = {
 
 /** What each task of `etcd.go` prints. */
 interface Results {
-  readonly put: Readonly<Record<"calls" | "perSecond" | "p50Ms", number>>;
+  readonly put: Readonly<Record<"calls" | "perSecond" | "p50Ms" | "p99Ms", number>>;
   readonly get: Results["put"];
+  readonly fill: unknown;
+  readonly mix: Results["put"];
+  readonly steady: Readonly<Record<"calls" | "p50Ms" | "p99Ms" | "p999Ms" | "maxMs", number>>;
   readonly lock: Readonly<Record<"perSecond" | "p50Ms" | "minTurns" | "maxTurns", number>>;
   readonly offer: Readonly<Record<"offered" | "completed" | "recoveryMs", number>>;
 }
@@ -50,7 +53,8 @@ let loadProgram: Promise<string> | undefined;
 
 async function compileLoadProgram(): Promise<string> {
   const program = `${await Deno.makeTempDir({ prefix: "balsa-peer-" })}/etcd-load`;
-  await compileGo(fileURLToPath(new URL("etcd.go", import.meta.url)), program);
+  const sources = ["etcd.go", "etcd_records.go"].map((name) => fileURLToPath(new URL(name, import.meta.url)));
+  await compileGo(sources, program);
   return program;
 }
 

@@ -2,8 +2,8 @@
  * Benchmarks three of the systems that Balsa is compared with: two Raft libraries and Redis. For these systems, a
  * separate program generates the load.
  *
- * The programs for the two Raft libraries are `canonical.c` and `hashicorp.go`. Each server in a library's cluster is a
- * process with this command line:
+ * The programs for the two Raft libraries are `canonical.c` and `hashicorp.go`, and Balsa's is `raft_server.ts`. Each
+ * server in a library's cluster is a process with this command line:
  *
  *     PROGRAM DIRECTORY ID ADDRESS ADDRESS ADDRESS [SECONDS IN_FLIGHT…]
  *
@@ -18,6 +18,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
+import { shellWord } from "../../../raft/common/ports/advice.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { value } from "../load.ts";
@@ -35,16 +36,22 @@ export function compileC(source: string, program: string): Promise<string> {
   return outputOf("cc", ["-O2", "-o", program, source, "-lraft", "-luv"]);
 }
 
-/** Compiles `hashicorp.go`. Debian installs library sources in a GOPATH, so modules are turned off. */
-export function compileGo(source: string, program: string): Promise<string> {
+/** Compiles a Go program. Debian installs library sources in a GOPATH, so modules are turned off. */
+export function compileGo(sources: string | string[], program: string): Promise<string> {
   const env = { GO111MODULE: "off", GOPATH: "/usr/share/gocode" };
-  return outputOf("go", ["build", "-o", program, source], { env });
+  return outputOf("go", ["build", "-o", program, sources].flat(), { env });
+}
+
+/** Writes a script that runs `raft_server.ts`, without V8 flags, as an embedding program would. */
+export function launcherOf(source: string, program: string): Promise<void> {
+  const command = [Deno.execPath(), "run", "-A", "--no-config", source].map(shellWord).join(" ");
+  return Deno.writeTextFile(program, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o700 });
 }
 
 /** Compiles a program, runs it as a three-node cluster, and returns the measurements that the leader prints. */
 export async function measureLibrary(
   source: string,
-  compile: typeof compileC,
+  compile: (source: string, program: string) => Promise<unknown>,
   levels: readonly number[],
   seconds: number,
 ): Promise<Point[]> {
@@ -61,7 +68,7 @@ export async function measureLibrary(
   const leader = processes.start(program, [...await argumentsOf(1), `${seconds}`, ...levels.map(String)], {
     stdout: "piped",
     stderr: "inherit",
-    signal: AbortSignal.timeout(startTimeoutMs + 2_000 * seconds * levels.length),
+    signal: AbortSignal.timeout(Math.ceil(startTimeoutMs + 1_000 * seconds * (2 * levels.length + 4))),
   });
   const lines = (await new Response(leader.stdout).text()).trim().split("\n");
   if (!(await leader.status).success) {

@@ -16,9 +16,17 @@ export interface ValkeySettings {
 
 /** The part of ioredis that is used here. */
 interface Connection {
+  mget(keys: string[]): Promise<unknown>;
+  zrangebylex(key: string, ...range: (string | number)[]): Promise<string[]>;
   get(key: string): Promise<unknown>;
   pipeline(commands: string[][]): { exec(): Promise<[error: Error | null, reply: unknown][]> };
   disconnect(): void;
+}
+
+/** Connects ioredis to the primary. */
+export function connectValkey({ directory, port }: ValkeySettings, enableAutoPipelining = false): Connection {
+  const Redis = createRequire(`${directory}/`)("ioredis");
+  return new Redis(port, "127.0.0.1", { connectTimeout: 60_000, enableAutoPipelining });
 }
 
 /** One connection to the primary. */
@@ -30,9 +38,8 @@ export class ValkeyClient {
   #isSending = false;
 
   /** `defer` decides how long an idle client collects puts. A web server does best with `setImmediate`. */
-  constructor({ directory, port }: ValkeySettings, defer = (send: () => void): void => queueMicrotask(send)) {
-    const Redis = createRequire(`${directory}/`)("ioredis");
-    this.#connection = new Redis(port, "127.0.0.1", { connectTimeout: 60_000 });
+  constructor(settings: ValkeySettings, defer = (send: () => void): void => queueMicrotask(send)) {
+    this.#connection = connectValkey(settings);
     this.#defer = defer;
   }
 
@@ -43,7 +50,12 @@ export class ValkeyClient {
 
   /** Resolves once two of the three servers have synced the value. */
   put(key: string, value: string): Promise<void> {
-    this.#commands.push(["set", key, value]);
+    return this.write(["set", key, value]);
+  }
+
+  /** Like {@link put}, for any command. */
+  write(command: string[]): Promise<void> {
+    this.#commands.push(command);
     if (!this.#isSending) this.#defer(() => void this.#sendAll());
     this.#isSending = true;
     return this.#durable.promise;

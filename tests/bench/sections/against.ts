@@ -12,7 +12,7 @@ import { Clerks, type Cost, cpuMsOf, fail, LoadedCluster, measureCost, runCount,
 import { alternating, measureAtOnce, type Measurement, median, type Operation } from "../measure.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, type Packages, PeerProcesses } from "../peers/processes.ts";
-import { compileC, compileGo, measureLibrary, measureRedis } from "../peers/programs.ts";
+import { compileC, compileGo, launcherOf, measureLibrary, measureRedis } from "../peers/programs.ts";
 import { installIoredis, startValkey, valkeyAdvice, valkeyPackages } from "../peers/valkey.ts";
 import { ValkeyClient } from "../peers/valkey_client.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
@@ -89,6 +89,7 @@ export async function against(names: readonly PeerName[], { seconds, trials }: S
     else console.error(`Skipping ${name}, which is not installed; ${nextStep}`);
   }
   if (systems.length === 1) throw new Error(`Cannot compare with ${names.join(", ")}: not installed`);
+  if (names.includes("canonical") || names.includes("hashicorp")) systems.splice(1, 0, measureRaftServer);
   if (systems.includes(measureValkey)) systems.push(measureColdBalsa, measureColdValkey);
   const found: Series[] = [];
   for (let trial = 0; trial < trials; trial++) {
@@ -156,6 +157,11 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   const points = [];
   for (const level of levels) points.push(await warmed(level, await clerks.puts(level, keys)));
   return [...found, putSeries("Balsa, one client per call", points)];
+}
+
+async function measureRaftServer(seconds: number): Promise<Series[]> {
+  const points = await measureLibrary("raft_server.ts", launcherOf, levels, seconds);
+  return [putSeries("Balsa's RaftServer, in its leader", points)];
 }
 
 async function measureColdBalsa(seconds: number): Promise<Series[]> {

@@ -1,12 +1,12 @@
 /**
- * Measures a node's memory, its restart and catch-up times, and its event loop pauses.
+ * Measures a node's memory, and its restart and catch-up times.
  *
  * @module
  */
 import { KvServer } from "../../../kv/mod.ts";
 import type { NodeSettings } from "../../../shell/process/node_settings.ts";
-import { fail, LoadedCluster, probe, residentBytes, runCount, value } from "../load.ts";
-import { measure, type Operation } from "../measure.ts";
+import { fail, LoadedCluster, residentBytes, runCount, value } from "../load.ts";
+import type { Operation } from "../measure.ts";
 import type { Findings } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { until } from "../../support/until.ts";
@@ -104,32 +104,6 @@ export async function catchUp({ missedMebibytes }: Sizes): Promise<Findings> {
       note: "values of 16 KiB are written while the follower is down; the time of a plain restart is subtracted",
       columns: ["MB missed", "start ms", "catching up ms", "MB/s"],
       rows: [[count * bytes / 1e6, startMs, tookMs, count * bytes / 1e3 / Math.max(1, tookMs)]],
-    }],
-    charts: [],
-  };
-}
-
-/** Measures event loop pauses under load, using stale reads, which wait for nothing but the event loop. */
-export async function pauses({ seconds }: Sizes): Promise<Findings> {
-  await using cluster = await LoadedCluster.start();
-  const { nodes } = cluster;
-  const leader = await nodes.leader();
-  const rows: (string | number)[][] = [];
-  await measure(256, seconds, cluster.puts(50_000));
-  for (const id of [leader, await aFollower(cluster)]) {
-    const [idle, busy] = [await probe(nodes.peers[id] ?? "", seconds), probe(nodes.peers[id] ?? "", 2 * seconds)];
-    await measure(256, 2 * seconds, cluster.puts(50_000, value));
-    const name = id === leader ? "leader" : "follower";
-    for (const [state, statistics] of [["idle", idle], ["256 puts in flight", await busy]] as const) {
-      rows.push([`${name}, ${state}`, statistics.count, statistics.p50Ms, statistics.p99Ms, statistics.maxMs]);
-    }
-  }
-  return {
-    tables: [{
-      title: "Pauses of the event loop",
-      note: "latency of stale reads, sent every 2 ms from another thread; snapshots are taken meanwhile",
-      columns: ["node", "probes", "p50 ms", "p99 ms", "max ms"],
-      rows,
     }],
     charts: [],
   };

@@ -27,7 +27,7 @@ const root = fileURLToPath(new URL("../../..", import.meta.url));
 const keys = 10_000;
 
 /** One version of Balsa. */
-interface Version {
+export interface Version {
   readonly name: string;
   readonly Clerk: typeof Clerk;
   readonly options: ProcessClusterOptions;
@@ -79,7 +79,7 @@ export async function load(name: string, directory: string, runtime?: string): P
 }
 
 /** Unpacks a commit into a new directory. Returns null if the history lacks the commit. */
-async function checkOut(commit: string): Promise<string | null> {
+export async function checkOut(commit: string): Promise<string | null> {
   const directory = await Deno.makeTempDir();
   const script = 'git archive --output "$1/all.tar" "$0" && tar -xf "$1/all.tar" -C "$1"';
   const { success } = await new Deno.Command("sh", { args: ["-c", script, commit, directory], cwd: root }).output();

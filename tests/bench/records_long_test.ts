@@ -1,0 +1,29 @@
+/** Tests that the benchmarks of records and of `RaftServer` work, with the peers that are installed. */
+import { assert, assertEquals } from "@std/assert";
+import { outputOf } from "./peers/processes.ts";
+import { launcherOf, measureLibrary } from "./peers/programs.ts";
+
+Deno.test("bench: every mix and every steady load has a result", async () => {
+  const json = await Deno.makeTempFile();
+  try {
+    const tiny = ["--only=mixes,steady,steady-bulk", "--keys=300", "--seconds=0.05", "--trials=1", `--json=${json}`];
+    await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
+    const [mixes, steady, bulk] = JSON.parse(await Deno.readTextFile(json)).sections.map(({ tables }) =>
+      tables[0].rows
+    );
+    for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
+    assertEquals([steady[0], ...bulk].map(([name]) => name), [
+      "Balsa",
+      "Balsa, during a backup",
+      "Balsa, during a catch-up",
+    ]);
+    for (const row of [...mixes, ...steady, ...bulk]) assert(row[2] > 0 && row[3] > 0, row.join());
+  } finally {
+    await Deno.remove(json);
+  }
+});
+
+Deno.test("bench: RaftServer is measured as the other Raft libraries are", async () => {
+  const points = await measureLibrary("raft_server.ts", launcherOf, [1, 16], 0.05);
+  assertEquals(points.map(({ concurrency, perSecond }) => [concurrency, perSecond > 0]), [[1, true], [16, true]]);
+});
