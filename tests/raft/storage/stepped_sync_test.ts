@@ -46,6 +46,16 @@ Deno.test("stepped sync: on a slow disk, the writer waits only for the last sync
   assert(Math.max(...steps) <= 21, `${steps}`);
 });
 
+Deno.test("stepped sync: steps grow on a slow disk, whose syncs may also hold up the writes", async () => {
+  let nowMs = 0;
+  const syncs = new SteppedSync({ sync: () => Promise.resolve(nowMs += 20) }, { monotonicMs: () => nowMs });
+  for (let count = 0; count < 16 * 2 + 10 * 16; count++) {
+    await syncs.wrote(mebibyte);
+    await syncs.settle();
+  }
+  assertEquals(nowMs, (16 + 10) * 20);
+});
+
 Deno.test("stepped sync: a step that fails after the last sync has succeeded fails the file", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
