@@ -1,6 +1,6 @@
 /**
  * Defines, validates and loads a job. A job is a module that exports `reduce`, either `mapLine` or `map`, and
- * optionally `combine` and `partition`.
+ * optionally `combine`, `partition` and `independentLines`.
  *
  * @example Word count, the whole job
  * ```ts
@@ -89,6 +89,11 @@ export interface Job {
   readonly combine: CombineFunction | null;
   /** See {@link PartitionFunction}. If it is null, keys are partitioned by their hash. */
   readonly partition: PartitionFunction | null;
+  /**
+   * Whether `mapLine` remembers nothing of earlier lines, such as a CSV header. Only then does `balsa mapreduce run`
+   * split a large file among its workers. Otherwise, one worker maps all lines of a file, in order.
+   */
+  readonly independentLines?: boolean;
 }
 
 /**
@@ -115,8 +120,9 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
   if (reduce === undefined) {
     throw cannot('it does not export a function reduce; add "export function reduce(key, values)"');
   }
+  const splitting = module["independentLines"] === true ? { independentLines: true } : {};
   // Parameter and result types can be checked only when the functions are called; the callers check the results.
-  return { mapLine, map, reduce, combine, partition } as Job;
+  return { mapLine, map, reduce, combine, partition, ...splitting } as Job;
 }
 
 /**

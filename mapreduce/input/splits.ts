@@ -15,7 +15,7 @@ import { startsAsUtf8 } from "../../raft/common/encoding/text.ts";
 const lineFeed = 10;
 const blockBytes = 1024 * 1024;
 
-/** Like `groupInputs`, for a job with `mapLine`: also splits the files that would keep other workers waiting. */
+/** Like `groupInputs`, for a job with `independentLines`: also splits the files that would keep other workers waiting. */
 export async function splitInputs(
   files: readonly InputFile[],
   workers: number,

@@ -6,6 +6,9 @@
  */
 import type { KeyValue } from "../job.ts";
 
+/** `mapLine` remembers no earlier line, so several workers may share a large file. */
+export const independentLines = true;
+
 /** Yields each word with a count of 1. */
 export function* mapLine(line: string): Iterable<KeyValue> {
   for (const [word] of line.matchAll(/(?:\p{Letter}[\p{Mark}\p{Join_Control}]*)+/gu)) {

@@ -130,3 +130,6 @@ function listed(paths: readonly string[]): string {
       "rename it, or use another directory",
   );
 }
+
+/** What a job maps. The check of its module prints this last. */
+export type MapUnit = "files" | "lines" | "independent lines";

@@ -11,7 +11,7 @@
  */
 import { loadJob, runWorker, StuckError } from "../../mapreduce/mod.ts";
 import { describeFailure, exitOk } from "../common/failure.ts";
-import { exitStuck, type WorkerSettings } from "./settings.ts";
+import { exitStuck, type MapUnit, type WorkerSettings } from "./settings.ts";
 import { untilInputEnds } from "../process/run_server.ts";
 import { scriptAt } from "../scripts.ts";
 
@@ -49,11 +49,17 @@ async function untilStopped(): Promise<void> {
   await Promise.race([stopped.promise, untilInputEnds()]);
 }
 
+async function mapUnitOf(module: string): Promise<MapUnit> {
+  const { mapLine, independentLines } = await loadJob(module);
+  if (mapLine === null) return "files";
+  return independentLines ? "independent lines" : "lines";
+}
+
 /** Executes the command in this process's arguments, and exits. */
 export async function runWorkerProcess(): Promise<never> {
   const [what, argument = ""] = Deno.args;
   try {
-    if (what === "check") console.log((await loadJob(argument)).mapLine === null ? "files" : "lines");
+    if (what === "check") console.log(await mapUnitOf(argument));
     else await work(JSON.parse(argument) as WorkerSettings);
     Deno.exit(exitOk);
   } catch (error) {

@@ -44,6 +44,7 @@ Deno.test("mapreduce: inputs may be in 5,000 folders", async () => {
 
 Deno.test("mapreduce: a large file is split, and keeps its line numbers and their order", async () => {
   using job = new Job(`
+    export const independentLines = true;
     export const mapLine = (text, { line }) => [{ key: String(Number(text) === line), value: String(line) }];
     export const reduce = (_, values) => [...values].join();`);
   const numbers = Array.from({ length: 4_000 }, (_, at) => `${at + 1}`);
@@ -51,6 +52,20 @@ Deno.test("mapreduce: a large file is split, and keeps its line numbers and thei
   const { stdout, stderr } = await job.run();
   assertStringIncludes(stdout, "map 8/8", stderr);
   assertEquals(job.output, `true\t${numbers}\n`);
+});
+
+Deno.test("mapreduce: by default, mapLine may remember the header of a large file", async () => {
+  using job = new Job(`
+    let header = "none";
+    export function* mapLine(text, { line }) {
+      if (line === 1) header = text;
+      else yield { key: header, value: "" };
+    }
+    ${count}`);
+  job.write("logs", "0.txt", `city\n${`${"x".repeat(10_000)}\n`.repeat(4_000)}`);
+  const { stdout, stderr } = await job.run();
+  assertEquals(job.output, "city\t4000\n", stderr);
+  assertStringIncludes(stdout, "map 1/1");
 });
 
 Deno.test("mapreduce: a task that fills its heap fails the job after three attempts, and the advice helps", async () => {
