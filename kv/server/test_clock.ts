@@ -27,6 +27,10 @@ export class TestClock implements Clock {
     for (const restart of this.#restarts) restart();
   }
 
+  get isRunning(): boolean {
+    return this.#clock.isRunning ?? false;
+  }
+
   monotonicMs(): number {
     return this.#clock.monotonicMs() + this.#aheadMs;
   }

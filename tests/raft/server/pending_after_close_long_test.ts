@@ -1,6 +1,7 @@
 /** Tests that `close()` leaves nothing for Deno's sanitizers, when slow turns make local deliveries pause. */
 import { stub } from "@std/testing/mock";
 import { KvServer, replicate } from "../../../mod.ts";
+import { realClock, type Timer } from "../../../raft/common/ports/clock.ts";
 import { realTime } from "../../../raft/common/ports/host_time.ts";
 import { assertEquals } from "@std/assert";
 
@@ -41,3 +42,26 @@ for (const [name, run] of Object.entries(programs)) {
     assertEquals(pauses, 0);
   });
 }
+
+Deno.test("close: no timer is pending after an in-memory server and its Clerk", async () => {
+  const timers = new Set<Timer>();
+  const after = (delayMs: number, callback: () => void): Timer => {
+    const timer = realClock.after(delayMs, () => {
+      timers.delete(timer);
+      callback();
+    });
+    timers.add(timer);
+    return {
+      cancel() {
+        timers.delete(timer);
+        timer.cancel();
+      },
+    };
+  };
+  {
+    await using server = await KvServer.inMemory({ clock: { ...realClock, after } });
+    await using clerk = server.clerk();
+    await clerk.put("a", "1");
+  }
+  assertEquals(timers.size, 0);
+});
