@@ -33,6 +33,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "turn-budget": null,
   "divergence": null,
   "determinism": null,
+  "foreign-files": "its faults need no rare schedule, so ordinary tests find them too",
   "harness": "reports that the simulation itself is broken",
 };
 
