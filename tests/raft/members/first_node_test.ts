@@ -167,6 +167,14 @@ test("its Clerk's snapshot() waits for a majority as long as other calls", async
   assertEquals(await patient, ["log"]);
 });
 
+test("its Clerk's snapshot() does not wait if the request is invalid", async (world, simulation) => {
+  await world.grow();
+  const entries = world.client("reader", { timeoutMs: 30_000 }).snapshot({ prefix: "x".repeat(5_000) });
+  const startedMs = simulation.nowMs;
+  await assertRejects(() => Array.fromAsync(entries), Error, "use at most 4096");
+  assertAlmostEquals(simulation.nowMs, startedMs, 1_000);
+});
+
 test("it joins its cluster again after it has set a damaged log aside", async (world, simulation) => {
   await world.append("n1", "ultramarine");
   await world.grow();
