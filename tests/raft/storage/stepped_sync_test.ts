@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { setImmediate } from "node:timers/promises";
 import { writeDurably } from "../../../raft/backup/file.ts";
 import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
@@ -13,13 +14,13 @@ import { batch, collect, commands, inChunks, pattern, sendChunk, snapshotAt, sti
 const mebibyte = 1024 * 1024;
 
 /** Writes 100 MiB at 1 MiB a millisecond. Returns the MiB between the starts of syncs, and the time spent waiting. */
-async function writeWithSyncsOf(syncMs) {
+async function writeWithSyncsOf(syncMs, isQuick = () => false) {
   using simulation = new Simulation({ seed: 1 });
   const { clock } = simulation;
   const steps = [0];
   const sync = () => {
     steps.push(0);
-    return simulation.sleep(syncMs);
+    return simulation.sleep(isQuick(steps.length - 2) ? 1 : syncMs);
   };
   return await simulation.run(async () => {
     const startMs = clock.monotonicMs();
@@ -44,6 +45,13 @@ Deno.test("stepped sync: on a slow disk, the writer waits only for the last sync
   const { steps, waitedMs } = await writeWithSyncsOf(20);
   assertEquals(waitedMs, 20);
   assert(Math.max(...steps) <= 21, `${steps}`);
+});
+
+Deno.test("stepped sync: the writer stops waiting for a disk that turns slow, unless it recovers", async () => {
+  const turned = await writeWithSyncsOf(20, (step) => step === 0);
+  assertEquals(turned.waitedMs, (16 + 1) * 20);
+  const recovering = await writeWithSyncsOf(20, (step) => step % 10 === 0);
+  assertEquals(Math.max(...recovering.steps), 2);
 });
 
 Deno.test("stepped sync: steps grow on a slow disk, whose syncs may also hold up the writes", async () => {
@@ -80,6 +88,21 @@ Deno.test("stepped sync: a backup is synced while it is written, and after its l
   });
   assertEquals(steps.map((bytes) => Math.floor(bytes / mebibyte)), [2, 2, 1, 0]);
   assertEquals(steps.at(-1), 0);
+});
+
+Deno.test("stepped sync: a backup that fails waits for its step, so that its file can be closed", async () => {
+  let isSynced = false;
+  const file = {
+    write: ({ length }) => Promise.resolve(length),
+    sync: () => setImmediate().then(() => isSynced = true),
+  };
+  async function* chunks() {
+    yield new Uint8Array(2 * mebibyte);
+    throw new Error("connection lost");
+  }
+  const state = { clusterName: "c", clusterId: "1", chunks: chunks() };
+  await assertRejects(() => writeDurably(file, state), Error, "connection lost");
+  assert(isSynced);
 });
 
 /** Takes two steps of half a mebibyte, and the last sync. */
