@@ -252,3 +252,11 @@ slow.test("replicated map: a snapshot is a point-in-time copy that is produced i
   state.decode(expected);
   assertEquals(state.read(({ map }) => map.get(5)), "before");
 });
+
+Deno.test("ReplicatedMap: an encoded value may have exactly a mebibyte", () => {
+  const map = new ReplicatedMap<string, string>();
+  const headBytes = 5;
+  const longest = "x".repeat(1024 * 1024 - headBytes);
+  map.set("key", longest);
+  assertThrows(() => map.set("key", `${longest}x`), StateError, "has 1048577 bytes");
+});
