@@ -19,6 +19,8 @@ export class Callers {
   #caller: Hello | null = null;
   /** Why a node that is alone in its `--peers` waits, once a cluster is known to expect it. */
   #confirmed = "";
+  /** The id of that cluster. */
+  #expectingId = "";
   readonly #addresses = new Map<string, string>();
 
   constructor(cluster: KnownCluster) {
@@ -66,11 +68,16 @@ export class Callers {
       // Another member may have called meanwhile.
       if (this.#caller?.nodeId !== nodeId) return await this.reasonToWait(timeoutFactor);
       this.#caller = null;
+      const isListedElsewhere = [...configuration.addresses].some(([member]) => nameOf(member) === name);
+      if (isListedElsewhere && clusterId === this.#expectingId) this.#confirmed = "";
       return this.#confirmed;
     }
     const reason =
       `${who} expects ${name} at this address, and none of this node's contacts is in that cluster. ${advice}`;
-    if (isAlone) this.#confirmed = reason;
+    if (isAlone) {
+      this.#confirmed = reason;
+      this.#expectingId = clusterId;
+    }
     return reason;
   }
 

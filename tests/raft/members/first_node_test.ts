@@ -134,6 +134,18 @@ test("it warns once of its settings, and the advised ones survive a lost disk", 
   assertEquals(await world.append("n1", "b"), "ab");
 });
 
+test("a new node at its former address waits only until the cluster knows that it has moved", async (world) => {
+  await world.grow();
+  world.kill("n1");
+  await world.startSingle("n4", world.address("n1"));
+  await world.until("the new node to be called", () => world.waiting("n4").includes("expects n1"));
+  const listen = "127.0.0.1:7009";
+  await world.start("n1", { listen, join: [world.address("n2")] });
+  await new MembersClient([world.address("n2")], world.platform()).move("n1", listen);
+  assertEquals(await world.append("n4", "new"), "new");
+  assertEquals(await world.append("n2", "b"), "ab");
+});
+
 test("on an empty disk, it keeps waiting while the survivor is recovered", async (world, simulation) => {
   await world.grow();
   world.kill("n2");
