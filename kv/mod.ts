@@ -65,7 +65,7 @@ export { Mirror, type MirrorOptions } from "./client/mirror.ts";
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";
-export type { ClientWaiting, WaitingReason } from "../raft/rsm/service/client/options.ts";
+export type { ClientWaiting, WaitingReason } from "../raft/rsm/service/client/contracts/options.ts";
 export type { Consistency } from "../raft/rsm/machine/replicated_state_machine.ts";
 export type { PeerConnection } from "../raft/server/status.ts";
 

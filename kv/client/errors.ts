@@ -7,8 +7,8 @@ import { maxLeases, maxLocks, maxResultEntries, maxWaitingWatches } from "../lim
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import { type CallError, isPremature, isUnknownKind } from "../../raft/rsm/service/client/call_error.ts";
-import { replacedMessage } from "../../raft/rsm/service/client/cluster_scope.ts";
+import { type CallError, isPremature, isUnknownKind } from "../../raft/rsm/service/client/contracts/call_error.ts";
+import { replacedMessage } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { shareAcrossCopies } from "../../raft/common/ports/errors.ts";
 
 /** A machine-readable reason why a call failed. */

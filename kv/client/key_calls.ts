@@ -61,7 +61,7 @@ import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import { hasOlderSteps, TxnFallback } from "./legacy_txn.ts";
 import type { Clock, Random } from "../../raft/common/ports/clock.ts";
-import type { ServiceWaitOptions } from "../../raft/rsm/service/client/options.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
 import { warnAbout } from "../../raft/common/arguments.ts";
 import { describeType } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";

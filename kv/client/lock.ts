@@ -23,7 +23,7 @@ import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
 import { PolledLock } from "./legacy_polled_lock.ts";
 import type { Random } from "../../raft/common/ports/clock.ts";
-import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 import { type Kinds } from "../../raft/common/arguments.ts";
 

@@ -12,7 +12,7 @@ import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
-import type { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import type { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
 export const renewalShare = 1 / 3;
@@ -22,7 +22,7 @@ const retryMs = 20;
 
 /**
  * The holder treats its lease as expired this many milliseconds early. Cluster time is rounded to whole milliseconds, so
- * the cluster may end a lease that much too soon; see `roundingMs` in `raft/node/timestamps.ts`.
+ * the cluster may end a lease that much too soon; see `roundingMs` in `raft/node/proposals/timestamps.ts`.
  */
 const marginMs = 2;
 

@@ -8,7 +8,7 @@ import type { WatchProgress } from "./watch.ts";
 import { clerkWatchBytes } from "../limits.ts";
 import type { WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import { type Member, type Wait, WatchSet } from "./watch_set.ts";
-import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 
 /**
  * A client notices a silent server only when a poll is overdue. So after a change, a watch's own poll waits only for this

@@ -15,8 +15,8 @@ import type { KvQuery } from "../operations/queries.ts";
 import type { KeyChange, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
-import { ClusterScope } from "../../raft/rsm/service/client/cluster_scope.ts";
-import type { ServiceWaitOptions } from "../../raft/rsm/service/client/options.ts";
+import { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
 
 const thresholds = defineThresholds("kvWatchSet", {
   /**

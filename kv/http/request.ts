@@ -6,7 +6,7 @@
  */
 import { Problem } from "./replies.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
-import { consistencies } from "../../raft/rsm/service/client/options.ts";
+import { consistencies } from "../../raft/rsm/service/client/contracts/options.ts";
 
 /** A request, from a fetch `Request` or from `node:http`. */
 export interface Incoming {

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { VersionObstacle } from "../../raft/node/members_port.ts";
+import type { VersionObstacle } from "../../raft/node/contracts/members_port.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import { countMemorySince, keepVersionsSince } from "../version.ts";
 import { RepeatedProposal } from "./quota.ts";

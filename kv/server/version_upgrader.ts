@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/members_port.ts";
+import { defaultUpgradeAfterMs, type VersionObstacle } from "../../raft/node/contracts/members_port.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import { keepVersionsSince } from "../version.ts";
 import { raiseForKeyVersions } from "./legacy_upgrade_steps.ts";

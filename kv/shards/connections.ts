@@ -6,7 +6,7 @@
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Network } from "../../raft/common/ports/network.ts";
-import { isSameOrSuccessor } from "../../raft/rsm/service/client/cluster_scope.ts";
+import { isSameOrSuccessor } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 

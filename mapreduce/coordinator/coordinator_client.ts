@@ -12,13 +12,13 @@ import type { Command, CommandResult, JobSettings } from "../protocol/protocol.t
 import type { CoordinatorQuery, MapReduceStatus } from "../protocol/status.ts";
 import { truncate } from "../../raft/common/encoding/truncate.ts";
 import { realNetwork } from "../../raft/common/platform/real_network.ts";
-import { CallError } from "../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../raft/rsm/service/client/contracts/call_error.ts";
 import { ServiceClient } from "../../raft/rsm/service/client/client.ts";
 import {
   type ServiceCallOptions,
   serviceClientKinds,
   type ServiceClientOptions,
-} from "../../raft/rsm/service/client/options.ts";
+} from "../../raft/rsm/service/client/contracts/options.ts";
 import { type Kinds, OptionsCheck, platformNames } from "../../raft/common/arguments.ts";
 import { absolutePath } from "../../raft/common/platform/paths.ts";
 

@@ -15,8 +15,8 @@ import { endFrame } from "../common/encoding/snapshot_frames.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../common/encoding/snapshot_header.ts";
 import { StorageError } from "../common/ports/file_system.ts";
 import type { EntryId } from "../core/types.ts";
-import type { Position } from "../node/position.ts";
-import { chunksToSave } from "../node/snapshot_chunks.ts";
+import type { Position } from "../node/apply/position.ts";
+import { chunksToSave } from "../node/snapshots/snapshot_chunks.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import type { TakenView } from "../wire/views.ts";
 

@@ -26,7 +26,7 @@ import { currentVersion } from "../core/version.ts";
 import { mintMemberId } from "../members/bootstrap.ts";
 import { originFrom } from "../members/continued.ts";
 import { mintSuccessorId } from "../members/lineage.ts";
-import { AbandonedSnapshotError } from "../node/snapshot_exchange.ts";
+import { AbandonedSnapshotError } from "../node/snapshots/snapshot_exchange.ts";
 import { finishRestoring } from "../storage/directory.ts";
 import { isNodeFile, restoringName } from "../storage/file_names.ts";
 import { FileStorage } from "../storage/file_storage.ts";

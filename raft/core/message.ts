@@ -203,7 +203,7 @@ export type Message =
 
 /**
  * A digest of a replica's state at an index, used to detect replicas whose states differ. This message is not part of
- * Raft. The drivers compare digests, and the core never sees them. See `node/replica_check.ts`.
+ * Raft. The drivers compare digests, and the core never sees them. See `node/apply/replica_check.ts`.
  */
 export interface StateDigest extends MessageHeader {
   /** Discriminates the union. */

@@ -38,7 +38,7 @@
  * @module
  */
 import type { NodeId } from "../core/types.ts";
-import type { ClusterView } from "../node/members_port.ts";
+import type { ClusterView } from "../node/contracts/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { NodeClient } from "./protocol.ts";
 import { type Clock, type Timer, yieldToEvents } from "../common/ports/clock.ts";

@@ -9,7 +9,7 @@ import { type Configuration, nameOf, type NodeId } from "../core/types.ts";
 import type { OpenStorageOptions } from "./open_storage.ts";
 import { type AddressSources, advertisedAddress } from "./own_address.ts";
 import { NodeClient } from "./protocol.ts";
-import type { ClusterView, LeaderChecks } from "../node/members_port.ts";
+import type { ClusterView, LeaderChecks } from "../node/contracts/members_port.ts";
 import type { Random } from "../common/ports/clock.ts";
 import type { MetaFile } from "../storage/meta.ts";
 import { anonymousHello, type Caller, type ConnectionRole, type Hello } from "../wire/hello.ts";

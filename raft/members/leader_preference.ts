@@ -9,7 +9,7 @@
  */
 import { type LogIndex, nameOf, type NodeId } from "../core/types.ts";
 import type { Tell } from "../common/monitoring/events.ts";
-import type { NodeStatus } from "../node/status.ts";
+import type { NodeStatus } from "../node/contracts/status.ts";
 import { hasNonVoter, namesOf } from "./next_membership.ts";
 
 /** How long a node must be healthy before the first, second and third transfer, in milliseconds. */

@@ -32,9 +32,9 @@ import {
 } from "./protocol.ts";
 import { StalledLeader } from "./stalled_leader.ts";
 import type { Successors } from "./successors.ts";
-import type { ManagedNode, VersionObstacle } from "../node/members_port.ts";
-import type { NodeStatus } from "../node/status.ts";
-import type { ProposeOutcome } from "../node/commands.ts";
+import type { ManagedNode, VersionObstacle } from "../node/contracts/members_port.ts";
+import type { NodeStatus } from "../node/contracts/status.ts";
+import type { ProposeOutcome } from "../node/pending/commands.ts";
 import { sleep } from "../common/ports/clock.ts";
 import type { HelloReply } from "../wire/hello.ts";
 import type { TcpTransport } from "../wire/tcp_transport.ts";

@@ -25,7 +25,7 @@
  *    the cluster version first, like any call that needs the new version. It is refused while a connected member runs
  *    an older release.
  * 5. Nothing waits for a non-voter, except a later rise of the cluster version. It never leads, and it pins no more of
- *    the log than any follower (`node/catch_ups.ts`).
+ *    the log than any follower (`node/snapshots/catch_ups.ts`).
  * 6. In all other respects it is a follower: it stores the log, serves reads, and is ready once it has caught up.
  * 7. No mark enters a recovered or restored cluster (`admin/disk.ts`, `admin/backup.ts`).
  * 8. Older clients see a non-voter as a learner (`protocol.ts`).

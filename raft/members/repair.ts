@@ -39,7 +39,7 @@ import {
   NodeClient,
   type NodeClientOptions,
 } from "./protocol.ts";
-import type { ManagedNode, ReadableState } from "../node/members_port.ts";
+import type { ManagedNode, ReadableState } from "../node/contracts/members_port.ts";
 import { agreement, KnownLog, propagateTerms, type TermRun } from "../storage/known_log.ts";
 import { type DamagedLog, missingEntries } from "../storage/damaged_log.ts";
 

@@ -5,7 +5,7 @@
  * @module
  */
 import { nameOf } from "../core/types.ts";
-import type { ManagedNode } from "../node/members_port.ts";
+import type { ManagedNode } from "../node/contracts/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { maxLagMs, type Successors } from "./successors.ts";
 

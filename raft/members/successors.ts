@@ -23,7 +23,7 @@
  */
 import type { NodeId } from "../core/types.ts";
 import { leadChecksSince } from "../core/version.ts";
-import type { ManagedNode } from "../node/members_port.ts";
+import type { ManagedNode } from "../node/contracts/members_port.ts";
 import type { KnownCluster } from "./known_cluster.ts";
 import { NodeClient } from "./protocol.ts";
 

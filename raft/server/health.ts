@@ -16,7 +16,7 @@
 import { joinAdvice } from "../common/ports/advice.ts";
 import { isNonVoter } from "../core/configuration.ts";
 import type { EventName } from "../common/monitoring/events.ts";
-import type { ManagedNode } from "../node/members_port.ts";
+import type { ManagedNode } from "../node/contracts/members_port.ts";
 import type { CertificateExpiry } from "../common/platform/tls_files.ts";
 
 /** Returns the reason to restart the process, or null if the node is running or starting. */

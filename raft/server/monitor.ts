@@ -12,7 +12,7 @@ import { cachedFor } from "../common/monitoring/cached.ts";
 import { EventLog, type EventName, type NodeEvent, type Tell } from "../common/monitoring/events.ts";
 import { handleRequest, type HttpServer, type HttpSources, serveHttp } from "../common/monitoring/http.ts";
 import { exportMetrics, type Gauge, type NodeInstruments, NodeMetrics } from "../common/monitoring/metrics.ts";
-import type { NodeStatus } from "../node/status.ts";
+import type { NodeStatus } from "../node/contracts/status.ts";
 import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { DiskRoom, FileSystem } from "../common/ports/file_system.ts";
 import { runtimeHeapLimit } from "../common/platform/memory_limit.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { crc32, mixWord } from "../common/encoding/checksums.ts";
-import { NotDoneError, UnknownOutcomeError } from "../node/errors.ts";
+import { NotDoneError, UnknownOutcomeError } from "../node/pending/errors.ts";
 import { durableStateOf, takeSource } from "../rsm/machine/machine_check.ts";
 import { ReplicatedStateMachine } from "../rsm/machine/replicated_state_machine.ts";
 import type { ApplyContext, AsyncStateMachine, SnapshotResult } from "../rsm/machine/state_machine.ts";

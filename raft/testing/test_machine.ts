@@ -36,7 +36,7 @@ import { decodePlain } from "../rsm/replicate/state/state.ts";
 import { timeOf } from "../rsm/service/records.ts";
 import { tables } from "../rsm/replicate/program/system_area.ts";
 import { StateError } from "../rsm/replicate/state/copy.ts";
-import { CallError } from "../rsm/service/client/call_error.ts";
+import { CallError } from "../rsm/service/client/contracts/call_error.ts";
 import { isServed, type RepeatContext, type ServedMachine } from "../rsm/service/served_machine.ts";
 import { realPlatform } from "../server/open.ts";
 import type { Platform } from "../server/platform.ts";

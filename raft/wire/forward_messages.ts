@@ -1,6 +1,6 @@
 /**
- * The messages with which a member passes commands to the leader (`node/forwarder.ts`), or slows them down
- * (`node/follower_limits.ts`). They are not part of Raft, and the core never sees them. `message_codec.ts` has the format.
+ * The messages with which a member passes commands to the leader (`node/proposals/forwarder.ts`), or slows them down
+ * (`node/proposals/follower_limits.ts`). They are not part of Raft, and the core never sees them. `message_codec.ts` has the format.
  *
  * @module
  */

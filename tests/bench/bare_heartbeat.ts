@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { defaultTiming } from "../../raft/node/timing.ts";
+import { defaultTiming } from "../../raft/node/contracts/timing.ts";
 
 /** The size of a heartbeat and of its reply in bytes, about the same as in Balsa. */
 const messageBytes = 64;

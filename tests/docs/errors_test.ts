@@ -32,12 +32,12 @@ function membersOf(path: string, type: string): string[] {
 
 const codes: Readonly<Record<string, () => string[]>> = {
   ClerkError: () => membersOf("kv/client/errors.ts", "ClerkErrorCode"),
-  CallError: () => membersOf("raft/rsm/service/client/call_error.ts", "CallErrorReason"),
+  CallError: () => membersOf("raft/rsm/service/client/contracts/call_error.ts", "CallErrorReason"),
   NotDoneError: () => [
-    ...membersOf("raft/node/errors.ts", "NotDoneReason"),
+    ...membersOf("raft/node/pending/errors.ts", "NotDoneReason"),
     ...membersOf("raft/core/message.ts", "RefusalReason"),
   ],
-  UnknownOutcomeError: () => membersOf("raft/node/errors.ts", "UnknownReason"),
+  UnknownOutcomeError: () => membersOf("raft/node/pending/errors.ts", "UnknownReason"),
   StorageError: () => membersOf("raft/common/ports/file_system.ts", "StorageErrorCode"),
 };
 

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import * as current from "../../mod.ts";
-import { checkpointEntries } from "../../raft/node/replica_check.ts";
+import { checkpointEntries } from "../../raft/node/apply/replica_check.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { type Bundle, unpackBundle } from "../releases/bundle.ts";
 import { comparedReleases } from "../releases/releases.ts";

@@ -1,7 +1,7 @@
 import { assert } from "@std/assert";
 import * as limits from "../../kv/limits.ts";
 import { maxItems } from "../../raft/common/encoding/cbor.ts";
-import { maxCallBytes } from "../../raft/rsm/service/client/options.ts";
+import { maxCallBytes } from "../../raft/rsm/service/client/contracts/options.ts";
 import { maxWaitMs } from "../../raft/rsm/service/protocol.ts";
 import { replyThresholds } from "../../raft/rsm/service/replies.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";

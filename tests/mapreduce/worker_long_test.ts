@@ -9,7 +9,7 @@ import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { valueShape } from "../../raft/common/encoding/shape.ts";
 import { type Clock, realClock } from "../../raft/mod.ts";
 import { realPlatform } from "../../raft/server/open.ts";
-import { CallError } from "../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../raft/rsm/service/client/contracts/call_error.ts";
 import { ServiceClient } from "../../raft/rsm/service/client/client.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { countingJob, counts, MapReduceCluster } from "./in_process_cluster.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { type Clerk, ClerkError, type KvServer } from "../../kv/mod.ts";
-import { defaultTiming, electionTimeoutMs } from "../../raft/node/timing.ts";
+import { defaultTiming, electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import { defaultDiskProfile, type SimulatedDisk, Simulation } from "../../raft/testing/mod.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 

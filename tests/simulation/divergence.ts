@@ -7,7 +7,7 @@
 import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { LogIndex, NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { ApplyContext } from "../../raft/rsm/machine/state_machine.ts";
 import { describe, type HealingContext, probe } from "./healing_context.ts";
 import type { KvCommand, KvReplica, KvResult } from "./observation.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { BlockMode } from "../../raft/testing/mod.ts";
 import { type HealingContext, probe } from "./healing_context.ts";
 import { around, type Link } from "./partitions.ts";

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { defaultTiming, electionTimeoutMs, type Timing } from "../../raft/node/timing.ts";
+import { defaultTiming, electionTimeoutMs, type Timing } from "../../raft/node/contracts/timing.ts";
 import {
   courseLongReordering,
   courseUnreliable,

@@ -5,7 +5,7 @@
  */
 import { Clerk } from "../../kv/client/clerk.ts";
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import type { ClumsyOperator } from "./clumsy_operator.ts";
 import type { SwarmCluster } from "./cluster.ts";

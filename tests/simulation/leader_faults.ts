@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { DiskProfile } from "../../raft/testing/mod.ts";
 import type { StepListener } from "./monitor.ts";
 import type { NemesisContext } from "./nemesis_context.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { CrashPolicy, FrameFaults } from "../../raft/testing/mod.ts";
 import { wireLimits } from "../../raft/wire/limits.ts";
 import { crashAtIo, crashAtSegment, crashTwice, failDisk, slowDisk } from "./disk_damage.ts";

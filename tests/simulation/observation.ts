@@ -18,7 +18,7 @@ import type { NodeId } from "../../raft/core/types.ts";
 import { MembershipManager } from "../../raft/members/membership_manager.ts";
 import type { MemberChange, MemberReply } from "../../raft/members/protocol.ts";
 import { RaftNode } from "../../raft/node/node.ts";
-import type { ReadIndexCallback } from "../../raft/node/reads.ts";
+import type { ReadIndexCallback } from "../../raft/node/pending/reads.ts";
 import type { ApplyContext } from "../../raft/rsm/machine/state_machine.ts";
 import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
 import type { SessionCommand, SessionResult } from "../../raft/rsm/service/protocol.ts";

@@ -5,7 +5,7 @@
  */
 import { hasQuorum, type Membership } from "../../raft/core/configuration.ts";
 import { type Configuration, nameOf, type NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { SwarmCluster } from "./cluster.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
 import { markedNames } from "./non_voters/marks.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import { drawBlockMode, type FaultContext } from "./nemesis_context.ts";
 import type { Recovery } from "./recovery.ts";
 

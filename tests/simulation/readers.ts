@@ -12,7 +12,7 @@
 import { Clerk } from "../../kv/client/clerk.ts";
 import { ClerkError } from "../../kv/client/errors.ts";
 import type { NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import { sleep } from "../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../raft/testing/mod.ts";
 import type { SwarmCluster } from "./cluster.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import { SeededRandom } from "../../raft/testing/mod.ts";
 import { parseArguments } from "./arguments.ts";
 import { type CounterName, Counters } from "./counters.ts";

@@ -6,7 +6,7 @@
  * @module
  */
 import { nameOf, type NodeId } from "../../raft/core/types.ts";
-import { electionTimeoutMs } from "../../raft/node/timing.ts";
+import { electionTimeoutMs } from "../../raft/node/contracts/timing.ts";
 import type { SeededRandom } from "../../raft/testing/mod.ts";
 import { describe, type HealingContext, probe } from "./healing_context.ts";
 import type { Link } from "./partitions.ts";

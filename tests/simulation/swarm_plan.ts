@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { defaultTiming, type Timing } from "../../raft/node/timing.ts";
+import { defaultTiming, type Timing } from "../../raft/node/contracts/timing.ts";
 import {
   courseLongReordering,
   courseUnreliable,

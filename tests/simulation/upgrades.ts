@@ -14,7 +14,7 @@ import type { KvQuery } from "../../kv/operations/queries.ts";
 import { kvProtocol } from "../../kv/protocol.ts";
 import { keepVersionsSince } from "../../kv/version.ts";
 import { currentVersion } from "../../raft/core/version.ts";
-import { CallError } from "../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../raft/rsm/service/client/contracts/call_error.ts";
 import { ServiceClient } from "../../raft/rsm/service/client/client.ts";
 import type { Simulation } from "../../raft/testing/mod.ts";
 import type { Counters } from "./counters.ts";

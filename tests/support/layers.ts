@@ -12,8 +12,8 @@ import {
   ReplicatedStateMachine,
 } from "../../mod.ts";
 import type { RaftNode } from "../../raft/node/node.ts";
-import type { ReplicaOptions } from "../../raft/node/options.ts";
-import type { NodeStatus } from "../../raft/node/status.ts";
+import type { ReplicaOptions } from "../../raft/node/contracts/options.ts";
+import type { NodeStatus } from "../../raft/node/contracts/status.ts";
 import type { ImportOptions, NodeOptions, Platform, SnapshotSource, SubmitOptions } from "../../raft/mod.ts";
 import { sourceOf } from "../../raft/rsm/machine/state_machine.ts";
 import { Simulation } from "../../raft/testing/mod.ts";

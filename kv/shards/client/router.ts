@@ -18,9 +18,9 @@ import { continues, supersedes } from "../store_identity.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { Backoff } from "../../../raft/common/ports/clock.ts";
-import { GroupLink } from "../../../raft/rsm/service/client/group_link.ts";
-import { type ClientSettings, type Connect, noticeMs } from "../../../raft/rsm/service/client/options.ts";
-import { KnownMembers } from "../../../raft/rsm/service/client/server_choice.ts";
+import { GroupLink } from "../../../raft/rsm/service/client/channels/group_link.ts";
+import { type ClientSettings, type Connect, noticeMs } from "../../../raft/rsm/service/client/contracts/options.ts";
+import { KnownMembers } from "../../../raft/rsm/service/client/servers/server_choice.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 

@@ -11,7 +11,7 @@ import type { GroupId } from "../config.ts";
 import { forShard } from "../protocol.ts";
 import type { ShardRouter } from "./router.ts";
 import { Backoff, type Timer } from "../../../raft/common/ports/clock.ts";
-import type { Batch } from "../../../raft/rsm/service/client/calls.ts";
+import type { Batch } from "../../../raft/rsm/service/client/calls/calls.ts";
 import {
   type Channel,
   type ChannelUser,
@@ -19,9 +19,9 @@ import {
   maxPauseMs,
   minPauseMs,
   type Purpose,
-} from "../../../raft/rsm/service/client/channel.ts";
-import type { ServerCluster } from "../../../raft/rsm/service/client/cluster_scope.ts";
-import type { Route, RouteUser } from "../../../raft/rsm/service/client/route.ts";
+} from "../../../raft/rsm/service/client/channels/channel.ts";
+import type { ServerCluster } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import type { Route, RouteUser } from "../../../raft/rsm/service/client/channels/route.ts";
 import type { Reply } from "../../../raft/wire/reply.ts";
 
 /** Sessions and leases move with their shard, so no group's cluster limits them. */

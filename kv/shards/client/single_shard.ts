@@ -22,8 +22,8 @@ import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
 import type { WatchSelection } from "../../state/watches.ts";
 import { StoreReplacedError } from "./watch.ts";
-import { isUnknownKind } from "../../../raft/rsm/service/client/call_error.ts";
-import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/options.ts";
+import { isUnknownKind } from "../../../raft/rsm/service/client/contracts/call_error.ts";
+import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
 
 /** Exposes the protected methods of its base class to `ShardClerk`. */
 export class SingleShardClient extends StoreCalls {

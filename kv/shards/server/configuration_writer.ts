@@ -10,7 +10,7 @@ import { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { controllerClusterName, type GroupId, type ShardChange, type ShardConfiguration } from "../config.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { Network } from "../../../raft/common/ports/network.ts";
-import type { Connect } from "../../../raft/rsm/service/client/options.ts";
+import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 
 /** Settings of a {@link ConfigurationWriter}. */

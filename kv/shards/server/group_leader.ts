@@ -6,8 +6,8 @@
 import type { GroupCommand } from "../commands.ts";
 import type { GroupReplica } from "./service.ts";
 import type { GroupResult } from "../machine/machine.ts";
-import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/errors.ts";
-import type { VersionObstacle } from "../../../raft/node/members_port.ts";
+import { NotDoneError, UnknownOutcomeError } from "../../../raft/node/pending/errors.ts";
+import type { VersionObstacle } from "../../../raft/node/contracts/members_port.ts";
 
 /** Timeout for the group's internal commands, in milliseconds. */
 const submitTimeoutMs = 5_000;

@@ -19,7 +19,7 @@ import { realPlatform } from "../../server/open.ts";
 import { validateNodeOptions } from "../../server/options.ts";
 import type { Platform } from "../../server/platform.ts";
 import { isNodeFile, restoringName } from "../../storage/file_names.ts";
-import type { ServiceClientOptions } from "../service/client/options.ts";
+import type { ServiceClientOptions } from "../service/client/contracts/options.ts";
 import { FetchError, fetchView } from "../service/client/view_fetch.ts";
 import { sequenceAfterLoss } from "../service/sequence.ts";
 import { withSequenceGap } from "../service/session_snapshot.ts";

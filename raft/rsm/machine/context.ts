@@ -6,7 +6,7 @@
 import type { LogIndex, SnapshotMeta } from "../../core/types.ts";
 import type { Clock } from "../../common/ports/clock.ts";
 import type { StorageStatus } from "../../storage/storage.ts";
-import type { SnapshotPolicy } from "../../node/snapshot_threshold.ts";
+import type { SnapshotPolicy } from "../../node/snapshots/snapshot_threshold.ts";
 
 /** The context shared by the components of a replicated state machine. */
 export interface MachineContext extends SnapshotPolicy {

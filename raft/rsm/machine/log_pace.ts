@@ -4,8 +4,8 @@
  * @module
  */
 import type { MachineContext } from "./context.ts";
-import type { LogQuota } from "../../node/options.ts";
-import { pinBoundBytes } from "../../node/pinned_log.ts";
+import type { LogQuota } from "../../node/contracts/options.ts";
+import { pinBoundBytes } from "../../node/snapshots/pinned_log.ts";
 
 /** The *log bound* (the maximum size of a leader's log) is at least this many times `maxRaftState`. */
 const boundFactor = 4;

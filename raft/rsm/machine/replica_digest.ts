@@ -36,8 +36,8 @@
  */
 import { crc32, mixWord } from "../../common/encoding/checksums.ts";
 import type { Entry } from "../../core/types.ts";
-import type { ApplierProgress } from "../../node/durable_state.ts";
-import { checkpointEntries, digestVersions } from "../../node/replica_check.ts";
+import type { ApplierProgress } from "../../node/contracts/durable_state.ts";
+import { checkpointEntries, digestVersions } from "../../node/apply/replica_check.ts";
 
 /** The digest of a replica that has applied nothing. */
 const emptyDigest = 0x62616c73;

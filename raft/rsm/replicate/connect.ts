@@ -32,7 +32,7 @@ import { Viewers } from "./feed/viewers.ts";
 import { realNetwork } from "../../common/platform/real_network.ts";
 import { realClock, realRandom } from "../../common/ports/clock.ts";
 import { ServiceClient } from "../service/client/client.ts";
-import { serviceClientKinds, type ServiceClientOptions, settingsOf } from "../service/client/options.ts";
+import { serviceClientKinds, type ServiceClientOptions, settingsOf } from "../service/client/contracts/options.ts";
 import { OptionsCheck, platformNames } from "../../common/arguments.ts";
 import { traceMethods, type Tracer } from "../service/client/tracing.ts";
 

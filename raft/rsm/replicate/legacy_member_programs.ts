@@ -6,7 +6,7 @@
  */
 import { checksumOfText } from "../../common/encoding/checksums.ts";
 import type { ClusterStatus, MemberReport } from "../../server/status.ts";
-import { CallError } from "../service/client/call_error.ts";
+import { CallError } from "../service/client/contracts/call_error.ts";
 
 /** Checksums of the commands' sources, by name. */
 export type CommandSources = Readonly<Record<string, number>>;

@@ -4,8 +4,8 @@
  *
  * @module
  */
-import { CallError } from "../service/client/call_error.ts";
-import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/options.ts";
+import { CallError } from "../service/client/contracts/call_error.ts";
+import type { ServiceCallOptions, ServiceReadOptions } from "../service/client/contracts/options.ts";
 import { StateError } from "./state/copy.ts";
 import type { ObjectMachine } from "./object_machine.ts";
 import { initialProblem } from "./program/object_protocol.ts";

@@ -10,7 +10,7 @@ import type { CborReader } from "../../common/encoding/cbor_reader.ts";
 import type { Shape } from "../../common/encoding/shape.ts";
 import { ShapeError } from "../../common/encoding/fields.ts";
 import { toValue } from "../../common/encoding/layout.ts";
-import type { NotDoneReason } from "../../node/errors.ts";
+import type { NotDoneReason } from "../../node/pending/errors.ts";
 import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import { doneCode, doneToCbor, type Refusal, refusals, type Reply, replyReader } from "../../wire/reply.ts";
 import type { BodyReader, BodyWriter } from "../../wire/rpc.ts";

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { WatchSet } from "../../../kv/client/watch_set.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
-import { ClusterScope } from "../../../raft/rsm/service/client/cluster_scope.ts";
+import { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { test } from "./watch_set_cluster.ts";
 

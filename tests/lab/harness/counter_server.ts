@@ -5,7 +5,7 @@
  * @module
  */
 import { encodeCbor } from "../../../raft/common/encoding/cbor.ts";
-import type { SubmitOutcome } from "../../../raft/node/errors.ts";
+import type { SubmitOutcome } from "../../../raft/node/pending/errors.ts";
 import { ReplicatedStateMachine } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { SnapshotSource, StateMachine } from "../../../raft/rsm/machine/state_machine.ts";
 import type { ServerInstance } from "./lab_cluster.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../raft/node/errors.ts";
+import type { SubmitOutcome } from "../../../raft/node/pending/errors.ts";
 import type { CounterCommand, CounterInstance, CounterServerOptions } from "./counter_server.ts";
 import type { KvInstance, KvInstanceOptions } from "./kv_server.ts";
 import type { LabServerOptions, RaftInstance, Started } from "./raft_server.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../raft/node/errors.ts";
+import type { SubmitOutcome } from "../../../raft/node/pending/errors.ts";
 import { type CounterCommand, type CounterInstance, CounterServer } from "../harness/counter_server.ts";
 import { electionTimeoutMs, LabCluster } from "../harness/lab_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { MembersClient } from "../../../mod.ts";
-import { defaultTiming, electionTimeoutMs } from "../../../raft/node/timing.ts";
+import { defaultTiming, electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../raft/core/configuration.ts";
 import { LeaderPreference } from "../../../raft/members/leader_preference.ts";
-import type { NodeStatus } from "../../../raft/node/status.ts";
+import type { NodeStatus } from "../../../raft/node/contracts/status.ts";
 
 const common = { configuration: simpleConfiguration(["n1", "n2"], []), commitIndex: 1 };
 const progress = [{ id: "n2", matchIndex: 1 }];

@@ -11,7 +11,7 @@ import {
   ShardServer,
 } from "../../../mod.ts";
 import { askStatus } from "../../../raft/server/status.ts";
-import { DivergenceError } from "../../../raft/node/replica_check.ts";
+import { DivergenceError } from "../../../raft/node/apply/replica_check.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { until } from "../../support/until.ts";
 import { Journal } from "../node/support/journal.ts";

@@ -6,7 +6,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import type { Entry } from "../../../raft/core/types.ts";
-import type { MembersPort } from "../../../raft/node/members_port.ts";
+import type { MembersPort } from "../../../raft/node/contracts/members_port.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 import { Cluster, type Member } from "./support/cluster.ts";

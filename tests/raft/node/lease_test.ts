@@ -5,7 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import type { RaftNode } from "../../../raft/node/node.ts";
-import type { ReadIndexOutcome } from "../../../raft/node/reads.ts";
+import type { ReadIndexOutcome } from "../../../raft/node/pending/reads.ts";
 import { settle } from "../../support/manual_clock.ts";
 import { Bench } from "./support/bench.ts";
 

@@ -1,8 +1,8 @@
 /** Liveness, readiness and the health warnings of a node. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "../../../raft/server/health.ts";
-import type { ManagedNode } from "../../../raft/node/members_port.ts";
-import type { NodeStatus } from "../../../raft/node/status.ts";
+import type { ManagedNode } from "../../../raft/node/contracts/members_port.ts";
+import type { NodeStatus } from "../../../raft/node/contracts/status.ts";
 
 function node(status: Partial<NodeStatus>, hasCaughtUp = true): ManagedNode {
   const healthy = { state: "running", leader: "n1#a", waiting: "", commitIndex: 9, lastApplied: 7, storage: {} };

@@ -2,9 +2,9 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { countMemorySince } from "../../../kv/version.ts";
 import { MembersClient, type NodeEvent } from "../../../mod.ts";
-import type { NodeContext } from "../../../raft/node/context.ts";
-import { LeaderContact } from "../../../raft/node/leader_contact.ts";
-import { defaultTiming } from "../../../raft/node/timing.ts";
+import type { NodeContext } from "../../../raft/node/contracts/context.ts";
+import { LeaderContact } from "../../../raft/node/leadership/leader_contact.ts";
+import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { nameOf } from "../../../raft/core/types.ts";
-import type { NodeStatus } from "../../../raft/node/status.ts";
+import type { NodeStatus } from "../../../raft/node/contracts/status.ts";
 import { ReplicatedStateMachine } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import { type NodeOptions, NodeOptionsError, openRaft } from "../../../raft/server/open.ts";
 import { statusService } from "../../../raft/server/status_service.ts";

@@ -1,7 +1,7 @@
 /** Checks that the wire limits are consistent with each other and large enough for their payloads. */
 import { assert, assertLess, assertLessOrEqual } from "@std/assert";
 import { maxItems } from "../../../raft/common/encoding/cbor.ts";
-import { snapshotThresholds } from "../../../raft/node/snapshot_exchange.ts";
+import { snapshotThresholds } from "../../../raft/node/snapshots/snapshot_exchange.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 
 const limits = wireLimits;

@@ -6,7 +6,7 @@
 import type { EntryId } from "../../../raft/core/types.ts";
 import { type NodeOptions, RaftServer, ReplicatedStateMachine, type SubmitOptions } from "../../../raft/mod.ts";
 import type { RaftNode } from "../../../raft/node/node.ts";
-import type { ReplicaOptions } from "../../../raft/node/options.ts";
+import type { ReplicaOptions } from "../../../raft/node/contracts/options.ts";
 import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
 import type { State } from "./history.ts";
 import type { LayersContext, Machine } from "./machine.ts";

@@ -260,7 +260,7 @@ export const coreMutants: readonly Mutant[] = [
     name: "read-context-used-again",
     origin: "etcd 20418",
     knownBug: 4,
-    file: "raft/node/reads.ts",
+    file: "raft/node/pending/reads.ts",
     find: "    const context = this.#nextContext++;\n",
     replace: "    const context = this.#rounds[0]?.context ?? this.#nextContext++;\n",
     whyItMatters: "the reply to an old round confirms reads that arrived later",
@@ -270,7 +270,7 @@ export const coreMutants: readonly Mutant[] = [
     name: "read-before-applied",
     origin: "thesis 6.4, step 4; Redis-Raft 18 and 30, etcd 3879",
     knownBug: 15,
-    file: "raft/node/reads.ts",
+    file: "raft/node/pending/reads.ts",
     find: "    this.#confirmed = confirmed.filter((one) => one.index > appliedIndex);\n" +
       "    for (const { index, readers } of confirmed) {\n" +
       "      if (index > appliedIndex) continue;",

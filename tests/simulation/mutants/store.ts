@@ -43,7 +43,7 @@ export const storeMutants: readonly Mutant[] = [
     name: "unknown-taken-for-not-done",
     origin: "protocol.ts: a command with an unknown outcome may have run, or may still run; Redis-Raft 23",
     knownBug: 14,
-    file: "raft/rsm/service/client/reply_handler.ts",
+    file: "raft/rsm/service/client/requests/reply_handler.ts",
     find: 'case "unknown":\n        batch.mayHaveRun = true;',
     replace: 'case "unknown":',
     whyItMatters: "a write is reported as not done although it was executed after its leader stepped down",

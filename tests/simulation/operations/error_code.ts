@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { CallError } from "../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../raft/rsm/service/client/contracts/call_error.ts";
 import { FetchError } from "../../../raft/rsm/service/client/view_fetch.ts";
 
 /**

@@ -5,7 +5,7 @@
  * @module
  */
 import { Clerk, ClerkError, type HeldLease, type HeldLock, Lock } from "../../../kv/mod.ts";
-import type { Connect } from "../../../raft/rsm/service/client/options.ts";
+import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { Violation } from "../violation.ts";

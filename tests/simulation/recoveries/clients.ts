@@ -8,7 +8,7 @@ import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
-import type { Connect } from "../../../raft/rsm/service/client/options.ts";
+import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
 import { membersRequest, statusRequest } from "../../../raft/server/status.ts";
 import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
 import type { BodyReader } from "../../../raft/wire/rpc.ts";

@@ -9,7 +9,7 @@ import type { Backup } from "../../../raft/rsm/admin/backup.ts";
 import { nameOf } from "../../../raft/core/types.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
-import { electionTimeoutMs, type Timing } from "../../../raft/node/timing.ts";
+import { electionTimeoutMs, type Timing } from "../../../raft/node/contracts/timing.ts";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";

@@ -9,7 +9,7 @@
  */
 import type { Connected } from "../../../raft/rsm/replicate/connect.ts";
 import { CallError, CommandError } from "../../../raft/rsm/replicate/replicate.ts";
-import { NotDoneError } from "../../../raft/node/errors.ts";
+import { NotDoneError } from "../../../raft/node/pending/errors.ts";
 import type { Consistency } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../counters.ts";

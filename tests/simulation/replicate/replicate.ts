@@ -15,7 +15,7 @@
  */
 import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/rsm/replicate/connect.ts";
-import { WaitReport } from "../../../raft/rsm/service/client/wait_report.ts";
+import { WaitReport } from "../../../raft/rsm/service/client/channels/wait_report.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Counters } from "../counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";

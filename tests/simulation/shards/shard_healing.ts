@@ -15,7 +15,7 @@
 import type { ShardController } from "../../../kv/shards/client/controller.ts";
 import { groupsOf, type ShardConfiguration } from "../../../kv/shards/config.ts";
 import type { GroupStatus } from "../../../kv/shards/protocol.ts";
-import { defaultTiming, electionTimeoutMs } from "../../../raft/node/timing.ts";
+import { defaultTiming, electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { settlesWithin } from "../healing_context.ts";
 import { maxRecoveryTimeouts } from "../nemesis_context.ts";

@@ -11,12 +11,12 @@
  * @module
  */
 import { callListener } from "../../../common/monitoring/events.ts";
-import { NotDoneError } from "../../../node/errors.ts";
-import { CallError } from "../../service/client/call_error.ts";
+import { NotDoneError } from "../../../node/pending/errors.ts";
+import { CallError } from "../../service/client/contracts/call_error.ts";
 import { StateError } from "../state/copy.ts";
 import { type Selector, Viewer, type Viewers } from "./viewers.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";
-import { invalidCall } from "../../service/client/options.ts";
+import { invalidCall } from "../../service/client/contracts/options.ts";
 
 /** Options of `follow`. */
 export interface FollowOptions {

@@ -23,9 +23,13 @@
 import { crc32 } from "../../../common/encoding/checksums.ts";
 import { Backoff, sleep, type Timer } from "../../../common/ports/clock.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
-import { CallError } from "../../service/client/call_error.ts";
+import { CallError } from "../../service/client/contracts/call_error.ts";
 import type { ServiceClient } from "../../service/client/client.ts";
-import { type ClientSettings, type ServiceCallOptions, timeoutProblem } from "../../service/client/options.ts";
+import {
+  type ClientSettings,
+  type ServiceCallOptions,
+  timeoutProblem,
+} from "../../service/client/contracts/options.ts";
 import { ContactMonitor } from "./contact_monitor.ts";
 import { withPrototypes } from "../state/copy.ts";
 import type { FeedAnswer, FeedQuery, StateChunk } from "./feed_protocol.ts";

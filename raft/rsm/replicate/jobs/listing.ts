@@ -5,7 +5,7 @@
  */
 import { OptionsCheck } from "../../../common/arguments.ts";
 import type { ServiceClient } from "../../service/client/client.ts";
-import { invalidCall, serviceCallKinds, type ServiceCallOptions } from "../../service/client/options.ts";
+import { invalidCall, serviceCallKinds, type ServiceCallOptions } from "../../service/client/contracts/options.ts";
 import type { FeedAnswer, FeedQuery, JobsQuery } from "../feed/feed_protocol.ts";
 import type { ObjectCommand, ObjectResult } from "../program/object_protocol.ts";
 import { decodeOrdinary, decodePlain, encodeCopy } from "../state/codec.ts";

@@ -10,14 +10,14 @@ import { StateError } from "../state/copy.ts";
 import { errorFrom, type ThrownError } from "./error_details.ts";
 import { keyProblem } from "../../service/idempotency.ts";
 import { needsUpgrade, type ObjectCall, type ObjectResult } from "./object_protocol.ts";
-import { CallError, isUndecodable } from "../../service/client/call_error.ts";
+import { CallError, isUndecodable } from "../../service/client/contracts/call_error.ts";
 import {
   consistencies,
   invalidCall,
   serviceCallKinds,
   type ServiceCallOptions,
   type ServiceReadOptions,
-} from "../../service/client/options.ts";
+} from "../../service/client/contracts/options.ts";
 import { isRecord, OptionsCheck, TolerantKind, warnAbout } from "../../../common/arguments.ts";
 import { shareAcrossCopies } from "../../../common/ports/errors.ts";
 import { inSpan, type TracingOptions } from "../../service/client/tracing.ts";

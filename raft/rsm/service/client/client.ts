@@ -19,11 +19,11 @@
 import type { Shape } from "../../../common/encoding/shape.ts";
 import { expectAddresses } from "../../../common/ports/network.ts";
 import type { Protocol } from "../served_machine.ts";
-import { CallError, closedMessage, rejectInCaller, withNewStack } from "./call_error.ts";
-import { CallTimeouts } from "./call_timeouts.ts";
-import { type BatchKind, Call } from "./calls.ts";
-import type { Purpose } from "./channel.ts";
-import { GroupLink } from "./group_link.ts";
+import { CallError, closedMessage, rejectInCaller, withNewStack } from "./contracts/call_error.ts";
+import { CallTimeouts } from "./requests/call_timeouts.ts";
+import { type BatchKind, Call } from "./calls/calls.ts";
+import type { Purpose } from "./channels/channel.ts";
+import { GroupLink } from "./channels/group_link.ts";
 import {
   type ClientSettings,
   maxCallBytes,
@@ -33,13 +33,13 @@ import {
   type ServiceWaitOptions,
   settingsOf,
   timeoutProblem,
-} from "./options.ts";
-import { PendingCalls } from "./pending_calls.ts";
-import { directRoutes, type Route, type Routes } from "./route.ts";
-import { Sender } from "./sender.ts";
-import { KnownMembers } from "./server_choice.ts";
-import { SessionManager } from "./session_manager.ts";
-import { SessionRelease } from "./session_release.ts";
+} from "./contracts/options.ts";
+import { PendingCalls } from "./requests/pending_calls.ts";
+import { directRoutes, type Route, type Routes } from "./channels/route.ts";
+import { Sender } from "./requests/sender.ts";
+import { KnownMembers } from "./servers/server_choice.ts";
+import { SessionManager } from "./session/session_manager.ts";
+import { SessionRelease } from "./session/session_release.ts";
 
 /** The unpublished options that say where a client sends its requests. */
 export interface Routing {

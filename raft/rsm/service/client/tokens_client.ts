@@ -6,7 +6,7 @@
 import type { Shape } from "../../../common/encoding/shape.ts";
 import { ShapeError } from "../../../common/encoding/fields.ts";
 import type { TlsOptions } from "../../../common/platform/tls_files.ts";
-import { CallError } from "./call_error.ts";
+import { CallError } from "./contracts/call_error.ts";
 import { ServiceClient } from "./client.ts";
 import {
   invalidCall,
@@ -14,7 +14,7 @@ import {
   type ServiceCallOptions,
   serviceClientCheck,
   type ServiceClientOptions,
-} from "./options.ts";
+} from "./contracts/options.ts";
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";

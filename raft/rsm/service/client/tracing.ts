@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ServiceCallOptions } from "./options.ts";
+import type { ServiceCallOptions } from "./contracts/options.ts";
 
 /**
  * The part of an OpenTelemetry tracer that Balsa uses. Get one with `trace.getTracer("balsa")`.

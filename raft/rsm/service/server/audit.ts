@@ -5,7 +5,7 @@
  */
 import type { LogIndex } from "../../../core/types.ts";
 import type { Tell } from "../../../common/monitoring/events.ts";
-import type { SubmitOutcome } from "../../../node/errors.ts";
+import type { SubmitOutcome } from "../../../node/pending/errors.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { Refusal } from "../../../wire/reply.ts";
 import type { AuditedCall } from "../served_machine.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../node/errors.ts";
+import type { SubmitOutcome } from "../../../node/pending/errors.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
 import type { Refusal } from "../../../wire/reply.ts";

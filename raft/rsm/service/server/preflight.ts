@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { ReadOutcome } from "../../../node/errors.ts";
+import type { ReadOutcome } from "../../../node/pending/errors.ts";
 import type { RaftNode } from "../../../node/node.ts";
 import type { Refusal } from "../../../wire/reply.ts";
 import type { Consistency } from "../../machine/replicated_state_machine.ts";

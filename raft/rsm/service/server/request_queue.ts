@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../node/errors.ts";
+import type { SubmitOutcome } from "../../../node/pending/errors.ts";
 import type { Refusal } from "../../../wire/reply.ts";
 import type { SessionCommand, SessionResult } from "../protocol.ts";
 import type { ExecutedBatch } from "./changes_entry.ts";

@@ -7,7 +7,7 @@ import { emptyConfiguration, simpleConfiguration } from "../../../../raft/core/c
 import type { PeerMessage } from "../../../../raft/core/message.ts";
 import type { Entry } from "../../../../raft/core/types.ts";
 import { RaftNode } from "../../../../raft/node/node.ts";
-import type { Applier, RaftNodeOptions } from "../../../../raft/node/options.ts";
+import type { Applier, RaftNodeOptions } from "../../../../raft/node/contracts/options.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
 import { ManualClock, settle } from "../../../support/manual_clock.ts";
 import type { Transport } from "../../../../raft/wire/transport.ts";

@@ -5,8 +5,8 @@
  */
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import { Raft } from "../../../../raft/core/raft.ts";
-import type { NodeContext } from "../../../../raft/node/context.ts";
-import { defaultTiming } from "../../../../raft/node/timing.ts";
+import type { NodeContext } from "../../../../raft/node/contracts/context.ts";
+import { defaultTiming } from "../../../../raft/node/contracts/timing.ts";
 import type { Storage } from "../../../../raft/storage/storage.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { testConfig } from "../../core/cluster.ts";

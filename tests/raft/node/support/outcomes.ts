@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/errors.ts";
+import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/pending/errors.ts";
 
 /** Resolves with "done", "notDone REASON" or "unknown REASON". */
 export async function outcomeOf(call: Promise<unknown>): Promise<string> {

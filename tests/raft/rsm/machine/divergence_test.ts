@@ -5,8 +5,8 @@
  * @module
  */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { NotDoneError } from "../../../../raft/node/errors.ts";
-import { DivergenceError } from "../../../../raft/node/replica_check.ts";
+import { NotDoneError } from "../../../../raft/node/pending/errors.ts";
+import { DivergenceError } from "../../../../raft/node/apply/replica_check.ts";
 import { digestOf } from "../../../../raft/rsm/machine/value_digest.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
 import { Journal } from "../../node/support/journal.ts";

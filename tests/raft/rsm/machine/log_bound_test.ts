@@ -5,9 +5,9 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { entryOverheadBytes } from "../../../../raft/core/log.ts";
-import { NotDoneError } from "../../../../raft/node/errors.ts";
+import { NotDoneError } from "../../../../raft/node/pending/errors.ts";
 import { logBoundBytes, LogPace, urgentLogBytes } from "../../../../raft/rsm/machine/log_pace.ts";
-import { thresholdBytes } from "../../../../raft/node/snapshot_threshold.ts";
+import { thresholdBytes } from "../../../../raft/node/snapshots/snapshot_threshold.ts";
 import type { SnapshotSource } from "../../../../raft/rsm/machine/state_machine.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { encodeCbor } from "../../../../raft/common/encoding/cbor.ts";
-import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/errors.ts";
+import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/pending/errors.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
 import { slow } from "../../../support/slow.ts";
 

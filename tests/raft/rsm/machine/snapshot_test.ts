@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/errors.ts";
+import { NotDoneError, UnknownOutcomeError } from "../../../../raft/node/pending/errors.ts";
 import {
   encodeSnapshotHeader,
   openSnapshot,

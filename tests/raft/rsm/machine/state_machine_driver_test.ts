@@ -5,7 +5,7 @@
  */
 import { assertEquals, assertRejects } from "@std/assert";
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
-import { Commands } from "../../../../raft/node/commands.ts";
+import { Commands } from "../../../../raft/node/pending/commands.ts";
 import { encodeSnapshotHeader, SnapshotFormatError } from "../../../../raft/common/encoding/snapshot_header.ts";
 import { cborCodec } from "../../../../raft/rsm/machine/state_machine.ts";
 import { StateMachineDriver } from "../../../../raft/rsm/machine/state_machine_driver.ts";

@@ -1,5 +1,5 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CallError } from "../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { Simulation } from "../../../../raft/testing/simulation.ts";
 import { LineCluster } from "./line_cluster.ts";
 

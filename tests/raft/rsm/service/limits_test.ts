@@ -1,5 +1,5 @@
 import { assert } from "@std/assert";
-import { clientLimits, maxCallBytes } from "../../../../raft/rsm/service/client/options.ts";
+import { clientLimits, maxCallBytes } from "../../../../raft/rsm/service/client/contracts/options.ts";
 import { maxBatch } from "../../../../raft/rsm/service/protocol.ts";
 import { replyThresholds } from "../../../../raft/rsm/service/replies.ts";
 import { maxOutstanding } from "../../../../raft/rsm/service/session_table.ts";

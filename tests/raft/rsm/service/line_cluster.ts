@@ -14,7 +14,7 @@ import { Service } from "../../../../raft/rsm/service/server/server.ts";
 import type { ServiceOptions } from "../../../../raft/rsm/service/server/serving_node.ts";
 import type { Simulation } from "../../../../raft/testing/simulation.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../../support/simulated_cluster.ts";
-import type { ServiceClientOptions } from "../../../../raft/rsm/service/client/options.ts";
+import type { ServiceClientOptions } from "../../../../raft/rsm/service/client/contracts/options.ts";
 import type { Platform } from "../../../../raft/server/platform.ts";
 
 const text: Shape<string> = {

@@ -6,8 +6,8 @@ import type { FeedAnswer, FeedQuery } from "../../../../../raft/rsm/replicate/fe
 import { ObjectMachine } from "../../../../../raft/rsm/replicate/object_machine.ts";
 import { encodePlain } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateCopy } from "../../../../../raft/rsm/replicate/feed/state_copy.ts";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
-import type { ServiceCallOptions } from "../../../../../raft/rsm/service/client/options.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import type { ServiceCallOptions } from "../../../../../raft/rsm/service/client/contracts/options.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
 

@@ -9,7 +9,7 @@ import { ContactMonitor } from "../../../../../raft/rsm/replicate/feed/contact_m
 import { Follow, type FollowOptions } from "../../../../../raft/rsm/replicate/feed/follow.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { Viewers } from "../../../../../raft/rsm/replicate/feed/viewers.ts";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { ManualClock, settle } from "../../../../support/manual_clock.ts";
 import { slow } from "../../../../support/slow.ts";
 

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Clerk } from "../../../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../../../kv/client/errors.ts";
-import type { ClientWaiting } from "../../../../../raft/rsm/service/client/options.ts";
+import type { ClientWaiting } from "../../../../../raft/rsm/service/client/contracts/options.ts";
 import { maxOutstanding } from "../../../../../raft/rsm/service/session_table.ts";
 import { settle } from "../../../../support/manual_clock.ts";
 import { assertCode } from "../../../../kv/assert_code.ts";

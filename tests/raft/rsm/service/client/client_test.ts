@@ -4,7 +4,7 @@ import { ShapeError } from "../../../../../raft/common/encoding/fields.ts";
 import { MembersClient } from "../../../../../raft/members/client.ts";
 import { MemoryPlatform } from "../../../../../raft/server/platform.ts";
 import type { Network } from "../../../../../raft/common/ports/network.ts";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { HelloReply } from "../../../../../raft/wire/hello.ts";
 import { ServiceClient } from "../../../../../raft/rsm/service/client/client.ts";
 import { Service } from "../../../../../raft/rsm/service/server/server.ts";

@@ -1,6 +1,6 @@
 /** The client that manages access tokens. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { TokensClient } from "../../../../../raft/rsm/service/client/tokens_client.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { LineCluster } from "../line_cluster.ts";

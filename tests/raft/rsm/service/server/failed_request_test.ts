@@ -1,7 +1,7 @@
 /** If a node throws while it answers a request, only that request fails, and no other node is affected. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { CborValue } from "../../../../../raft/common/encoding/cbor.ts";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { excerptRequest } from "../../../../../raft/rsm/service/protocol.ts";
 import type { Waiting } from "../../../../../raft/rsm/service/served_machine.ts";
 import { failureReply } from "../../../../../raft/rsm/service/replies.ts";

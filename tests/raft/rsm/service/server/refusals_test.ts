@@ -1,8 +1,8 @@
 /** Refusals of the service layer: the replies to rejected commands, and invalid input to its clients. */
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { Service } from "../../../../../raft/mod.ts";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
-import { settingsOf } from "../../../../../raft/rsm/service/client/options.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import { settingsOf } from "../../../../../raft/rsm/service/client/contracts/options.ts";
 import { refusalOf } from "../../../../../raft/rsm/service/replies.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { Line } from "../line_cluster.ts";

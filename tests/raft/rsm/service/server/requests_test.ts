@@ -2,7 +2,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { type CborValue, decodeCbor } from "../../../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
-import type { ReadOutcome, SubmitOutcome } from "../../../../../raft/node/errors.ts";
+import type { ReadOutcome, SubmitOutcome } from "../../../../../raft/node/pending/errors.ts";
 import type { ServiceRequest, SessionResult } from "../../../../../raft/rsm/service/protocol.ts";
 import type { Waiter, Waiting } from "../../../../../raft/rsm/service/served_machine.ts";
 import type { Refusal } from "../../../../../raft/wire/reply.ts";

@@ -1,6 +1,6 @@
 /** Nodes of two versions in one cluster: new commands are only written once all members support them. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { CallError } from "../../../../../raft/rsm/service/client/call_error.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { ServiceStatus } from "../../../../../raft/server/status.ts";
 import { Simulation } from "../../../../../raft/testing/simulation.ts";
 import { type LineClient, LineCluster } from "../line_cluster.ts";

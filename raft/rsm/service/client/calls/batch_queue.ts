@@ -1,0 +1,101 @@
+/**
+ * A client's queue of unsent batches. It groups calls into batches and reuses their buffers.
+ *
+ * @module
+ */
+import type { CborWriter } from "../../../../common/encoding/cbor_writer.ts";
+import { Batch, type BatchKind, type Lane, lanes } from "./calls.ts";
+import { LinkedList } from "../../../../common/collections/linked_list.ts";
+import { clientLimits } from "../contracts/options.ts";
+
+/** How many buffers are kept for later batches. */
+const maxWriters = 16;
+/** The same under overload, when batches are shed by the dozen, and as many new ones follow. */
+const maxWritersWithBacklog = 256;
+
+/** Batches that are not in flight. */
+export class BatchQueue {
+  readonly #urgent = new LinkedList<Batch>();
+  readonly #toRetry = { writes: new LinkedList<Batch>(), reads: new LinkedList<Batch>() };
+  readonly #unsent = { writes: new LinkedList<Batch>(), reads: new LinkedList<Batch>() };
+  /** In send order: urgent batches, then each lane's batches to retry and batches that were never sent. */
+  readonly lists: readonly LinkedList<Batch>[] = [
+    this.#urgent,
+    ...lanes.flatMap((lane) => [this.#toRetry[lane], this.#unsent[lane]]),
+  ];
+  /**
+   * For each kind, the batch that still accepts calls. This is a plain object, because constantly adding and deleting
+   * Map entries would slow down garbage collection; see {@link LinkedList}.
+   */
+  readonly #collecting: { [Kind in BatchKind | "urgent"]?: Batch | undefined } = {};
+  readonly #writers: CborWriter[] = [];
+
+  /** Whether a batch that is not urgent is waiting in a lane. */
+  has(lane: Lane): boolean {
+    return this.#toRetry[lane].oldest !== null || this.#unsent[lane].oldest !== null;
+  }
+
+  /** Whether a batch that is not urgent could take further calls. */
+  get hasOpenBatch(): boolean {
+    const { commands, linearizable, lease, stale } = this.#collecting;
+    return (commands ?? linearizable ?? lease ?? stale) !== undefined;
+  }
+
+  /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
+  batchFor(kind: BatchKind, isAlone: boolean, isUrgent: boolean): Batch {
+    const { callsPerBatch, bytesPerBatch } = clientLimits;
+    const key = isUrgent ? "urgent" : kind;
+    const current = isAlone ? undefined : this.#collecting[key];
+    if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
+      return current;
+    }
+    const batch = new Batch(kind, this.#writers.pop());
+    batch.isUrgent = isUrgent;
+    this.#collecting[key] = isAlone ? undefined : batch;
+    (isUrgent ? this.#urgent : this.#unsent[batch.lane]).add(batch);
+    return batch;
+  }
+
+  /** Queues a batch for a retry. */
+  retry(batch: Batch): void {
+    (batch.isUrgent ? this.#urgent : this.#toRetry[batch.lane]).add(batch);
+  }
+
+  /** Takes a batch out of one of the {@link lists}. The batch then accepts no further calls. */
+  take(list: LinkedList<Batch>, batch: Batch): void {
+    list.remove(batch);
+    const key = batch.isUrgent ? "urgent" : batch.kind;
+    if (this.#collecting[key] === batch) this.#collecting[key] = undefined;
+  }
+
+  /** Takes out the batches at the front of each list whose calls all have an outcome. */
+  takeSettled(): Batch[] {
+    const settled: Batch[] = [];
+    for (const list of this.lists) {
+      for (let batch = list.oldest; batch?.isSettled; batch = list.oldest) {
+        this.take(list, batch);
+        settled.push(batch);
+      }
+    }
+    return settled;
+  }
+
+  /** Reuses the buffer of a completed batch. */
+  recycle({ writer }: Batch): void {
+    const maxCount = this.has("writes") ? maxWritersWithBacklog : maxWriters;
+    if (this.#writers.length > maxCount) this.#writers.length = maxCount;
+    if (this.#writers.length === maxCount || writer.length > 2 * clientLimits.bytesPerBatch) return;
+    writer.reset();
+    this.#writers.push(writer);
+  }
+}
+
+/**
+ * Returns the batches of several lists. This is not a generator, because a generator would be too slow when a thousand
+ * clients each call it ten times a second.
+ */
+export function batchesIn(lists: readonly LinkedList<Batch>[]): Batch[] {
+  const batches: Batch[] = [];
+  for (const list of lists) for (let batch = list.oldest; batch !== null; batch = batch.next) batches.push(batch);
+  return batches;
+}

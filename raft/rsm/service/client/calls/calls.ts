@@ -1,0 +1,235 @@
+/**
+ * A client's calls, and the batches in which they are sent. Each command in a session has a *serial number*, by which
+ * the cluster deduplicates retries. A batch keeps its calls, their bytes and their serial numbers, so it can be resent
+ * unchanged.
+ *
+ * @module
+ */
+import type { Linked } from "../../../../common/collections/linked_list.ts";
+import { CborError } from "../../../../common/encoding/cbor_value.ts";
+import { CborWriter } from "../../../../common/encoding/cbor_writer.ts";
+import type { Shape } from "../../../../common/encoding/shape.ts";
+import { ShapeError } from "../../../../common/encoding/fields.ts";
+import type { Consistency } from "../../../machine/replicated_state_machine.ts";
+import { CallError, type CallErrorReason } from "../contracts/call_error.ts";
+import type { ClusterScope } from "../contracts/cluster_scope.ts";
+import type { PollSearch } from "./poll_search.ts";
+
+/** One call, until its outcome is known. */
+export class Call {
+  /** The command or query, for use in error messages. */
+  readonly item: unknown;
+  /** How long the call may take, in milliseconds; may be Infinity. */
+  timeoutMs: number;
+  /**
+   * Start time of the call, in monotonic milliseconds. If the call is one step of a longer operation, this is the start
+   * time of that operation.
+   */
+  readonly startedMs: number;
+  /** The batch that the call is in. */
+  batch: Batch;
+  /** Start and end offset of the call's bytes in the batch. */
+  begin = 0;
+  end = 0;
+  /**
+   * Whether the call has failed. If the batch is sent later, it contains null in place of this command. After the
+   * outcome "notDone", the caller relies on that. After "unknown", it saves work that nobody waits for.
+   */
+  isAbandoned = false;
+  /** The cluster that the call is restricted to, if any. */
+  scope: ClusterScope | undefined = undefined;
+  /** What the cluster lacked when it last refused the call, if anything. */
+  shortage: "diskFull" | "overloaded" | null = null;
+  /** Which server last refused the call, and why; empty if no server has. */
+  lastRefusal = "";
+  /** The servers that could not serve this long-poll query, if any. */
+  search: PollSearch | null = null;
+  #settle: ((outcome: unknown, isRepeated: boolean) => void) | null;
+
+  /** `settle` is called once, with a result or an error. */
+  constructor(
+    batch: Batch,
+    item: unknown,
+    startedMs: number,
+    timeoutMs: number,
+    settle: (outcome: unknown, isRepeated: boolean) => void,
+  ) {
+    this.batch = batch;
+    this.item = item;
+    this.startedMs = startedMs;
+    this.timeoutMs = timeoutMs;
+    this.#settle = settle;
+  }
+
+  /** When the call times out, in monotonic milliseconds; may be Infinity. */
+  get deadlineMs(): number {
+    return this.startedMs + this.timeoutMs;
+  }
+
+  /** Whether the call has an outcome. */
+  get isSettled(): boolean {
+    return this.#settle === null;
+  }
+
+  /** Sets the outcome. Only the first invocation has an effect. */
+  settle(outcome: unknown): void {
+    const settle = this.#settle;
+    this.#settle = null;
+    settle?.(outcome, this.batch.mayHaveRun);
+  }
+
+  /** Fails the call. If it is a command that may have been executed, the outcome is "unknown". */
+  fail(reason: CallErrorReason, message: string, cause?: unknown): void {
+    if (this.isSettled) return;
+    const { kind, mayHaveRun, isInFlight } = this.batch;
+    const mayStillRun = isInFlight && reason !== "invalid";
+    const mayTakeEffect = mayHaveRun || mayStillRun;
+    const isUnknown = kind === "commands" && mayTakeEffect;
+    this.abandon(
+      new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
+    );
+  }
+
+  /** Fails the call with a given error. */
+  abandon(error: CallError): void {
+    this.isAbandoned = true;
+    this.settle(error);
+  }
+}
+
+/**
+ * The contents of a batch: commands, queries of one consistency level, a long-poll query, or a request to open a
+ * session.
+ */
+export type BatchKind = "commands" | "open" | "wait" | Consistency;
+
+/** Writes and reads are queued and limited separately, so that a read never waits for a slow or full disk. */
+export const lanes = ["writes", "reads"] as const;
+/** One of the {@link lanes}. */
+export type Lane = typeof lanes[number];
+
+/** Calls that are sent together. */
+export class Batch implements Linked<Batch> {
+  /** Neighbours in the linked list. */
+  previous: Batch | null = null;
+  next: Batch | null = null;
+  readonly kind: BatchKind;
+  readonly lane: Lane;
+  /** The calls, in serial number order. */
+  readonly calls: Call[] = [];
+  /** The encoded calls. */
+  readonly writer: CborWriter;
+  /** Whether the calls overtake others; see `Protocol.isUrgent`. */
+  isUrgent = false;
+  /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
+  mayHaveRun = false;
+  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
+  upgradedAt: number | null = null;
+  /** Whether the batch has been sent and awaits its reply. */
+  isInFlight = false;
+  /** When the batch was last sent, in monotonic milliseconds. */
+  sentAtMs = 0;
+  /** The latency of the client's latest answer at that time, in milliseconds. */
+  priorLatencyMs = 0;
+  /** The cost in flight at that time, including this batch. */
+  load = 0;
+  /** How long the server may hold a long-poll query, in milliseconds. */
+  waitMs = 0;
+  /** The session that the serial numbers belong to; 0 until the batch is first sent. */
+  session = 0;
+  /** Serial number of the first call. */
+  firstSerial = 0;
+  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
+  isComplete = false;
+
+  /** Creates an empty batch. */
+  constructor(kind: BatchKind, writer: CborWriter = new CborWriter(128)) {
+    this.kind = kind;
+    this.lane = kind === "commands" || kind === "open" ? "writes" : "reads";
+    this.writer = writer;
+  }
+
+  /** Adds a call and encodes its item, which must fit in `maxBytes`. Returns an error message, or null on success. */
+  add<Item>(call: Call, shape: Shape<Item>, item: Item, maxBytes: number): string | null {
+    const begin = this.writer.length;
+    try {
+      shape.write(this.writer, item);
+      const bytes = this.writer.length - begin;
+      if (bytes > maxBytes) throw new ShapeError(`it has ${bytes} bytes; use at most ${maxBytes}`);
+    } catch (error) {
+      this.writer.reset(begin);
+      if (error instanceof ShapeError || error instanceof CborError) return error.message;
+      throw error;
+    }
+    call.begin = begin;
+    call.end = this.writer.length;
+    this.calls.push(call);
+    return null;
+  }
+
+  /** Fails all calls. */
+  fail(reason: CallErrorReason, message: string): void {
+    for (const call of this.calls) call.fail(reason, message);
+  }
+
+  /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */
+  get dueMs(): number {
+    return this.sentAtMs + this.waitMs;
+  }
+
+  /** The earliest deadline of the calls without an outcome, in monotonic milliseconds; may be Infinity. */
+  get deadlineMs(): number {
+    let deadlineMs = Infinity;
+    for (const call of this.calls) if (!call.isSettled) deadlineMs = Math.min(deadlineMs, call.deadlineMs);
+    return deadlineMs;
+  }
+
+  /** The kind of the request that carries the batch. */
+  get requestKind(): BatchKind {
+    return this.upgradedAt === null ? this.kind : "linearizable";
+  }
+
+  /** Whether only a server in contact with a leader can answer. */
+  get needsLeader(): boolean {
+    return this.kind !== "stale" && this.kind !== "wait";
+  }
+
+  /** Whether all calls have an outcome. */
+  get isSettled(): boolean {
+    return this.calls.every((call) => call.isSettled);
+  }
+
+  /**
+   * Returns the encoded calls, with null in place of abandoned commands. The bytes are valid until the next write to
+   * {@link writer}.
+   */
+  items(): Uint8Array {
+    const bytes = this.writer.view();
+    if (this.kind !== "commands" || !this.calls.some((call) => call.isAbandoned)) return bytes;
+    const writer = new CborWriter(bytes.length);
+    for (const { isAbandoned, begin, end } of this.calls) {
+      if (isAbandoned) writer.null();
+      else writer.raw(bytes.subarray(begin, end));
+    }
+    return writer.view();
+  }
+
+  /** Returns a batch with the calls in [from, to). They keep their serial numbers. */
+  part(from: number, to: number): Batch {
+    const part = new Batch(this.kind);
+    const bytes = this.writer.view();
+    for (const call of this.calls.slice(from, to)) {
+      const begin = part.writer.length;
+      part.writer.raw(bytes.subarray(call.begin, call.end));
+      call.begin = begin;
+      call.end = part.writer.length;
+      call.batch = part;
+      part.calls.push(call);
+    }
+    part.isUrgent = this.isUrgent;
+    part.mayHaveRun = this.mayHaveRun;
+    part.session = this.session;
+    part.firstSerial = this.firstSerial + from;
+    return part;
+  }
+}

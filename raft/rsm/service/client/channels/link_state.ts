@@ -1,0 +1,36 @@
+/**
+ * What a client knows about one connection.
+ *
+ * @module
+ */
+import type { LinkedList } from "../../../../common/collections/linked_list.ts";
+import type { Batch } from "../calls/calls.ts";
+import type { ServerConnection } from "../contracts/options.ts";
+
+/** A connection and its unanswered requests. */
+export interface LinkState {
+  /** The server's address. */
+  readonly address: string;
+  /** The connection. */
+  readonly client: ServerConnection;
+  /** The unanswered requests of all users, in the order of sending. */
+  readonly inFlight: LinkedList<Batch>;
+  /** When the connection was opened, in monotonic milliseconds. */
+  readonly openedMs: number;
+  /** The total size of the unanswered requests, in bytes. */
+  inFlightBytes: number;
+  /** Whether this server has sent a reply that it could only send while in contact with a leader. */
+  isConfirmed: boolean;
+  /** Whether that reply was no refusal. A shard group's new leader refuses everything until it has its configuration. */
+  isServing: boolean;
+  /** Whether the server has refused to send only its member list, as releases before 0.6 do. */
+  needsWholeStatus: boolean;
+  /**
+   * The time of the server's last *progress*, in monotonic milliseconds. Progress is any reply that proves that the
+   * server is in contact with a leader. The initial value is the time at which the connection was opened.
+   */
+  lastProgressMs: number;
+  /** The last known value of `client.progressBytes`, and when it was last seen to grow between two replies. */
+  progressBytes: number;
+  lastBytesMs: number;
+}

@@ -1,0 +1,145 @@
+/**
+ * Keeps stale reads at the client's home (`KnownMembers.home`) after its other calls have followed the leader elsewhere.
+ * Only such a client opens a second connection, the *home link*.
+ *
+ * The home server may lack what another server has answered, such as the client's own write. So after each such answer,
+ * stale reads are *upgraded*: they are sent as linearizable reads, until one of them has succeeded. Reads with
+ * too little time for that go with the other calls, and an empty read is upgraded in their place.
+ *
+ * Invariants:
+ * - A read on the home link sees everything that the client had been answered when it was sent.
+ * - A stale read needs no majority: if the home link refuses it or is late, it is retried with the other calls.
+ * - After a failure, no read waits for the home server until that has shown itself to be current (`homing.ts`).
+ *
+ * @module
+ */
+import type { Clock, Timer } from "../../../../common/ports/clock.ts";
+import type { Batch } from "../calls/calls.ts";
+import type { Homing } from "./homing.ts";
+import type { LinkState } from "./link_state.ts";
+import type { ServerConnection } from "../contracts/options.ts";
+import type { KnownMembers } from "../servers/server_choice.ts";
+
+/** How long reads wait for the first dial, in milliseconds. A nearby server answers within this time. */
+const dialWaitMs = 50;
+/** An upgraded read and its retry take at most this multiple of the other server's latency. */
+const upgradeLatencies = 4;
+/** The home server may take this many milliseconds for any read whose timeout allows it. */
+const minLateMs = 1_000;
+
+/** What this module needs of a `Channel`. */
+interface Owner<Link> {
+  readonly members: KnownMembers;
+  readonly homing: Homing;
+  readonly clock: Clock;
+  readonly newLink: (address: string, client: ServerConnection) => Link;
+  /** Called when reads that had to wait can be sent. */
+  readonly onReady: () => void;
+}
+
+/** Chooses the connection for a channel's stale reads. */
+export class StaleReads<Link extends LinkState> {
+  readonly #owner: Owner<Link>;
+  #link: Link | null = null;
+  #dialWait: Timer | null = null;
+  /** The number of answers from other servers, and how many of them the home server is known to have caught up with. */
+  #answers = 0;
+  #coveredAnswers = -1;
+  /** The latency of the latest of these answers, in milliseconds. */
+  #latencyMs = 0;
+  #isCatchingUp = false;
+
+  constructor(owner: Owner<Link>) {
+    this.#owner = owner;
+  }
+
+  /** The home link; null if there is none. */
+  get link(): Link | null {
+    return this.#link;
+  }
+
+  /**
+   * Returns the link for a batch of stale reads, and marks the batch if it must be upgraded. `main` is the link of the
+   * other calls. Returns null if the batch must wait.
+   */
+  route(batch: Batch, main: Link | null, nowMs: number): Link | null {
+    batch.upgradedAt = null;
+    if (this.#isLinkObsolete(main)) this.leave();
+    if (this.#link !== null && this.#coveredAnswers === this.#answers) return this.#link;
+    const hasTimeToUpgrade = batch.deadlineMs - nowMs > dialWaitMs + upgradeLatencies * this.#latencyMs;
+    const isAway = main !== null && !this.#owner.members.isHome(main.address);
+    if (isAway && this.#link === null) this.#dial(nowMs);
+    if (!hasTimeToUpgrade) return main;
+    if (this.#link !== null) {
+      batch.upgradedAt = this.#answers;
+      return this.#link;
+    }
+    return this.#dialWait === null ? main : null;
+  }
+
+  /** Records that a batch was answered on any of the client's connections to the group. */
+  answered(link: Link, batch: Batch, nowMs: number): void {
+    if (link === this.#link) {
+      this.#coveredAnswers = Math.max(this.#coveredAnswers, batch.upgradedAt ?? -1);
+    } else if (link.client.server.nodeId !== this.#link?.client.server.nodeId) {
+      // Nobody sees the answer to a read that has timed out.
+      if (batch.kind !== "stale" || !batch.isSettled) this.#answers++;
+      if (batch.kind === "stale") void this.#catchUp();
+      if (batch.kind !== "wait") this.#latencyMs = nowMs - batch.sentAtMs;
+    }
+  }
+
+  /** Leaves the home server if it is late, while there is still time to ask another one. */
+  check(nowMs: number): void {
+    const limitMs = Math.max(minLateMs, upgradeLatencies * this.#latencyMs);
+    for (const { sentAtMs, deadlineMs } of this.#link?.inFlight ?? []) {
+      if (nowMs - sentAtMs >= Math.min(limitMs, (deadlineMs - sentAtMs) / 2)) return this.leave();
+    }
+  }
+
+  /** Closes the home link. The client retries the reads that were in flight on it. */
+  leave(): void {
+    const link = this.#link;
+    this.#link = null;
+    this.#coveredAnswers = -1;
+    this.#endDialWait();
+    this.#owner.homing.postpone();
+    link?.client.close("the client has switched to another server");
+  }
+
+  async #catchUp(): Promise<void> {
+    const link = this.#link;
+    const answers = this.#answers;
+    if (link === null || this.#isCatchingUp) return;
+    this.#isCatchingUp = true;
+    const isCurrent = await this.#owner.homing.isCurrent(link.client);
+    this.#isCatchingUp = false;
+    if (link !== this.#link) return;
+    if (isCurrent) this.#coveredAnswers = Math.max(this.#coveredAnswers, answers);
+    else this.leave();
+  }
+
+  #isLinkObsolete(main: Link | null): boolean {
+    if (this.#link === null) return false;
+    const { isOpen, server } = this.#link.client;
+    if (!isOpen) return true;
+    return main !== null && main.client.server.clusterId !== server.clusterId;
+  }
+
+  #dial(nowMs: number): void {
+    const { homing, clock, newLink } = this.#owner;
+    const { isUntried } = homing;
+    if (isUntried) this.#dialWait = clock.after(dialWaitMs, () => this.#endDialWait());
+    homing.tryHome(nowMs, isUntried ? "reachable" : "current", (address, client) => {
+      this.#link = newLink(address, client);
+      this.#endDialWait();
+    });
+  }
+
+  #endDialWait(): void {
+    if (this.#dialWait === null) return;
+    this.#dialWait.cancel();
+    this.#dialWait = null;
+    this.#owner.onReady();
+  }
+}

@@ -1,0 +1,183 @@
+/**
+ * Decides which queued batch is sent next, on which connection, and when.
+ *
+ * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. Under overload, calls
+ * wait in the queue, and fail early if they cannot complete in time (`flow_control.ts`).
+ *
+ * @module
+ */
+import type { LinkedList } from "../../../../common/collections/linked_list.ts";
+import type { Clock } from "../../../../common/ports/clock.ts";
+import { type Reply, replyReader } from "../../../../wire/reply.ts";
+import type { RpcOutcome } from "../../../../wire/rpc_client.ts";
+import { openRequest } from "../../protocol.ts";
+import type { Protocol } from "../../served_machine.ts";
+import { BatchCodec, type BatchReply } from "./batch_codec.ts";
+import type { CallTimeouts } from "./call_timeouts.ts";
+import { Batch, lanes } from "../calls/calls.ts";
+import type { Link } from "../channels/channel.ts";
+import { replacedMessage } from "../contracts/cluster_scope.ts";
+import type { ClientContext } from "./context.ts";
+import type { PendingCalls } from "./pending_calls.ts";
+import { ReplyHandler } from "./reply_handler.ts";
+import type { Route } from "../channels/route.ts";
+import type { SessionManager } from "../session/session_manager.ts";
+import type { SessionRelease } from "../session/session_release.ts";
+
+/** Reads the reply to {@link openRequest}. */
+const readOpened = replyReader((reader) => reader.unsigned());
+
+/** Sends the batches of one client. */
+export class Sender<Command, Result, Query, Answer> {
+  readonly #clock: Clock;
+  readonly #route: Route;
+  readonly #pending: PendingCalls;
+  readonly #sessions: SessionManager;
+  readonly #release: SessionRelease<Result>;
+  readonly #timeouts: CallTimeouts;
+  readonly #codec: BatchCodec<Command, Result, Query, Answer>;
+  readonly #replies: ReplyHandler<Result, Answer>;
+  readonly #sendDeferred = (): void => this.#sendAll();
+  /** When {@link schedule} was first called in this turn, in monotonic milliseconds; null if it was not. */
+  #turnMs: number | null = null;
+
+  constructor(
+    context: ClientContext<Result>,
+    timeouts: CallTimeouts,
+    protocol: Protocol<Command, Result, Query, Answer>,
+  ) {
+    this.#clock = context.settings.clock;
+    this.#route = context.route;
+    this.#pending = context.pending;
+    this.#sessions = context.sessions;
+    this.#release = context.release;
+    this.#timeouts = timeouts;
+    this.#codec = new BatchCodec(protocol, context.settings.sendsTokenCommands === true);
+    this.#replies = new ReplyHandler(context, timeouts, protocol);
+  }
+
+  /**
+   * Sends batches at the end of this turn, or after the other ready events (`deferred_sends.ts`). Returns the time of
+   * this turn, so that its calls share one reading of the clock.
+   */
+  schedule(): number {
+    if (this.#turnMs !== null) return this.#turnMs;
+    this.#turnMs = this.#clock.monotonicMs();
+    // Requests that other shards send in this turn do not count. Behind them, this one would wait for a second fsync.
+    const wasBusy = this.#isLinkBusy;
+    queueMicrotask(() => {
+      this.#turnMs = null;
+      const canCollect = wasBusy && this.#isLinkBusy && this.#pending.queue.hasOpenBatch;
+      if (canCollect) this.#route.channel.deferredSends.add(this.#sendDeferred);
+      else this.#sendAll();
+    });
+    return this.#turnMs;
+  }
+
+  /** Sends the batches that are only waiting for further calls to join them. */
+  flush(): void {
+    this.#route.current?.channel.deferredSends.expedite(this.#sendDeferred);
+  }
+
+  get #isLinkBusy(): boolean {
+    const link = this.#route.current;
+    return link !== null && link.inFlight.oldest !== null;
+  }
+
+  #sendAll(): void {
+    if (this.#pending.count === 0) return;
+    const { current: link, channel } = this.#route;
+    if (link === null) channel.want();
+    if (link === null && channel.staleReads.link === null) return;
+    // A closing connection remains the current one until all its requests have an outcome.
+    if (link?.client.isOpen === false) return;
+    const nowMs = this.#clock.monotonicMs();
+    while (this.#sendNext(link, nowMs));
+    for (const lane of lanes) {
+      const flow = this.#pending.flows[lane];
+      flow.isBacklogged = this.#pending.queue.has(lane) && !flow.isOpen(nowMs);
+    }
+  }
+
+  /** Sends the next batch. Returns false if none can be sent now. Only stale reads can do without the `main` link. */
+  #sendNext(main: Link | null, nowMs: number): boolean {
+    const isProbing = main !== null && this.#isProbing(main);
+    for (const list of this.#pending.queue.lists) {
+      for (let next = list.oldest; next !== null;) {
+        const batch = next;
+        next = batch.next;
+        const isHeldBack = !batch.isUrgent && !this.#pending.flows[batch.lane].isOpen(nowMs);
+        if (isHeldBack) break;
+        if (isProbing && batch.needsLeader) continue;
+        const link = batch.kind === "stale" ? this.#route.channel.staleReads.route(batch, main, nowMs) : main;
+        if (link === null) continue;
+        const ready = this.#dequeue(list, batch, link, nowMs);
+        if (ready === null) continue;
+        this.#send(link, ready, nowMs);
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /**
+   * Returns what to send for a batch whose turn has come: the batch itself, or the request for the session that it
+   * needs. Returns null if the batch must wait, or has no call left.
+   */
+  #dequeue(list: LinkedList<Batch>, batch: Batch, link: Link, nowMs: number): Batch | null {
+    this.#failUnsendable(link, batch, nowMs);
+    if (batch.isSettled) {
+      this.#pending.queue.take(list, batch);
+      this.#pending.complete(batch);
+      return null;
+    }
+    if (this.#sessions.ensureSerials(batch)) {
+      this.#pending.queue.take(list, batch);
+      return batch;
+    }
+    return this.#sessions.needsOpening ? new Batch("open") : null;
+  }
+
+  /**
+   * Whether batches must wait for a reply on this link. A new server may not be the leader. So it gets only one batch at
+   * a time, until a reply shows that it is in contact with a leader.
+   */
+  #isProbing(link: Link): boolean {
+    const isConfirmed = link.isServing && !this.#route.isRefused;
+    const awaitsConfirmation = !isConfirmed && this.#pending.newestLink === link;
+    return awaitsConfirmation || link.channel.defers(link);
+  }
+
+  /** Fails the calls of a queued batch that have outlived their session or their cluster, or have too little time. */
+  #failUnsendable(link: Link, batch: Batch, nowMs: number): void {
+    this.#sessions.failIfOrphaned(batch);
+    const server = this.#route.clusterOf(link);
+    const flow = this.#pending.flows[batch.lane];
+    // A command that may have run is sent until its deadline, because only a reply can tell its outcome.
+    const mayShed = !batch.isUrgent && !batch.mayHaveRun;
+    for (const call of batch.calls) {
+      if (call.scope?.admits(server) === false) call.fail("expired", replacedMessage);
+      if (call.deadlineMs <= nowMs && batch.kind !== "wait") this.#timeouts.timeOut(call, nowMs);
+      else if (mayShed && flow.wouldMissDeadline(call, nowMs)) this.#timeouts.shed(call, nowMs);
+    }
+  }
+
+  #send(link: Link, batch: Batch, nowMs: number): void {
+    const kind = batch.requestKind;
+    const sent = this.#pending.sent(batch, link, nowMs);
+    if (kind === "commands") this.#release.sent(batch);
+    if (kind === "open") {
+      this.#sessions.isOpening = true;
+      link.client.call(this.#route.wrap(openRequest), (outcome: RpcOutcome<Reply<number>>) => {
+        this.#replies.handleOpen(sent, outcome);
+        this.schedule();
+      }, readOpened);
+    } else {
+      const request = this.#codec.requestOf(batch, kind, this.#sessions.current, link.client.version);
+      link.client.call(this.#route.wrap(request), (outcome: RpcOutcome<BatchReply>) => {
+        this.#replies.handleBatch(sent, outcome);
+        this.schedule();
+      }, this.#codec.readerOf(batch));
+    }
+  }
+}

@@ -1,0 +1,136 @@
+/**
+ * Opens a client's connection to one server, and checks that the server belongs to the client's cluster.
+ *
+ * @module
+ */
+import { messageOf } from "../../../../common/ports/file_system.ts";
+import type { Network } from "../../../../common/ports/network.ts";
+import { roundTripTimeoutMs } from "../../../../wire/limits.ts";
+import { RpcClient } from "../../../../wire/rpc_client.ts";
+import { askStatus } from "../../../../server/status.ts";
+import { findRival } from "./cluster_survey.ts";
+import type { ClientSettings, ServerConnection } from "../contracts/options.ts";
+import type { ServerList } from "./server_choice.ts";
+
+/**
+ * Timeout, in milliseconds, for asking another server about its leader or its cluster. It applies separately to
+ * connecting and to waiting for the reply, and is long enough for an election to finish.
+ */
+export const askTimeoutMs = 600;
+
+/**
+ * The timeout of a dial, as a multiple of `attemptTimeoutMs`. It is long because other servers are tried meanwhile. A
+ * server that is busy with a thousand handshakes would only get more work if its clients started again.
+ */
+export const dialTimeoutFactor = 4;
+
+/** The server is not in a cluster yet. The message says what it is waiting for. */
+export class NotInClusterError extends Error {
+  override readonly name = "NotInClusterError";
+}
+
+/** The options of one dial. */
+interface Attempt {
+  /** See `DialTiming.firstIp`. */
+  readonly firstIp: number;
+  readonly signal: AbortSignal;
+  /** Called when the host has accepted the connection. */
+  readonly onReached: () => void;
+  /** Called when the connection closes. */
+  readonly onClosed: (reason: string) => void;
+}
+
+/** Opens the connections of one client. */
+export class Connector {
+  readonly #settings: ClientSettings;
+  readonly #network: Network;
+  readonly #servers: ServerList;
+
+  constructor(settings: ClientSettings, network: Network, servers: ServerList) {
+    this.#settings = settings;
+    this.#network = network;
+    this.#servers = servers;
+  }
+
+  /** Connects to a server. Rejects if it is unreachable or in another cluster, or with a {@link NotInClusterError}. */
+  async open(address: string, attempt: Attempt): Promise<ServerConnection> {
+    const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
+    const options = { ...attempt, timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
+    const startedMs = clock.monotonicMs();
+    const client: ServerConnection = connect === undefined
+      ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options })
+      : await connect(address, options);
+    const { server } = client;
+    if (server.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
+    const others = this.#settings.ownNode?.isInCluster ? [] : this.#servers.unverified(address, server.addresses);
+    if (others.length > 0 && connect === undefined) {
+      // If this server is far away, the others probably are too.
+      const timeoutMs = clock.monotonicMs() - startedMs > askTimeoutMs ? roundTripTimeoutMs : askTimeoutMs;
+      await this.#verify(address, client, others, timeoutMs, attempt.signal);
+    }
+    // The check is incomplete if it was aborted.
+    if (attempt.signal.aborted) client.close("the connection is no longer needed");
+    attempt.signal.throwIfAborted();
+    if (!this.isInCluster(address, client)) {
+      client.close("the server is in another cluster");
+      throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
+    }
+    this.#servers.addMembers(server.clusterId, server.addresses, server.nonVoterCount);
+    return client;
+  }
+
+  /** Whether the client may use a server, as far as its cluster is concerned. */
+  isInCluster(address: string, { server }: ServerConnection): boolean {
+    if (this.#settings.ownNode?.admits(server) === false) return false;
+    return this.#servers.isInCluster(address, server);
+  }
+
+  /**
+   * Closes the connection to a server that is not in a cluster yet, and asks why the server is waiting. The client
+   * learns a server's cluster id only from the handshake. If the connection stayed open, the server might later join
+   * any cluster, and the client would not know which cluster its session belongs to.
+   */
+  async #askWhyWaiting(address: string, client: ServerConnection, signal: AbortSignal): Promise<NotInClusterError> {
+    client.close("the server is in no cluster yet");
+    const { attemptTimeoutMs: timeoutMs } = this.#settings;
+    const options = { ...this.#settings, network: this.#network, signal, timeoutMs };
+    const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
+    return new NotInClusterError(detail || "this server is in no cluster yet");
+  }
+
+  /**
+   * Checks that a server belongs to the right cluster. The check counts at how many of the client's configured
+   * addresses each cluster answers. Throws if another cluster has a higher count than this server's cluster. In a tie,
+   * throws only if the client has already chosen the other cluster.
+   */
+  async #verify(
+    address: string,
+    client: ServerConnection,
+    others: readonly string[],
+    timeoutMs: number,
+    closing: AbortSignal,
+  ): Promise<void> {
+    const { server } = client;
+    const { clock, clusterName, chosen } = this.#settings;
+    if (server.clusterId === chosen.clusterId) return;
+    const rival = await findRival(server, others, async (other, decided) => {
+      const signal = AbortSignal.any([decided, closing]);
+      const asked = await RpcClient.connect(this.#network, other, { clock, clusterName, timeoutMs, signal });
+      asked.close();
+      return asked.server;
+    });
+    if (closing.aborted) return;
+    if (rival !== null) {
+      const found = `${address} is in cluster ${server.clusterId}, but cluster ${rival.clusterId} answers at ` +
+        rival.addresses.join(", ");
+      if (rival.isLarger || rival.clusterId === chosen.clusterId) {
+        client.close("the server is in another cluster");
+        throw new Error(`${found}; check the data directory of ${address}`);
+      }
+      console.warn(
+        `Balsa: ${found}. This client uses cluster ${server.clusterId}. Give the client addresses from only one cluster`,
+      );
+    }
+    chosen.clusterId = server.clusterId;
+  }
+}

@@ -1,0 +1,260 @@
+/**
+ * Chooses which server a client tries.
+ *
+ * The *given* servers are those whose addresses the application passed to the client. A *round* is one pass over the
+ * servers in search of the leader. A *successor* is a cluster that was recovered or restored from the data of another
+ * cluster, its *predecessor*.
+ *
+ * @module
+ */
+import { isSameOrSuccessor, type ServerCluster } from "../contracts/cluster_scope.ts";
+
+/**
+ * One in this many rounds is a *full* round, which also tries the servers that other rounds leave out. Because of the
+ * backoff between rounds, the first full round comes about a second after the client loses contact with the leader.
+ */
+const fullRoundInterval = 8;
+
+/**
+ * Threshold, in milliseconds, for classifying a failed connection attempt. An attempt that fails within this time
+ * counts as refused. An attempt that takes longer counts as unanswered.
+ */
+const refusalMs = 100;
+
+/** What a client knows about a cluster. All its channels to that cluster share this object. */
+export class KnownMembers {
+  /** At least one address. */
+  given: readonly string[];
+  /** Whether only the given servers are dialled, because a shard configuration lists all members for clients. */
+  readonly isComplete: boolean;
+  /** The members that the cluster has reported. */
+  reported: readonly string[] = [];
+  /** The non-voters among them. They never lead, and many of them may be down in a working cluster. */
+  nonVoters: readonly string[] = [];
+  /** The cluster's id; empty until it is known. */
+  clusterId = "";
+  /** Whether a server of that cluster has answered while in contact with a leader. */
+  isConfirmed = false;
+  /** The predecessors of each known cluster, by cluster id. */
+  readonly formerIds: Map<string, readonly string[]> = new Map();
+  /** Maps each given server that belongs to another cluster to the id of that cluster. */
+  readonly foreign: Map<string, string> = new Map();
+  /** Servers that could not be reached at the last attempt. */
+  readonly unreachable: Set<string> = new Set();
+  /**
+   * Servers that a normal round leaves out: those that were silent at the last attempt, and those that are no longer
+   * members.
+   */
+  skipped: Set<string> = new Set();
+  readonly #ownAddresses: readonly string[];
+  /** The clusters that a warning has named. Channels change clusters one by one, and must not repeat it. */
+  readonly #warnedIds = new Set<string>();
+
+  /** `ownAddresses` are those of the node that the client lives in. */
+  constructor(given: readonly string[], isComplete = false, ownAddresses: readonly string[] = []) {
+    this.#ownAddresses = ownAddresses;
+    this.given = given;
+    this.isComplete = isComplete;
+  }
+
+  /** Makes `clusterId` the client's cluster. Warns if it does not continue the one that has answered so far. */
+  enter(clusterId: string): void {
+    const former = this.clusterId;
+    this.clusterId = clusterId;
+    if (!this.isConfirmed || former === clusterId) return;
+    // A client of shards warns about its controller, which decides on the groups.
+    if (this.isComplete) return;
+    if (this.formerIds.get(clusterId)?.includes(former) || this.#warnedIds.has(clusterId)) return;
+    this.#warnedIds.add(former).add(clusterId);
+    console.warn(
+      `Balsa: cluster ${former} at ${this.given.join(", ")} was replaced by cluster ${clusterId}, whose data this ` +
+        "client now uses. If that is a mistake, close the client, and give each cluster its own addresses",
+    );
+  }
+
+  /** Whether the client lives in one of the given servers. */
+  get isEmbedded(): boolean {
+    return this.#ownAddresses.some((address) => this.given.includes(address));
+  }
+
+  /** Where stale reads and long polls belong: at the node that the client lives in, or else at the given servers. */
+  get home(): readonly string[] {
+    return this.isEmbedded ? this.given.filter((address) => this.#ownAddresses.includes(address)) : this.given;
+  }
+
+  /** Whether a server belongs to {@link home}. */
+  isHome(address: string): boolean {
+    if (this.isEmbedded) return this.#ownAddresses.includes(address);
+    return this.isHomeEverywhere || this.given.includes(address);
+  }
+
+  /** Whether the client was given all members. They are only counted, because they may report other names. */
+  get isHomeEverywhere(): boolean {
+    if (this.isEmbedded) return false;
+    return this.isComplete || this.given.length >= this.reported.length;
+  }
+
+  /** The given servers, followed by the other members. */
+  get all(): readonly string[] {
+    return this.isComplete ? this.given : [...new Set([...this.given, ...this.reported])];
+  }
+}
+
+/**
+ * The ordered list of servers that a client tries. It contains the given servers. It also contains the members that the
+ * cluster reports, because over time an operator may replace all the given servers.
+ *
+ * The given servers come first, because the reported addresses may only be reachable from within the cluster. The
+ * reported addresses are tried when no given server is reachable. A server that was silent on the last attempt is
+ * skipped, because a dead host would delay every search for a leader. Every few rounds all servers are tried, in case a
+ * skipped server has come back. A server that refuses connections is not skipped: the attempt fails immediately, and
+ * the server may just be starting.
+ */
+export class ServerList {
+  readonly #known: KnownMembers;
+  /** Servers of this round that were not tried yet. */
+  #untried: string[] = [];
+  /** The number of rounds since a leader was last found. */
+  #rounds = 0;
+  /** How often {@link nextOther} has been called. */
+  #otherCount = 0;
+  /** Index of the given server with which the next round starts. */
+  #first: number;
+
+  /** `first` is the index of the given server to try first. */
+  constructor(known: KnownMembers, first: number) {
+    this.#known = known;
+    this.#first = first;
+  }
+
+  /** The current number of servers in a round. */
+  get roundSize(): number {
+    return this.#round(false).length;
+  }
+
+  /**
+   * Returns the servers whose cluster id the client should check before it uses the server at `address`. `members` is
+   * the member list that this server reports.
+   *
+   * If a given server is missing from `members`, the given servers may belong to different clusters. The result is then
+   * all given servers except `address`. The result is empty if no given server is missing, or if the client's cluster
+   * is already confirmed (`KnownMembers.isConfirmed`).
+   */
+  unverified(address: string, members: readonly string[]): readonly string[] {
+    if (this.#known.isConfirmed) return [];
+    const others = [...new Set(this.#known.given)].filter((other) => other !== address);
+    return others.every((other) => members.includes(other)) ? [] : others;
+  }
+
+  /** Returns the next server to try. */
+  next(): string {
+    if (this.#untried.length === 0) {
+      this.#rounds++;
+      this.#untried = this.#round(this.#rounds % fullRoundInterval === 0);
+    }
+    const address = this.#untried.shift() ?? "";
+    const at = this.#known.given.indexOf(address);
+    if (at >= 0) this.#first = (at + 1) % this.#known.given.length;
+    return address;
+  }
+
+  /**
+   * Returns a server other than the one at `address`, or null if no other server is known. Successive calls cycle
+   * through the servers, and return a non-voter only if there is no other choice.
+   */
+  nextOther(address: string): string | null {
+    const others = this.#known.all.filter((other) => other !== address);
+    const voters = others.filter((other) => !this.#known.nonVoters.includes(other));
+    const choices = voters.length > 0 ? voters : others;
+    return choices[this.#otherCount++ % choices.length] ?? null;
+  }
+
+  /** Called when a leader was found. Resets the search. */
+  found(): void {
+    // This runs for every answer, so it must be cheap.
+    if (this.#untried.length > 0) this.#untried = [];
+    this.#rounds = 0;
+  }
+
+  /** Called when a server was reached. */
+  reached(address: string): void {
+    this.#known.unreachable.delete(address);
+    this.#known.skipped.delete(address);
+  }
+
+  /** Called when a server could not be reached, after `tookMs` milliseconds. */
+  failed(address: string, tookMs: number): void {
+    this.#known.unreachable.add(address);
+    if (tookMs > refusalMs) this.#known.skipped.add(address);
+  }
+
+  /**
+   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it. This
+   * matters because the given addresses can lead to two clusters, if nodes of a former cluster are still running. The
+   * client moves on to a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster
+   * only if all given servers belong to that cluster, which means that the client's cluster was replaced.
+   */
+  isInCluster(address: string, server: ServerCluster): boolean {
+    const { clusterId, origin } = server;
+    const isGiven = this.#known.given.includes(address);
+    const own = this.#known.clusterId;
+    this.#known.formerIds.set(clusterId, origin?.formerIds ?? []);
+    if (own === clusterId) this.#known.foreign.delete(address);
+    if (isSameOrSuccessor(server, own)) return true;
+    // A server that is not in a cluster serves no calls, but it can tell the client why it is waiting.
+    if (!this.#known.isConfirmed || clusterId === "") return isGiven;
+    if (!isGiven || this.#isPredecessor(clusterId)) return false;
+    this.#known.foreign.set(address, clusterId);
+    return this.#known.given.every((one) => this.#known.foreign.get(one) === clusterId);
+  }
+
+  /**
+   * Adds the members that a server reported in the handshake. No members are removed, because that server may have left
+   * the cluster, and its list may be outdated. The last `nonVoterCount` addresses belong to non-voters.
+   */
+  addMembers(clusterId: string, addresses: readonly string[], nonVoterCount = 0): void {
+    if (this.#known.clusterId === "") this.#known.clusterId = clusterId;
+    if (this.#known.clusterId !== clusterId) return;
+    this.#known.reported = [...new Set([...this.#known.reported, ...addresses])];
+    const unlisted = this.#known.nonVoters.filter((address) => !addresses.includes(address));
+    this.#known.nonVoters = [...unlisted, ...addresses.slice(addresses.length - nonVoterCount)];
+  }
+
+  /**
+   * Confirms `clusterId` as the client's cluster. Called after a server of that cluster has answered while in contact
+   * with a leader.
+   */
+  settle(clusterId: string): void {
+    if (this.#isPredecessor(clusterId)) return;
+    this.#known.enter(clusterId);
+    this.#known.isConfirmed = true;
+  }
+
+  /** Replaces the members with those reported by a server in contact with a leader. An empty list has no effect. */
+  setMembers(clusterId: string, addresses: readonly string[]): void {
+    if (addresses.length === 0 || this.#isPredecessor(clusterId)) return;
+    this.#known.enter(clusterId);
+    const former = this.#known.reported.filter((address) => !addresses.includes(address));
+    const known = [...this.#known.given, ...addresses];
+    this.#known.skipped = new Set([...this.#known.skipped, ...former].filter((address) => known.includes(address)));
+    this.#known.reported = addresses;
+  }
+
+  /**
+   * Whether `clusterId` is a predecessor of the client's confirmed cluster. A channel may still be connected to the
+   * predecessor after another channel has moved on to the successor.
+   */
+  #isPredecessor(clusterId: string): boolean {
+    return this.#known.isConfirmed && this.#known.formerIds.get(this.#known.clusterId)?.includes(clusterId) === true;
+  }
+
+  #round(isFull: boolean): string[] {
+    const given = [...this.#known.given.slice(this.#first), ...this.#known.given.slice(0, this.#first)];
+    const others = this.#known.all.filter((address) => !given.includes(address));
+    const all = [...given, ...others];
+    const isReachable = (address: string): boolean =>
+      !this.#known.unreachable.has(address) && !this.#known.skipped.has(address);
+    const some = (given.some(isReachable) ? given : all).filter((address) => !this.#known.skipped.has(address));
+    return isFull || some.length === 0 ? all : some;
+  }
+}

@@ -1,0 +1,172 @@
+/** A client whose leader falls silent, or whose cluster is replaced. */
+import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
+import { MembersClient } from "../../../../../../mod.ts";
+import { CallError } from "../../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import { ClusterScope } from "../../../../../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import { FetchError, fetchView } from "../../../../../../raft/rsm/service/client/view_fetch.ts";
+import type { Network } from "../../../../../../raft/common/ports/network.ts";
+import { Simulation } from "../../../../../../raft/testing/mod.ts";
+import { type LineClient, LineCluster } from "../../line_cluster.ts";
+
+interface Stage {
+  readonly simulation: Simulation;
+  readonly cluster: LineCluster;
+  readonly leader: string;
+  /** It has not connected yet, and tries the leader first. */
+  readonly client: LineClient;
+  /** The addresses that the client has dialled. */
+  readonly dials: string[];
+}
+
+function test(name: string, run: (stage: Stage) => Promise<void>): void {
+  Deno.test(`service client: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1 });
+    await simulation.run(async () => {
+      const cluster = new LineCluster(simulation, {});
+      await cluster.startAll();
+      await cluster.client("other").read("word");
+      await simulation.sleep(1_000);
+      const [leader, real, dials] = [cluster.leader()!, cluster.platform().network, [] as string[]];
+      const network: Network = {
+        listen: (address, accept) => real.listen(address, accept),
+        connect: (address, options) => (dials.push(address), real.connect(address, options)),
+      };
+      const random = { next: () => (cluster.ids.indexOf(leader) + 0.5) / 3 };
+      await run({ simulation, cluster, leader, dials, client: cluster.client("client", { network, random }) });
+    });
+  });
+}
+
+test("leaves a silent leader before the attempt times out", async ({ simulation, leader, client }) => {
+  await client.execute("a");
+  simulation.network.disconnect(leader);
+  const startedMs = simulation.nowMs;
+  assertEquals(await client.execute("b"), "2");
+  assertLess(simulation.nowMs - startedMs, 1_500);
+});
+
+test("does not suspect a server that has just completed its handshake", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  // The server holds the request, as it does during an election.
+  const server = cluster.server(leader);
+  const { answerRequest } = server;
+  server.answerRequest = (...call) => void simulation.clock.after(700, () => answerRequest(...call));
+  assertEquals([await client.read("a"), dials], ["0", [cluster.address(leader)]]);
+});
+
+test("keeps a slow leader after asking another server, and then stops asking", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  await client.execute("a");
+  simulation.network.setLinkLatency(leader, "client", { minMs: 900, maxMs: 900 });
+  await client.execute("b");
+  const asked = dials.splice(0).slice(1);
+  assert(asked.length > 0 && asked.length <= 2 && !asked.includes(cluster.address(leader)), asked.join());
+  assertEquals([await client.execute("c"), dials], ["3", []]);
+});
+
+test("asks nobody about a short stall of a leader at which requests queue", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  await client.read("a");
+  for (const delayMs of [...Array(20).fill(80), 380]) {
+    simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+    await client.read("a");
+  }
+  assertEquals(dials, [cluster.address(leader)]);
+});
+
+for (const [others, asks] of [[0, true], [40, false]] as const) {
+  test(`beside ${others} clients, ${asks ? "asks" : "does not ask"} about a stall after slow answers`, async (stage) => {
+    const { simulation, cluster, leader, client, dials } = stage;
+    await client.read("a");
+    for (let at = 0; at < others; at++) await cluster.client(`other${at}`).execute("a");
+    // The next refresh of the members tells the number of clients.
+    await simulation.sleep(5_000);
+    for (const delayMs of [...Array(20).fill(80), 380]) {
+      simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+      await client.read("a");
+    }
+    assertEquals(dials.length, asks ? 2 : 1);
+  });
+}
+
+test("does not take the longer route to a new leader for a queue", async (stage) => {
+  const { simulation, cluster, leader, client, dials } = stage;
+  const setLatency = (ms: number) => {
+    for (const id of cluster.ids) simulation.network.setLinkLatency(id, "client", { minMs: ms, maxMs: ms });
+  };
+  await client.execute("a");
+  setLatency(80);
+  simulation.network.disconnect(leader);
+  for (let count = 0; count < 20; count++) await client.execute("b");
+  const before = dials.length;
+  setLatency(420);
+  await client.execute("c");
+  assertEquals(dials.length, before + 1);
+});
+
+for (const isOld of [false, true]) {
+  test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
+    const { simulation, cluster, leader, client } = stage;
+    const server = cluster.server(leader);
+    const { answerRequest } = server;
+    const asked: string[] = [];
+    await client.execute("a");
+    await cluster.start("r1", { join: cluster.addresses });
+    const { network, clock } = cluster.platform();
+    await new MembersClient(cluster.addresses, { network, clock }).add("r1", cluster.address("r1"), { voter: false });
+    server.answerRequest = (served, request, ...rest) => {
+      if (request.kind === "status") asked.push(request.isBrief ? "brief" : "whole");
+      const isUnknown = isOld && request.kind === "status" && request.isBrief;
+      answerRequest(served, isUnknown ? { kind: "badRequest", problem: "unknown request" } : request, ...rest);
+    };
+    for (let refresh = 0; refresh < 2; refresh++) {
+      await simulation.sleep(5_000);
+      for (const word of ["b", "c", "d"]) await client.execute(word);
+      assertEquals(client.servers, [...cluster.addresses, cluster.address("r1")]);
+    }
+    assertEquals(asked, isOld ? ["brief", "whole", "whole"] : ["brief", "brief"]);
+  });
+}
+
+test("carries no session, scope or sent command into a rebuilt cluster", async ({ simulation, cluster, client, leader }) => {
+  const scope = new ClusterScope();
+  await client.execute("a", { scope });
+  cluster.server(leader).answerRequest = () => {};
+  const sent = assertRejects(() => client.execute("b"), CallError, "was replaced");
+  await simulation.sleep(50);
+  for (const id of cluster.ids) cluster.kill(id);
+  await cluster.startAll({ dataDir: "/rebuilt" });
+  assertEquals([(await sent).outcome, await client.execute("c"), scope.isReplaced], ["unknown", "1", false]);
+  const refused = await assertRejects(() => client.execute("d", { scope }), CallError, "was replaced");
+  assertEquals([refused.outcome, scope.isReplaced], ["notDone", true]);
+});
+
+test("frees its results when it is idle, and its session when it is closed", async (stage) => {
+  const { simulation, cluster, leader, client } = stage;
+  const status = () => cluster.server(leader).status();
+  const entriesAfter = async (commands: number): Promise<number> => {
+    await Promise.all(Array.from({ length: commands }, () => client.execute("a")));
+    const { commitIndex } = status();
+    await simulation.sleep(4_000);
+    return status().commitIndex - commitIndex;
+  };
+  assertEquals([await entriesAfter(1), await entriesAfter(200), await entriesAfter(1), status().sessions], [
+    0,
+    1,
+    0,
+    1,
+  ]);
+  await client[Symbol.asyncDispose]();
+  assertEquals(status().sessions, 0);
+});
+
+test("fetches a view from a follower, and reports why each node has failed", async ({ cluster, leader, client }) => {
+  await client.execute("needle");
+  const { node, isWhole, chunks } = await fetchView([cluster.address(leader)], cluster.platform());
+  const text = (await Array.fromAsync(chunks, (chunk) => new TextDecoder().decode(chunk))).join("");
+  assertEquals([node.role, isWhole, text.includes("needle")], ["follower", true, true]);
+  cluster.kill(node.id);
+  const options = { ...cluster.platform(), request: () => "invalid" };
+  const { message } = await assertRejects(() => fetchView(cluster.addresses, options), FetchError);
+  assertEquals(cluster.addresses.filter((address) => message.includes(`${address}: `)), cluster.addresses);
+});
