@@ -12,14 +12,9 @@ import { forShard } from "../protocol.ts";
 import type { ShardRouter } from "./router.ts";
 import { Backoff, type Timer } from "../../../raft/common/ports/clock.ts";
 import type { Batch } from "../../../raft/rsm/service/client/calls/calls.ts";
-import {
-  type Channel,
-  type ChannelUser,
-  type Link,
-  maxPauseMs,
-  minPauseMs,
-  type Purpose,
-} from "../../../raft/rsm/service/client/channels/channel.ts";
+import { maxPauseMs, minPauseMs } from "../../../raft/rsm/service/client/channels/leader_search.ts";
+import type { Purpose } from "../../../raft/rsm/service/client/channels/purposes.ts";
+import type { Channel, ChannelUser, Link } from "../../../raft/rsm/service/client/channels/channel.ts";
 import type { ServerCluster } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import type { Route, RouteUser } from "../../../raft/rsm/service/client/channels/route.ts";
 import type { Reply } from "../../../raft/wire/reply.ts";

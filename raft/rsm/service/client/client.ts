@@ -22,7 +22,7 @@ import type { Protocol } from "../served_machine.ts";
 import { CallError, closedMessage, rejectInCaller, withNewStack } from "./contracts/call_error.ts";
 import { CallTimeouts } from "./requests/call_timeouts.ts";
 import { type BatchKind, Call } from "./calls/calls.ts";
-import type { Purpose } from "./channels/channel.ts";
+import type { Purpose } from "./channels/purposes.ts";
 import { GroupLink } from "./channels/group_link.ts";
 import {
   type ClientSettings,

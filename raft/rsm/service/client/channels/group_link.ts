@@ -4,7 +4,8 @@
  *
  * @module
  */
-import { Channel, type ChannelGroup, type Purpose } from "./channel.ts";
+import { Channel, type ChannelGroup } from "./channel.ts";
+import type { Purpose } from "./purposes.ts";
 import type { ClientSettings } from "../contracts/options.ts";
 import type { KnownMembers } from "../servers/server_choice.ts";
 

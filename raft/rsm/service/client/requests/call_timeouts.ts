@@ -112,8 +112,8 @@ export class CallTimeouts {
     const former = this.#pending.oldestLink?.channel;
     if (former !== this.#route.channel) former?.check(nowMs);
     this.#route.channel.check(nowMs);
-    const { waiting, current, tries } = this.#route.channel;
-    if (oldestMs < nowMs) waiting.notify(current, tries, nowMs, oldestMs, this.#pending.lastProgressMs);
+    const { waiting, current, search } = this.#route.channel;
+    if (oldestMs < nowMs) waiting.notify(current, search.tries, nowMs, oldestMs, this.#pending.lastProgressMs);
   }
 
   /** Returns when the first paused lane may send again; Infinity if no lane is paused. */

@@ -87,7 +87,7 @@ export class Sender<Command, Result, Query, Answer> {
   #sendAll(): void {
     if (this.#pending.count === 0) return;
     const { current: link, channel } = this.#route;
-    if (link === null) channel.want();
+    if (link === null) channel.search.want();
     if (link === null && channel.staleReads.link === null) return;
     // A closing connection remains the current one until all its requests have an outcome.
     if (link?.client.isOpen === false) return;

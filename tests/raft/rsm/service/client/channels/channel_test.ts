@@ -3,7 +3,7 @@ import { assertEquals, assertGreater } from "@std/assert";
 import { addressStaggerMs } from "../../../../../../raft/common/platform/race.ts";
 import { sleep } from "../../../../../../raft/common/ports/clock.ts";
 import type { Network } from "../../../../../../raft/common/ports/network.ts";
-import { maxPauseMs, minPauseMs } from "../../../../../../raft/rsm/service/client/channels/channel.ts";
+import { maxPauseMs, minPauseMs } from "../../../../../../raft/rsm/service/client/channels/leader_search.ts";
 import { type Action, FakeCluster } from "../../../../../kv/fake_cluster.ts";
 
 const serve: Action = { kind: "serve" };
