@@ -102,7 +102,13 @@ export class LeaderSearch<Link extends LinkState> {
   #tries = 0;
   #isClosed = false;
 
-  constructor(channel: SearchingChannel<Link>, settings: ClientSettings, servers: ServerList, connector: Connector, listener: Listener<Link>) {
+  constructor(
+    channel: SearchingChannel<Link>,
+    settings: ClientSettings,
+    servers: ServerList,
+    connector: Connector,
+    listener: Listener<Link>,
+  ) {
     this.#channel = channel;
     this.#group = channel.group;
     this.#settings = settings;
@@ -361,4 +367,3 @@ export class LeaderSearch<Link extends LinkState> {
     this.#pause = null;
   }
 }
-

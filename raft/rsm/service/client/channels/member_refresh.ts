@@ -71,5 +71,4 @@ export class MemberRefresh {
       this.#members.nonVoters = members.filter((member) => member.isNonVoter).map((member) => member.address);
     }, readMemberList);
   }
-
 }
