@@ -10,7 +10,8 @@ import type { Shape } from "../../../../raft/common/encoding/shape.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { ServiceClient } from "../../../../raft/rsm/service/client/client.ts";
 import type { Protocol, Restoring, ServedMachine } from "../../../../raft/rsm/service/served_machine.ts";
-import { Service } from "../../../../raft/rsm/service/server/server.ts";
+import { answerRequest } from "../../../../raft/rsm/service/server/requests.ts";
+import { type AnswerRequest, Service } from "../../../../raft/rsm/service/server/server.ts";
 import type { ServiceOptions } from "../../../../raft/rsm/service/server/serving_node.ts";
 import type { Simulation } from "../../../../raft/testing/simulation.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../../support/simulated_cluster.ts";
@@ -89,6 +90,8 @@ export class LineCluster<Machine extends Line = Line>
   extends SimulatedCluster<LineService, ServiceOptions, LineClient, ServiceClientOptions> {
   /** The state machine that each node was last started with. */
   readonly machines: ReadonlyMap<string, Machine>;
+  /** Set a node's entry to change how it answers, until it restarts. */
+  readonly answerers: Map<string, AnswerRequest<string, string>>;
 
   constructor(
     simulation: Simulation,
@@ -96,14 +99,19 @@ export class LineCluster<Machine extends Line = Line>
     createMachine = (platform: Platform) => new Line(platform.version) as Machine,
   ) {
     const machines = new Map<string, Machine>();
+    const answerers = new Map<string, AnswerRequest<string, string>>();
     super(simulation, {
       start(options) {
         const machine = createMachine(options.platform);
         machines.set(options.id, machine);
-        return Service.start(machine, options);
+        answerers.set(options.id, answerRequest);
+        return Service.start(machine, options, {
+          createAnswerer: () => (...call) => answerers.get(options.id)!(...call),
+        });
       },
       connect: (addresses, options) => new ServiceClient(addresses, protocol, options),
     }, options);
     this.machines = machines;
+    this.answerers = answerers;
   }
 }

@@ -4,6 +4,7 @@ import { MembersClient } from "../../../../../../mod.ts";
 import { CallError } from "../../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { ClusterScope } from "../../../../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { FetchError, fetchView } from "../../../../../../raft/rsm/service/client/view_fetch.ts";
+import { answerRequest } from "../../../../../../raft/rsm/service/server/requests.ts";
 import type { Network } from "../../../../../../raft/common/ports/network.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { type LineClient, LineCluster } from "../../line_cluster.ts";
@@ -48,9 +49,7 @@ test("leaves a silent leader before the attempt times out", async ({ simulation,
 test("does not suspect a server that has just completed its handshake", async (stage) => {
   const { simulation, cluster, leader, client, dials } = stage;
   // The server holds the request, as it does during an election.
-  const server = cluster.server(leader);
-  const { answerRequest } = server;
-  server.answerRequest = (...call) => void simulation.clock.after(700, () => answerRequest(...call));
+  cluster.answerers.set(leader, (...call) => void simulation.clock.after(700, () => answerRequest(...call)));
   assertEquals([await client.read("a"), dials], ["0", [cluster.address(leader)]]);
 });
 
@@ -107,18 +106,16 @@ test("does not take the longer route to a new leader for a queue", async (stage)
 for (const isOld of [false, true]) {
   test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
     const { simulation, cluster, leader, client } = stage;
-    const server = cluster.server(leader);
-    const { answerRequest } = server;
     const asked: string[] = [];
     await client.execute("a");
     await cluster.start("r1", { join: cluster.addresses });
     const { network, clock } = cluster.platform();
     await new MembersClient(cluster.addresses, { network, clock }).add("r1", cluster.address("r1"), { voter: false });
-    server.answerRequest = (served, request, ...rest) => {
+    cluster.answerers.set(leader, (served, request, ...rest) => {
       if (request.kind === "status") asked.push(request.isBrief ? "brief" : "whole");
       const isUnknown = isOld && request.kind === "status" && request.isBrief;
       answerRequest(served, isUnknown ? { kind: "badRequest", problem: "unknown request" } : request, ...rest);
-    };
+    });
     for (let refresh = 0; refresh < 2; refresh++) {
       await simulation.sleep(5_000);
       for (const word of ["b", "c", "d"]) await client.execute(word);
@@ -131,7 +128,7 @@ for (const isOld of [false, true]) {
 test("carries no session, scope or sent command into a rebuilt cluster", async ({ simulation, cluster, client, leader }) => {
   const scope = new ClusterScope();
   await client.execute("a", { scope });
-  cluster.server(leader).answerRequest = () => {};
+  cluster.answerers.set(leader, () => {});
   const sent = assertRejects(() => client.execute("b"), CallError, "was replaced");
   await simulation.sleep(50);
   for (const id of cluster.ids) cluster.kill(id);
