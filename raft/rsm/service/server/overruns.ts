@@ -28,7 +28,7 @@
  */
 import type { Tell } from "../../../common/monitoring/events.ts";
 import type { Clock, Timer } from "../../../common/ports/clock.ts";
-import type { ServiceStatus } from "../../../server/status.ts";
+import { type Figures, overrunsIn, reportOf } from "./overrun_report.ts";
 
 /** A run that takes at least this many milliseconds causes a `commandSlow` event. */
 const slowMs = 100;
@@ -37,8 +37,6 @@ const retentionMs = 600_000;
 const maxListed = 64;
 /** The longest wait for a voter's answer, in milliseconds. */
 export const maxSurveyMs = 30_000;
-
-type Figures = ServiceStatus["figures"];
 
 /** Options of {@link Overruns}. */
 export interface OverrunsOptions {
@@ -118,8 +116,7 @@ export class Overruns {
   /** This node's overruns, for its status. */
   figures(): Figures {
     this.#expire();
-    if (this.#own.size === 0) return {};
-    return { overruns: JSON.stringify([...this.#own].map(([id, { durationMs }]) => [id, durationMs])) };
+    return reportOf([...this.#own].map(([id, { durationMs }]) => [id, durationMs]));
   }
 
   /** Asks the other voters for their overruns. Calls `onProgress` whenever a waiting task may be able to run. */
@@ -176,18 +173,5 @@ export class Overruns {
       if (this.#own.size <= maxListed && this.#options.clock.monotonicMs() - atMs < retentionMs) return;
       this.#own.delete(id);
     }
-  }
-}
-
-/**
- * Returns the overruns in a voter's status. Returns none if the list is malformed or missing. Earlier releases do not
- * send the list.
- */
-function overrunsIn(figures: Figures | null): (readonly [id: string, durationMs: number])[] {
-  try {
-    const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
-    return [...listed].flatMap(([id, ms]) => typeof id === "string" && typeof ms === "number" ? [[id, ms]] : []);
-  } catch {
-    return [];
   }
 }

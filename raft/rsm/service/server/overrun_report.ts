@@ -1,0 +1,30 @@
+/**
+ * How a node's overruns reach a leader: as JSON among the statistics of its status. They are protocol state, but
+ * released peers write and read them there, so neither the place nor the format may change.
+ *
+ * @module
+ */
+import type { ServiceStatus } from "../../../server/status.ts";
+
+/** The statistics in a status. */
+export type Figures = ServiceStatus["figures"];
+
+type Overrun = readonly [id: string, durationMs: number];
+
+/** Returns what a node with these overruns adds to its statistics. */
+export function reportOf(overruns: readonly Overrun[]): Figures {
+  return overruns.length === 0 ? {} : { overruns: JSON.stringify(overruns) };
+}
+
+/**
+ * Returns the overruns in a voter's status. Returns none if the list is malformed or missing. Earlier releases do not
+ * send the list.
+ */
+export function overrunsIn(figures: Figures | null): Overrun[] {
+  try {
+    const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
+    return [...listed].flatMap(([id, ms]) => typeof id === "string" && typeof ms === "number" ? [[id, ms]] : []);
+  } catch {
+    return [];
+  }
+}
