@@ -7,7 +7,8 @@ import { maxLeases, maxLocks, maxResultEntries, maxWaitingWatches } from "../lim
 import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
-import { type CallError, isPremature, isUnknownKind } from "../../raft/rsm/service/client/contracts/call_error.ts";
+import type { RefusalCode } from "../../raft/common/encoding/wire_messages.ts";
+import { type CallError, withRefusal } from "../../raft/rsm/service/client/contracts/call_error.ts";
 import { replacedMessage } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { shareAcrossCopies } from "../../raft/common/ports/errors.ts";
 
@@ -72,6 +73,18 @@ export class ClerkError extends Error {
   override readonly name = "ClerkError";
   /** Why the call failed. */
   readonly code: ClerkErrorCode;
+  /**
+   * Why the server rejected the request, if a client acts on that reason.
+   *
+   * @internal
+   */
+  declare readonly refusal?: RefusalCode;
+  /**
+   * If a step of a transaction failed, the part of the message that says why.
+   *
+   * @internal
+   */
+  declare readonly stepProblem?: string;
 
   /** Created by the Clerk. */
   constructor(code: ClerkErrorCode, message: string, options?: ErrorOptions) {
@@ -143,11 +156,11 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
     }
     case "operationFailed": {
       const { position, reason } = failure;
-      return new ClerkError(reason, `${attempt}: operation ${position}: ${failureMessages[reason]}`);
+      return stepError(reason, attempt, position, failureMessages[reason]);
     }
     case "resultTooLarge": {
       const problem = `the reads exceed 2 MiB or ${maxResultEntries} entries; read less in one transaction`;
-      return new ClerkError("resultTooLarge", `${attempt}: operation ${failure.position}: ${problem}`);
+      return stepError("resultTooLarge", attempt, failure.position, problem);
     }
     default:
       return new ClerkError(
@@ -157,16 +170,21 @@ export function operationError(failure: Exclude<Outcome, number>, operation: Ope
   }
 }
 
+function stepError(code: ClerkErrorCode, attempt: string, position: number, problem: string): ClerkError {
+  const error = new ClerkError(code, `${attempt}: operation ${position}: ${problem}`);
+  return Object.defineProperty(error, "stepProblem", { value: problem });
+}
+
 const upgradeHint = "; it probably runs an older release, so upgrade it";
 
 /** Returns whether a call was refused because the cluster's version, or its leader's release, is too old for it. */
 export function needsNewerCluster(error: unknown): boolean {
-  return error instanceof ClerkError && error.code === "invalid" &&
-    (isUnknownKind(error.message) || isPremature(error.message));
+  if (!(error instanceof ClerkError)) return false;
+  return error.refusal === "unknownKind" || error.refusal === "premature";
 }
 
 /** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
-export function callFailure({ outcome, reason, message, cause }: CallError, item: unknown): ClerkError {
+export function callFailure({ outcome, reason, message, cause, refusal }: CallError, item: unknown): ClerkError {
   const options = cause === undefined ? {} : { cause };
   const call = item as Operation | KvQuery;
   const text = isQuery(call) ? queryText(call) : operationText(call);
@@ -175,11 +193,8 @@ export function callFailure({ outcome, reason, message, cause }: CallError, item
     const limit = code === "tooManyWatches"
       ? `; at most ${maxWaitingWatches} watches can wait for changes on one node`
       : "";
-    return new ClerkError(
-      code,
-      `Cannot ${text}: ${message}${limit}${isUnknownKind(message) ? upgradeHint : ""}`,
-      options,
-    );
+    const hint = refusal === "unknownKind" ? upgradeHint : "";
+    return withRefusal(new ClerkError(code, `Cannot ${text}: ${message}${limit}${hint}`, options), refusal);
   }
   const advice = call.kind === "idempotent" ? "repeat it with the same idempotency key" : "read the data to find out";
   return new ClerkError(

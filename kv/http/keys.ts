@@ -128,10 +128,8 @@ export async function incrementKey({ clerk, name: key, query: { by = 1, ttl: ttl
 
 /** Rewords the error of a transaction's only step. The client has sent no transaction, so it should not read of one. */
 function asIncrementError(error: unknown, key: string): unknown {
-  if (!(error instanceof ClerkError)) return error;
-  const reason = /^Cannot [^:]*: operation 0: (.*)/s.exec(error.message)?.[1];
-  if (reason === undefined) return error;
-  return new ClerkError(error.code, `Cannot increment ${quote(key)}: ${reason}`);
+  if (!(error instanceof ClerkError) || error.stepProblem === undefined) return error;
+  return new ClerkError(error.code, `Cannot increment ${quote(key)}: ${error.stepProblem}`);
 }
 
 /** Deletes a key, if the request's preconditions hold. */

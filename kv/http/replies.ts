@@ -6,7 +6,7 @@
 import { Buffer } from "node:buffer";
 import { ClerkError, type ClerkErrorCode } from "../client/errors.ts";
 import type { Value } from "../values.ts";
-import { wireMessages } from "../../raft/common/encoding/wire_messages.ts";
+import { isUnknownToken } from "../../raft/common/encoding/wire_messages.ts";
 
 /**
  * A response with a complete body. It is cheaper to create than a `Response`, and the `node:http` server in `node.ts`
@@ -149,8 +149,7 @@ export const invalidToken = { "www-authenticate": 'Bearer error="invalid_token"'
 /** Returns whether the cluster has refused a call, but not because it does not know the call's token. */
 export function isMissingRight(error: unknown): boolean {
   // The cluster answers "forbidden" in both cases. Only the message tells them apart.
-  return error instanceof ClerkError && error.code === "forbidden" &&
-    !error.message.endsWith(wireMessages.unknownToken);
+  return error instanceof ClerkError && error.code === "forbidden" && !isUnknownToken(error.message);
 }
 
 /** Returns the reply for a thrown value. */

@@ -22,7 +22,6 @@ import type { Operation } from "../../operations/mod.ts";
 import type { KvQuery } from "../../operations/queries.ts";
 import type { WatchSelection } from "../../state/watches.ts";
 import { StoreReplacedError } from "./watch.ts";
-import { isUnknownKind } from "../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
 
 /** Exposes the protected methods of its base class to `ShardClerk`. */
@@ -82,7 +81,7 @@ export class SingleShardClient extends StoreCalls {
         index,
       };
     }).catch((error) => {
-      if (error instanceof ClerkError && isUnknownKind(error.message)) return this.range(options);
+      if (error instanceof ClerkError && error.refusal === "unknownKind") return this.range(options);
       throw error;
     });
   }

@@ -2,6 +2,8 @@
  * Refusals that a client must recognize, although servers send them without a code of their own. Released servers and
  * clients rely on these strings, so they are part of the protocol. A new refusal gets a code instead.
  *
+ * Only this file reads their wording.
+ *
  * @module
  */
 
@@ -10,3 +12,25 @@ export const wireMessages = {
   unknownKind: (name: string): string => `this ${name} is unknown, or has the wrong number of fields`,
   unknownToken: "this cluster does not know the client's token; it may have been removed",
 } as const;
+
+/** The reasons for a "badRequest" reply on which a client acts. */
+export type RefusalCode =
+  /** The server does not know the kind of operation or query. */
+  | "unknownKind"
+  /** A server of release 0.1 could not decode the request. */
+  | "undecodable"
+  /** The cluster version is too old for the request. */
+  | "premature";
+
+/** Returns the code for the message of a "badRequest" reply of any release, if it has one. */
+export function refusalCodeOf(message: string): RefusalCode | undefined {
+  if (/this (operation|query)[ a-z]* is unknown/.test(message)) return "unknownKind";
+  if (/^Cannot (decode|read)/.test(message)) return "undecodable";
+  if (/^(it needs cluster|this operation requires all members to support) version \d/.test(message)) return "premature";
+  return undefined;
+}
+
+/** Whether the message of a "forbidden" error says that the token is unknown, and not that it lacks a right. */
+export function isUnknownToken(message: string): boolean {
+  return message.endsWith(wireMessages.unknownToken);
+}

@@ -11,7 +11,8 @@ import { CborWriter } from "../../../../common/encoding/cbor_writer.ts";
 import type { Shape } from "../../../../common/encoding/shape.ts";
 import { ShapeError } from "../../../../common/encoding/fields.ts";
 import type { Consistency } from "../../../machine/replicated_state_machine.ts";
-import { CallError, type CallErrorReason } from "../contracts/call_error.ts";
+import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
+import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
 import type { ClusterScope } from "../contracts/cluster_scope.ts";
 import type { PollSearch } from "./poll_search.ts";
 
@@ -79,15 +80,15 @@ export class Call {
   }
 
   /** Fails the call. If it is a command that may have been executed, the outcome is "unknown". */
-  fail(reason: CallErrorReason, message: string, cause?: unknown): void {
+  fail(reason: CallErrorReason, message: string, cause?: unknown, refusal?: RefusalCode): void {
     if (this.isSettled) return;
     const { kind, mayHaveRun, isInFlight } = this.batch;
     const mayStillRun = isInFlight && reason !== "invalid";
     const mayTakeEffect = mayHaveRun || mayStillRun;
     const isUnknown = kind === "commands" && mayTakeEffect;
-    this.abandon(
-      new CallError(isUnknown ? "unknown" : "notDone", reason, message, cause === undefined ? {} : { cause }),
-    );
+    const outcome = isUnknown ? "unknown" : "notDone";
+    const error = new CallError(outcome, reason, message, cause === undefined ? {} : { cause });
+    this.abandon(withRefusal(error, refusal));
   }
 
   /** Fails the call with a given error. */
@@ -168,8 +169,8 @@ export class Batch implements Linked<Batch> {
   }
 
   /** Fails all calls. */
-  fail(reason: CallErrorReason, message: string): void {
-    for (const call of this.calls) call.fail(reason, message);
+  fail(reason: CallErrorReason, message: string, refusal?: RefusalCode): void {
+    for (const call of this.calls) call.fail(reason, message, undefined, refusal);
   }
 
   /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */

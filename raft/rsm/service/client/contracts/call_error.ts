@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { StorageError } from "../../../../common/ports/file_system.ts";
 import { codeOf } from "../../../../common/ports/network.ts";
 import { shareAcrossCopies } from "../../../../common/ports/errors.ts";
@@ -39,6 +40,12 @@ export class CallError extends Error {
   readonly outcome: "notDone" | "unknown";
   /** Why the call failed. */
   readonly reason: CallErrorReason;
+  /**
+   * Why the server rejected the request, if a client acts on that reason.
+   *
+   * @internal
+   */
+  declare readonly refusal?: RefusalCode;
 
   /** Creates the error. */
   constructor(outcome: CallError["outcome"], reason: CallErrorReason, message: string, options?: ErrorOptions) {
@@ -52,27 +59,9 @@ export class CallError extends Error {
   }
 }
 
-/** A client's error message has this before the server's reason for refusing a request. */
-export const refusedByServer = "the server refused it: ";
-
-function refusalIn(message: string): string {
-  const at = message.indexOf(refusedByServer);
-  return at < 0 ? "" : message.slice(at + refusedByServer.length);
-}
-
-/** Whether an error message says that the server does not know the kind of operation or query (`wire_messages.ts`). */
-export function isUnknownKind(message: string): boolean {
-  return /this (operation|query)[ a-z]* is unknown/.test(refusalIn(message));
-}
-
-/** Whether an error message says that a server of release 0.1 could not decode the request. */
-export function isUndecodable(message: string): boolean {
-  return /^Cannot (decode|read)/.test(refusalIn(message));
-}
-
-/** Whether an error message says that the cluster version is too old for the request. */
-export function isPremature(message: string): boolean {
-  return /^(it needs cluster|this operation requires all members to support) version \d/.test(refusalIn(message));
+/** Sets an error's `refusal`. It is not enumerable, so that a program's logs do not show it. */
+export function withRefusal<Failure extends Error>(error: Failure, refusal: RefusalCode | undefined): Failure {
+  return refusal === undefined ? error : Object.defineProperty(error, "refusal", { value: refusal });
 }
 
 /**

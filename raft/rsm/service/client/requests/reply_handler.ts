@@ -10,7 +10,8 @@ import type { Refusal, Reply } from "../../../../wire/reply.ts";
 import type { RpcOutcome } from "../../../../wire/rpc_client.ts";
 import type { ReplyItem } from "../../replies.ts";
 import type { Protocol } from "../../served_machine.ts";
-import { CallError, refusedByServer } from "../contracts/call_error.ts";
+import { type RefusalCode, refusalCodeOf } from "../../../../common/encoding/wire_messages.ts";
+import { CallError } from "../contracts/call_error.ts";
 import type { CallTimeouts } from "./call_timeouts.ts";
 import type { Batch } from "../calls/calls.ts";
 import type { Link } from "../channels/channel.ts";
@@ -126,7 +127,12 @@ export class ReplyHandler<Result, Answer> {
         return this.#expired(link, batch, nowMs);
       case "badRequest":
         if (batch.kind === "open") return this.#retryElsewhere(link, batch, refusal.message);
-        return this.#failInvalid(batch, "invalid", refusedByServer + refusal.message);
+        return this.#failInvalid(
+          batch,
+          "invalid",
+          `the server refused it: ${refusal.message}`,
+          refusalCodeOf(refusal.message),
+        );
       case "failed":
         return this.#serverFailed(batch, `the server failed: ${refusal.message}`);
       case "forbidden":
@@ -190,9 +196,9 @@ export class ReplyHandler<Result, Answer> {
   }
 
   /** Handles a permanent rejection of a batch. Retries each call individually, so that only the invalid call fails. */
-  #failInvalid(batch: Batch, reason: "invalid" | "forbidden", problem: string): void {
+  #failInvalid(batch: Batch, reason: "invalid" | "forbidden", problem: string, code?: RefusalCode): void {
     if (batch.calls.length <= 1) {
-      batch.fail(reason, problem);
+      batch.fail(reason, problem, code);
       return this.#pending.complete(batch);
     }
     const parts = batch.calls.map((_, at) => batch.part(at, at + 1));
