@@ -17,6 +17,7 @@ type Doubt = readonly [plain: string, meant: string, below: number];
 const doubts = {
   upgradeAfter: ["ms", "s", Infinity],
   backupEvery: ["ms", "s", Infinity],
+  apiRetention: ["ms", "s", Infinity],
   lease: ["ms", "s", 1_000],
   ttl: ["ms", "s", Infinity],
   timeout: ["ms", "s", 100],

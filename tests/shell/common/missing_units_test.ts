@@ -3,6 +3,7 @@
  * example, `--timeout 5` means 5 ms, but was probably meant as 5 s.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
+import { nodeCommand } from "../../../shell/cli/node.ts";
 import { Flags } from "../../../shell/common/command.ts";
 import { missingUnits } from "../../../raft/rsm/settings/missing_units.ts";
 import { standardOutput } from "../../../shell/common/output.ts";
@@ -19,6 +20,17 @@ Deno.test("missing units: a number without a unit gets a warning only if a large
   for (const [name, { doubtful, clear }] of Object.entries(cases)) {
     const warned = [...doubtful, ...clear].filter((text) => missingUnits(new Flags({ [name]: text })).length > 0);
     assertEquals(warned, doubtful, name);
+  }
+});
+
+Deno.test("missing units: every time and size of a node has a warning", () => {
+  for (const [definition] of nodeCommand.options) {
+    const flag = /^--(\S+) <(?:time|size):/.exec(definition)?.[1];
+    // A quota below 1 MiB is an error.
+    if (flag === undefined || flag === "quota") continue;
+    const name = flag.replace(/-(.)/g, (_, letter) => letter.toUpperCase());
+    const warnings = missingUnits(new Flags({ [name]: "5" }));
+    assertEquals(warnings.length, 1, `add ${name} to doubts in raft/rsm/settings/missing_units.ts`);
   }
 });
 
