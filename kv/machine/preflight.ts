@@ -18,8 +18,8 @@ import { maxDeletedKeys } from "../limits.ts";
 import type { KvAnswer } from "../operations/answers.ts";
 import { hasExpiredKeys, keysAt } from "../operations/lifetime.ts";
 import { type Operation, stepsOf, unwrapped } from "../operations/mod.ts";
-import { boundsOf } from "../operations/pages.ts";
-import { answerOf, type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
+import { boundsOf, type KeySelection } from "../operations/pages.ts";
+import { answerOf, definitionOf, isQuery, type KvQuery, queries, type ReadableState } from "../operations/queries.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Preflight } from "../../raft/rsm/service/served_machine.ts";
 
@@ -27,6 +27,8 @@ import type { Preflight } from "../../raft/rsm/service/served_machine.ts";
 const maxSkippedKeys = 50_000;
 /** A waiting read checks the log after pauses of 1, 2, … up to this many milliseconds, and then starts over. */
 const maxPauseMs = 20;
+
+const allKeys: KeySelection = { prefix: "", from: "", to: null };
 
 /** See {@link Preflight}. */
 export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
@@ -70,14 +72,9 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
   isTooCostly(item: Operation | KvQuery, atMs: number = this.#state.clusterTimeMs): boolean {
     const { expiries } = this.#state;
     if (!hasExpiredKeys(this.#state, atMs)) return false;
-    const inner = item.kind === "idempotent" ? unwrapped(item) : item;
-    const parts = inner.kind === "txn" ? stepsOf(inner) : [inner];
-    return parts.some((part) => {
-      const readsRange = "cursor" in part || part.kind === "count";
-      if (!readsRange || expiries.countExpired(atMs) <= maxSkippedKeys) return false;
-      const bounds = boundsOf({ from: "", to: null, ...part });
-      return expiries.countIn(...bounds) > maxSkippedKeys;
-    });
+    const ranges = rangesReadBy(item);
+    if (ranges.length === 0 || expiries.countExpired(atMs) <= maxSkippedKeys) return false;
+    return ranges.some((range) => expiries.countIn(...boundsOf(range)) > maxSkippedKeys);
   }
 
   /** See {@link Preflight}. */
@@ -94,21 +91,17 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
     const byMs = Math.min(atMs, ttlNowMs);
     const isOverdue = (key: string): boolean =>
       expiries.hasExpired(key, byMs) && !expiries.hasExpired(key, clusterTimeMs);
-    switch (query.kind) {
-      case "get":
-      case "getMany":
-      case "ttl":
+    switch (definitionOf(query).expiresWith) {
+      case "keys":
         return queries.keysOf(query).some(isOverdue);
-      case "count": {
-        const bounds = boundsOf(query);
+      case "bounds": {
+        const bounds = boundsOf({ ...allKeys, ...query });
         if (Math.min(expiries.countIn(...bounds), expiries.countExpired(byMs)) > maxSkippedKeys) return true;
         return expiries.countExpiredIn(...bounds, byMs) > expiries.countExpiredIn(...bounds, clusterTimeMs);
       }
-      case "range":
-      case "list":
+      case "page":
         return "kind" in answer && answer.kind === "range" && answer.entries.some(({ key }) => isOverdue(key));
-      default:
-        // This includes the pages of an export, which must work on a full disk.
+      case "nothing":
         return false;
     }
   }
@@ -144,4 +137,9 @@ export class KvPreflight implements Preflight<Operation, KvQuery, KvAnswer> {
     const { expiries, clusterTimeMs } = this.#state;
     return hasExpiredKeys(this.#state, atMs) && expiries.countExpired(atMs) > expiries.countExpired(clusterTimeMs);
   }
+}
+
+function rangesReadBy(item: Operation | KvQuery): KeySelection[] {
+  if (isQuery(item)) return definitionOf(item).scope === "prefix" ? [{ ...allKeys, ...item }] : [];
+  return stepsOf(item).filter((step) => step.kind === "range");
 }

@@ -1,7 +1,6 @@
 /**
- * The queries of the store. Like an operation, each query is defined in one place. To add a query, define it here and
- * add it to the `all` table. Then define its answer in `answers.ts`, unless an existing answer fits, and add a method
- * to the Clerk.
+ * The queries of the store. Like an operation, each query is defined in one place. `CONTRIBUTING.md` explains how to
+ * add one.
  *
  * @module
  */
@@ -38,6 +37,7 @@ import { type Definition, type ItemOf, type ListLimits, OneOf, record } from "..
 import { type IntegerLimits, maxCounter, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
+import { noKeys } from "../../raft/rsm/service/served_machine.ts";
 
 const thresholds = defineThresholds("kvQueries", {
   /** Maximum bytes of keys and values in a page of a range. A page always has at least one entry, whatever its size. */
@@ -69,9 +69,36 @@ export interface ReadableState extends KvState {
   readonly ttlNowMs: number;
 }
 
-/** The definition of a query. */
-interface QueryDefinition<Item extends { readonly kind: string }> extends Definition<Item>, Described {
-  answer(state: ReadableState, item: Item): KvAnswer;
+/** Allows `Choice` only for a query that has a prefix. */
+type IfPrefix<Item, Choice> = Item extends { readonly prefix: string } ? Choice : never;
+
+/** The definition of a query. `tests/kv/operations/definitions_test.ts` checks what the types cannot express. */
+interface QueryDefinition<Item extends { readonly kind: string }, Answer extends KvAnswer = KvAnswer>
+  extends Definition<Item>, Described {
+  /**
+   * The data that the query reads. This decides which access tokens allow it, and how a sharded store routes it.
+   * - "keys": the keys and locks in its fields whose limits are `key` or `lockName`. They select the shard.
+   * - "prefix": a range of the keys that begin with its `prefix`, which can be in any shard.
+   * - "store": anything else. Tokens that are restricted to a prefix do not allow such a query.
+   * - A function, for a watch: returns the keys and prefixes that a token must cover.
+   */
+  readonly scope: "keys" | IfPrefix<Item, "prefix"> | "store" | ((item: Item) => readonly string[]);
+  /**
+   * The keys whose expiry outdates the answer. The read then waits for the next commit; see `kv/machine/preflight.ts`.
+   * - "keys": the keys in its fields.
+   * - "bounds": all keys with its `prefix`, between `from` and `to` if it has them.
+   * - "page": the entries of its answer, which must be a `RangeAnswer`.
+   * - "nothing": it does not read `state.live`, or may report expired keys.
+   */
+  readonly expiresWith:
+    | "keys"
+    | IfPrefix<Item, "bounds">
+    | ([Answer] extends [RangeAnswer] ? "page" : never)
+    | "nothing";
+  /** Whether the query may take a millisecond or more even if its answer is small. A reply ends after such a query. */
+  readonly isLong: boolean;
+  /** Returns the answer. Read keys from `state.live`, because `state.store` includes expired ones. */
+  answer(state: ReadableState, item: Item): Answer;
 }
 
 /** Reads a key's value. */
@@ -83,6 +110,9 @@ interface GetQuery {
 const get: QueryDefinition<GetQuery> = {
   kind: "get",
   code: 1,
+  scope: "keys",
+  expiresWith: "keys",
+  isLong: false,
   fields: (io, it) => ({ kind: "get", key: io.text(it.key, key) }),
   answer: ({ live }, it) => live.read(it.key),
 };
@@ -100,6 +130,9 @@ const getMany: QueryDefinition<GetManyQuery> = {
   kind: "getMany",
   code: 13,
   verb: "get the keys",
+  scope: "keys",
+  expiresWith: "keys",
+  isLong: false,
   fields: (io, it) => ({ kind: "getMany", keys: io.list(it.keys, oneKey, manyKeys) }),
   answer({ live }, it) {
     const values: ReadResult[] = [];
@@ -124,6 +157,9 @@ const ttl: QueryDefinition<TtlQuery> = {
   kind: "ttl",
   code: 11,
   verb: "get the TTL of",
+  scope: "keys",
+  expiresWith: "keys",
+  isLong: false,
   fields: (io, it) => ({ kind: "ttl", key: io.text(it.key, key) }),
   answer(state, it) {
     if (state.live.entry(it.key) === undefined) return { kind: "ttl", remainingMs: 0 };
@@ -146,10 +182,13 @@ export interface RangeQuery extends PageSelection {
 const cursor = { ...prefix, name: "the cursor" };
 const pageLimit: IntegerLimits = { name: "limit", least: 1, most: maxPageKeys };
 
-const range: QueryDefinition<RangeQuery> = {
+const range: QueryDefinition<RangeQuery, RangeAnswer> = {
   kind: "range",
   code: 2,
   verb: "read the range",
+  scope: "prefix",
+  expiresWith: "page",
+  isLong: false,
   fields: (io, it) => ({
     kind: "range",
     prefix: io.text(it.prefix, prefix),
@@ -172,6 +211,10 @@ const rangeWithTtls: QueryDefinition<RangeWithTtlsQuery> = {
   kind: "rangeWithTtls",
   code: 12,
   verb: "read the range",
+  scope: "prefix",
+  // An export must work on a full disk, where nothing is committed.
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({ ...range.fields(io, { ...it, kind: "range" }), kind: "rangeWithTtls" }),
   answer(state, it) {
     const page = pageOf(state, { ...it, kind: "range" });
@@ -197,11 +240,14 @@ interface ListQuery extends ListSelection {
 
 const separator: TextLimits = { name: "the separator", least: 1, most: 64 };
 
-const list: QueryDefinition<ListQuery> = {
+const list: QueryDefinition<ListQuery, RangeAnswer> = {
   kind: "list",
   code: 14,
   verb: "list the keys with prefix",
   names: "prefix",
+  scope: "prefix",
+  expiresWith: "page",
+  isLong: false,
   fields: (io, it) => ({
     kind: "list",
     prefix: io.text(it.prefix, prefix),
@@ -226,6 +272,9 @@ const count: QueryDefinition<CountQuery> = {
   kind: "count",
   code: 3,
   verb: "count the keys",
+  scope: "prefix",
+  expiresWith: "bounds",
+  isLong: false,
   fields: (io, it) => ({
     kind: "count",
     prefix: io.text(it.prefix, prefix),
@@ -254,6 +303,10 @@ const sizes: QueryDefinition<SizesQuery> = {
   code: 9,
   verb: "add up the sizes of the keys with prefix",
   names: "prefix",
+  scope: "prefix",
+  // An expired key takes space until it is deleted.
+  expiresWith: "nothing",
+  isLong: true,
   fields: (io, it) => ({
     kind: "sizes",
     prefix: io.text(it.prefix, prefix),
@@ -274,6 +327,9 @@ const lock: QueryDefinition<LockQuery> = {
   code: 4,
   verb: "get the state of lock",
   names: "name",
+  scope: "keys",
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({ kind: "lock", name: io.text(it.name, lockName) }),
   answer: ({ locks, clusterTimeMs, nowMs }, it) => lockStateOf(locks.held(it.name, clusterTimeMs), nowMs),
 };
@@ -294,6 +350,9 @@ const lockGrant: QueryDefinition<LockGrantQuery> = {
   code: 10,
   verb: "wait for lock",
   names: "name",
+  scope: "keys",
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({ kind: "lockGrant", name: io.text(it.name, lockName), ticket: io.integer(it.ticket, ticket) }),
   answer({ locks, clusterTimeMs, nowMs }, it) {
     const held = locks.held(it.name, clusterTimeMs);
@@ -312,6 +371,9 @@ const lease: QueryDefinition<LeaseQuery> = {
   code: 5,
   verb: "get the state of lease",
   names: "lease",
+  scope: "store",
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({ kind: "lease", lease: io.integer(it.lease, leaseId) }),
   answer({ leases, clusterTimeMs, nowMs }, it) {
     // Use the time of the last command, not `nowMs`. An expiry according to `nowMs` is not final: this node could
@@ -334,6 +396,9 @@ const leases: QueryDefinition<LeasesQuery> = {
   kind: "leases",
   code: 6,
   verb: "list the leases",
+  scope: "store",
+  expiresWith: "nothing",
+  isLong: true,
   fields: (io, it) => ({
     kind: "leases",
     after: io.integer(it.after, { ...leaseId, name: "after", least: 0 }),
@@ -364,6 +429,9 @@ export interface WatchQuery extends WatchSelection, WatchPosition {
 const watch: QueryDefinition<WatchQuery> = {
   kind: "watch",
   code: 7,
+  scope: (it) => [it.key],
+  expiresWith: "nothing",
+  isLong: false,
   fields(io, it) {
     const isPrefix = io.boolean(it.isPrefix, "isPrefix");
     return {
@@ -404,6 +472,9 @@ const watchShards: QueryDefinition<WatchShardsQuery> = {
   code: 16,
   verb: "watch",
   names: "prefix",
+  scope: (it) => [it.prefix],
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({
     kind: "watchShards",
     prefix: io.text(it.prefix, prefix),
@@ -450,6 +521,10 @@ const watchSet: QueryDefinition<WatchSetQuery> = {
   kind: "watchSet",
   code: 17,
   verb: "watch",
+  // A set authorizes each of its watches separately.
+  scope: () => noKeys,
+  expiresWith: "nothing",
+  isLong: false,
   fields: (io, it) => ({
     kind: "watchSet",
     set: io.integer(it.set, { ...watchId, name: "set" }),
@@ -463,6 +538,9 @@ const watchSet: QueryDefinition<WatchSetQuery> = {
 
 const connect: QueryDefinition<ConnectQuery> = {
   ...connectQuery,
+  scope: "store",
+  expiresWith: "nothing",
+  isLong: false,
   answer: ({ table }, it) => ({ kind: "connect", ...table.read(it) }),
 };
 
@@ -488,17 +566,32 @@ const all = {
 /** A query with its arguments. */
 export type KvQuery = ItemOf<typeof all>;
 
-const definitions = Object.values(all) as readonly QueryDefinition<KvQuery>[];
+type AnyDefinition = QueryDefinition<KvQuery> | QueryDefinition<KvQuery, RangeAnswer>;
+
+const definitions = Object.values(all) as readonly AnyDefinition[];
 const byKind = new Map(definitions.map((definition) => [definition.kind, definition]));
 
 /** Encodes and validates queries, and extracts their keys. */
 export const queries: OneOf<KvQuery> = new OneOf<KvQuery>("query", definitions);
 
+/** Returns the definition of a kind of query. */
+export function definitionOf({ kind }: Pick<KvQuery, "kind">): AnyDefinition {
+  const definition = byKind.get(kind);
+  if (definition === undefined) throw new Error(`unknown query ${kind}`);
+  return definition;
+}
+
 /** Answers a query. */
 export function answerOf(state: ReadableState, query: KvQuery): KvAnswer {
-  const definition = byKind.get(query.kind);
-  if (definition === undefined) throw new Error(`unknown query ${query.kind}`);
-  return definition.answer(state, query);
+  return definitionOf(query).answer(state, query);
+}
+
+/** Like `scopeOfOperation`, for a query. */
+export function scopeOfQuery(query: KvQuery): readonly string[] {
+  const { scope } = definitionOf(query);
+  if (typeof scope === "function") return scope(query);
+  if (scope === "keys") return queries.keysOf(query);
+  return scope === "prefix" && "prefix" in query ? [query.prefix, ...queries.keysOf(query)] : [];
 }
 
 /** Returns whether an item is a query, not an operation. */

@@ -1,6 +1,6 @@
 /**
- * Checks the rules that every operation must follow, including operations that are added later. Each failure message
- * says what to change.
+ * Checks the rules that every operation and query must follow, including those that are added later. Each failure
+ * message says what to change.
  */
 import { assert, assertEquals } from "@std/assert";
 import { KeyCalls } from "../../../kv/client/key_calls.ts";
@@ -8,7 +8,7 @@ import { maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Operation, operationDefinitions, operations } from "../../../kv/operations/mod.ts";
 import { lease as leaseLimits, prefix as prefixLimits } from "../../../kv/operations/operation.ts";
-import { isQuery } from "../../../kv/operations/queries.ts";
+import { answerOf, definitionOf, isQuery, queries } from "../../../kv/operations/queries.ts";
 import { type Comparison, comparisonDefinitions } from "../../../kv/operations/transaction.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
@@ -169,5 +169,47 @@ slow.test("operations: outcomes can be encoded, failures change nothing, and the
       for (const slice of machine.snapshot()) restoring.push(slice);
       restoring.end();
     }
+  }
+});
+
+/** One random query of each kind, with its definition. */
+function sampleQueries() {
+  const random = new SeededRandom("queries");
+  return queries.definitions.map(definitionOf).map((definition) => {
+    // Random ranges may exceed their joint limit.
+    if (definition.kind === "connect") return { ...definition, query: { kind: "connect", ranges: [], unless: [] } };
+    // A random list of keys may be empty.
+    const drawn = Array.from({ length: 8 }, () => itemFrom(queries, randomBytesOf(definition, random)));
+    return { ...definition, query: drawn.find((query) => queries.keysOf(query).length > 0) ?? drawn[0] };
+  });
+}
+
+Deno.test("queries: the scope fits the fields, and the ShardClerk can route every query that it offers", () => {
+  for (const { kind, scope, expiresWith, query } of sampleQueries()) {
+    if (typeof scope === "function") continue;
+    const hasKeys = queries.keysOf(query).length > 0;
+    assertEquals(scope === "keys", hasKeys, `${kind} needs the scope "keys" exactly if a field has the limits \`key\``);
+    assert(expiresWith !== "keys" || hasKeys, `${kind} names no key; choose another expiresWith`);
+    const method = kind === "list" ? "listPage" : kind;
+    assert(
+      hasKeys || !(method in KeyCalls.prototype) || Object.hasOwn(ShardClerk.prototype, method),
+      `${kind} has no key that selects a shard; override its method in ShardClerk, or move it from KeyCalls to StoreCalls`,
+    );
+  }
+});
+
+Deno.test("queries: only exports and sizes may report expired keys", () => {
+  for (const { kind, expiresWith, query } of sampleQueries()) {
+    if (kind === "rangeWithTtls" || kind === "sizes") continue;
+    const read = new Set();
+    const state = new Proxy(new KvMachine().state, {
+      get(target, name) {
+        read.add(name);
+        return Reflect.get(target, name);
+      },
+    });
+    answerOf(state, query);
+    assert(!read.has("store"), `${kind} reads state.store, which includes expired keys; use state.live`);
+    assert(!read.has("live") || expiresWith !== "nothing", `${kind} reads keys; name them in its expiresWith`);
   }
 });

@@ -1,6 +1,7 @@
 /** Idempotency keys, transactions with results, `getMany` and `list` in a sharded store, in virtual time. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
+import { KeyCalls } from "../../../../kv/client/key_calls.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -88,3 +89,9 @@ Deno.test("shards: before cluster version 8, a group refuses a shard with an ide
     assertEquals(two.value(0), "v");
   }
 });
+
+Deno.test("shards: a method that reads a range fails unless the ShardClerk overrides it", () =>
+  inWorld({ groups: [1], servers: 1 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    await assertRejects(() => KeyCalls.prototype.sizes.call(world.clerk()), Error, "override its method");
+  }));
