@@ -8,8 +8,8 @@
  * @module
  */
 import { checkShardServer } from "../../kv/internal_node.ts";
-import { readServers } from "../../raft/internal.ts";
-import { ShardClerk, ShardController, ShardServer } from "../../mod.ts";
+import { type KnownTo, readServers } from "../../raft/internal.ts";
+import { type KvServerOptions, ShardClerk, ShardController, ShardServer, type ShardServerOptions } from "../../mod.ts";
 import { type Command, type Flags, jsonOption, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { Narrator } from "../demo/story.ts";
@@ -20,7 +20,7 @@ import type { Output } from "../common/output.ts";
 import { counted, palette, renderDuration, renderShards } from "../common/render.ts";
 import { Announcer } from "../repl/repl.ts";
 import { interruptible, unlessAborted } from "../process/signals.ts";
-import { checkOption, maxRaftStateOption, runOrCheck } from "./node.ts";
+import { checkOption, runOrCheck } from "./node.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
 import {
   findServers,
@@ -35,6 +35,9 @@ import { changeShards, type ControllerTarget, giveUpGroup, recoverController, sh
 import { shardSnapshotCommands } from "./snapshot.ts";
 import { runShell, stopOnSignal } from "./start.ts";
 import { tokenCommands } from "../commands/tokens.ts";
+
+/** A shard server must have every option of a plain store, except these. */
+type KnownToShards = KnownTo<ShardServerOptions, Omit<KvServerOptions, "backups" | "clusterName" | "token">>;
 
 const serversText = "Addresses of the controller's servers: HOST:PORT,HOST:PORT,…";
 const serversOption: Option = ["--servers <addresses:string>", `${serversText}; ${localShards} by default`];
@@ -97,7 +100,6 @@ export const shardCommands: readonly Command<Output>[] = [
       ["--insecure", "Allow --listen and --api beyond loopback without authentication"],
       ...serverOptionRows,
       ...apiOptionRows,
-      maxRaftStateOption,
       ...storeOptionRows,
       checkOption,
     ],
@@ -108,7 +110,7 @@ export const shardCommands: readonly Command<Output>[] = [
       return runOrCheck(
         output,
         flags,
-        (own) => ShardServer.start({ ...own, group, controllers }),
+        (own) => ShardServer.start({ ...own satisfies KnownToShards, group, controllers }),
         (own) => checkShardServer({ ...own, group, controllers }),
         { group, controllers },
       );

@@ -6,15 +6,21 @@
 import { dirname, normalize } from "node:path";
 import { parseArgs } from "node:util";
 import {
-  eventLevels,
-  logFormats,
+  flagsOfferedBy,
+  flagValuesOf,
   milliseconds,
+  optionalFlags,
   readAddress,
   readNodeSettings as readServerSettings,
   readServers,
   requiredSettings,
+  serverFlagValues,
   type ServerSettings,
+  type Setting,
+  type SettingFlag,
   settingNames,
+  switchNames,
+  withUnit,
 } from "../../raft/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
@@ -51,52 +57,67 @@ export interface ShardSettings {
 /** The default cluster name. */
 export const defaultClusterName = "balsa";
 
+const apiSetting: Setting<ApiSettings> = {
+  flags: [{
+    name: "api",
+    placeholder: "address",
+    help: "HOST:PORT that serves the keys over HTTP; beyond loopback it needs TLS and tokens",
+    write: ({ listen }) => listen,
+  }, {
+    name: "apiOrigins",
+    placeholder: "list",
+    help: "Origins whose web pages may use the API (CORS): https://HOST,…",
+    write: ({ origins }) => origins,
+  }, {
+    name: "apiHosts",
+    placeholder: "list",
+    help: "More host names for an API on loopback, such as that of a reverse proxy",
+    write: ({ hosts }) => hosts,
+  }, {
+    name: "apiRetention",
+    placeholder: "time",
+    help: "How long the API remembers an Idempotency-Key; 1h by default",
+    write: ({ idempotency }) => withUnit(idempotency?.retentionMs, "ms"),
+  }],
+  read: readApi,
+};
+
 /** The options of every command that runs a server in the foreground. */
-export const serverOptionRows: readonly Option[] = [
-  ["--advertise <address:string>", "HOST:PORT at which others reach this node, if it differs from --listen"],
-  ["--preferred-leaders <names:string>", "Nodes that lead while they are healthy: n1,n2,…; the same on all nodes"],
-  ["--http <address:string>", "HOST:PORT that serves the status page, /livez, /readyz and /metrics"],
-  ["--max-connections <count:string>", "Maximum number of open client connections; 4096 by default"],
-  ["--log-format <format:string:log-format>", "Format of the log: text, or json for one object per line"],
-  ["--log-level <level:string:log-level>", "Lowest level that the log shows: info, warn or error"],
-];
+export const serverOptionRows: readonly Option[] = flagsOfferedBy("servers").map(optionOf);
 
 /** The options of the HTTP API. */
-export const apiOptionRows: readonly Option[] = [
-  ["--api <address:string>", "HOST:PORT that serves the keys over HTTP; beyond loopback it needs TLS and tokens"],
-  ["--api-origins <list:string>", "Origins whose web pages may use the API (CORS): https://HOST,…"],
-  ["--api-hosts <list:string>", "More host names for an API on loopback, such as that of a reverse proxy"],
-  ["--api-retention <time:string>", "How long the API remembers an Idempotency-Key; 1h by default"],
-];
+export const apiOptionRows: readonly Option[] = apiSetting.flags.map(optionOf);
 
 /** The options of nodes that hold keys. */
-export const storeOptionRows: readonly Option[] = [
-  ["--quota <size:string>", "Maximum size of the store, up to 2GiB; by default, what fits in the leader's memory"],
-  [
-    "--upgrade-after <time:string>",
-    "How long nodes can go back after all run a new release; 10m by default, or never: until balsa upgrade finish",
-  ],
-];
+export const storeOptionRows: readonly Option[] = flagsOfferedBy("stores").map(optionOf);
 
-/** Completion values for {@link serverOptionRows}. */
-export const serverChoices: Readonly<Record<string, readonly string[]>> = {
-  "log-format": logFormats,
-  "log-level": eventLevels,
-};
+/** The options of a store without shards. */
+export const plainStoreOptionRows: readonly Option[] = flagsOfferedBy("plainStore").map(optionOf);
+
+/** Completion values for these options. */
+export const serverChoices: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
+  [...optionalFlags, ...apiSetting.flags].flatMap(({ name, choices }) => choices ? [[dashed(name), choices]] : []),
+);
+
+function optionOf({ name, placeholder, help, choices }: SettingFlag<never>): Option {
+  const completion = choices === undefined ? "" : `:${dashed(name)}`;
+  const value = placeholder === null ? "" : ` <${placeholder}:string${completion}>`;
+  return [`--${dashed(name)}${value}`, help];
+}
 
 /** Reads the flags of a node. */
 export function readNodeSettings(flags: Flags): NodeSettings {
-  return { ...readServerSettings(flags), ...readApi(flags) };
+  return { ...readServerSettings(flags), api: apiSetting.read(flags) };
 }
 
-function readApi(flags: Flags): Pick<NodeSettings, "api"> {
+function readApi(flags: Flags): ApiSettings | undefined {
   const listen = flags.text("api");
   const [origins, hosts] = ["apiOrigins", "apiHosts"].map((name) => flags.text(name)?.split(/\s*,\s*/));
   const retentionMs = flags.amount("apiRetention", milliseconds, 1_000, Infinity);
   const retention = retentionMs === null ? {} : { idempotency: { retentionMs } };
-  if (listen !== null) return { api: { listen: readAddress("--api", listen, true), origins, hosts, ...retention } };
+  if (listen !== null) return { listen: readAddress("--api", listen, true), origins, hosts, ...retention };
   if (retentionMs !== null) throw new UsageError("Cannot use --api-retention: --api is missing; add --api HOST:PORT");
-  if (origins === undefined && hosts === undefined) return {};
+  if (origins === undefined && hosts === undefined) return undefined;
   throw new UsageError("Cannot use --api-origins or --api-hosts: --api is missing; add --api HOST:PORT");
 }
 
@@ -108,39 +129,13 @@ export const untilInputEndsFlag = "--until-input-ends";
 
 /** Returns the arguments of a child process that runs a node with these settings. */
 export function toArguments(settings: NodeSettings): string[] {
-  const { api, backups, log, peers, shards, tls } = settings;
-  const withUnit = (amount: number | undefined, unit: string) => amount === undefined ? undefined : amount + unit;
   const flags = {
-    id: settings.id,
-    listen: settings.listen,
-    advertise: settings.advertise,
-    data: settings.dataDir,
-    cluster: settings.clusterName,
-    peers: peers && Object.entries(peers).map((pair) => pair.join("=")),
-    join: settings.join,
-    preferredLeaders: settings.preferredLeaders,
-    insecure: settings.isInsecure || undefined,
-    http: settings.http,
-    api: api?.listen,
-    apiOrigins: api?.origins,
-    apiHosts: api?.hosts,
-    apiRetention: withUnit(api?.idempotency?.retentionMs, "ms"),
-    maxConnections: settings.maxConnections,
-    logFormat: log?.format,
-    logLevel: log?.level,
-    tlsCert: tls?.cert,
-    tlsKey: tls?.key,
-    tlsCa: tls?.ca,
-    maxRaftState: withUnit(settings.maxRaftState, "B"),
-    backups: backups?.directory,
-    backupEvery: withUnit(backups?.everyMs, "ms"),
-    backupKeep: backups?.keep,
-    upgradeAfter: settings.upgradeAfterMs === Infinity ? "never" : withUnit(settings.upgradeAfterMs, "ms"),
-    quota: withUnit(settings.quotaBytes, "B"),
-    group: shards?.group,
-    controllers: shards?.controllers,
+    ...serverFlagValues(settings),
+    ...flagValuesOf(apiSetting, settings.api),
+    group: settings.shards?.group,
+    controllers: settings.shards?.controllers,
   };
-  const given = Object.entries(flags).filter(([, value]) => value !== undefined);
+  const given = Object.entries<unknown>(flags).filter(([, value]) => value !== undefined && value !== false);
   return [...given.map(([name, value]) => `--${dashed(name)}${value === true ? "" : `=${value}`}`), untilInputEndsFlag];
 }
 
@@ -164,18 +159,18 @@ export function fromArguments(args: readonly string[]): NodeSettings {
 }
 
 /** The options that take a value. The names are in camel case, as in {@link Flags}. */
-const namesWithValue = [...settingNames, "api", "apiOrigins", "apiHosts", "apiRetention", "group", "controllers"];
+const namesWithValue = [...settingNames, ...apiSetting.flags.map(({ name }) => name), "group", "controllers"];
 
 /** Parses flags with `parseArgs`, because a node's process does not load the shell's parser, Cliffy. */
 export function readFlags(args: readonly string[]): Readonly<Record<string, unknown>> {
   const options = {
     ...Object.fromEntries(namesWithValue.map((name) => [dashed(name), { type: "string" } as const])),
-    insecure: { type: "boolean" } as const,
+    ...Object.fromEntries(switchNames.map((name) => [dashed(name), { type: "boolean" } as const])),
     [untilInputEndsFlag.slice(2)]: { type: "boolean" } as const,
   };
   try {
     const { values } = parseArgs({ args: [...args], options });
-    const given = ["insecure", ...namesWithValue].map((name) => [name, values[dashed(name)]]);
+    const given = [...switchNames, ...namesWithValue].map((name) => [name, values[dashed(name)]]);
     return { cluster: defaultClusterName, ...Object.fromEntries(given.filter(([, value]) => value !== undefined)) };
   } catch (error) {
     throw new UsageError(`Cannot start a node: ${error instanceof Error ? error.message : error}`);

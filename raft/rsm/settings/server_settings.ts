@@ -4,21 +4,21 @@
  * @module
  */
 import { readAddress, readPeers, readServers } from "./addresses.ts";
-import { bytes, type Flags, milliseconds } from "./flags.ts";
+import type { Flags } from "./flags.ts";
+import { optionalFlags, optionalFlagValues, type OptionalSettings, readOptionalSettings } from "./optional_settings.ts";
 import { UsageError } from "./usage_error.ts";
-import type { BackupSchedule } from "../admin/scheduled_backups.ts";
-import { type ConsoleLogOptions, eventLevels } from "../../common/monitoring/events.ts";
 import type { TlsOptions } from "../../common/platform/tls_files.ts";
 import { defaultAddress, singleNodeAt } from "../../server/single_node.ts";
 
-/** The settings of a node. */
-export interface ServerSettings {
+/** The settings of a node. Add a new one to {@link OptionalSettings}. */
+export type ServerSettings = BasicSettings & OptionalSettings;
+
+/** The settings that identify a node and its cluster. Each command has its own help for them. */
+interface BasicSettings {
   /** This node's name. */
   readonly id: string;
   /** The address on which the node listens, `HOST:PORT`. */
   readonly listen: string;
-  /** See `NodeOptions.advertise`. */
-  readonly advertise?: string | undefined;
   /**
    * For a new cluster: maps the name of each node, including this one, to its address. Cannot be combined with `join`.
    */
@@ -27,59 +27,40 @@ export interface ServerSettings {
   readonly join?: readonly string[] | undefined;
   /** Whether `id` and `peers` are the defaults of a cluster of one. */
   readonly isSingleNode?: boolean | undefined;
-  /** See `NodeOptions.preferredLeaders`. */
-  readonly preferredLeaders?: readonly string[] | undefined;
   /** The node's data directory. */
   readonly dataDir: string;
   /** The cluster's name; nodes of different clusters refuse each other. */
   readonly clusterName: string;
   /** Whether the node may listen on a non-loopback address without authentication. */
   readonly isInsecure: boolean;
-  /** Address of the node's HTTP endpoints, `HOST:PORT`. */
-  readonly http?: string | undefined;
-  /** Maximum number of open client connections. */
-  readonly maxConnections?: number | undefined;
-  /** Format and level of the node's log output. */
-  readonly log?: ConsoleLogOptions | undefined;
   /** Files for TLS; none by default. */
   readonly tls?: TlsOptions | undefined;
-  /** See `KvServerOptions.maxRaftState`. */
-  readonly maxRaftState?: number | undefined;
-  /** See `KvServerOptions.backups`. */
-  readonly backups?: BackupSchedule | undefined;
-  /** See `KvServerOptions.upgradeAfterMs`. */
-  readonly upgradeAfterMs?: number | undefined;
-  /** See `KvServerOptions.quotaBytes`. */
-  readonly quotaBytes?: number | undefined;
 }
 
-/** The settings that take a value, under the names that {@link Flags} uses. */
+/** The basic flags that take a value, and how each is written for a child process. */
+const basicFlags: Readonly<Record<string, (settings: BasicSettings) => unknown>> = {
+  id: ({ id }) => id,
+  listen: ({ listen }) => listen,
+  data: ({ dataDir }) => dataDir,
+  cluster: ({ clusterName }) => clusterName,
+  peers: ({ peers }) => peers && Object.entries(peers).map((pair) => pair.join("=")),
+  join: ({ join }) => join,
+  tlsCert: ({ tls }) => tls?.cert,
+  tlsKey: ({ tls }) => tls?.key,
+  tlsCa: ({ tls }) => tls?.ca,
+};
+
+/** The flags that take a value, under the names that {@link Flags} uses. */
 export const settingNames: readonly string[] = [
-  "id",
-  "listen",
-  "advertise",
-  "peers",
-  "join",
-  "preferredLeaders",
-  "data",
-  "cluster",
-  "http",
-  "maxConnections",
-  "logFormat",
-  "logLevel",
-  "backups",
-  "backupEvery",
-  "backupKeep",
-  "maxRaftState",
-  "upgradeAfter",
-  "quota",
-  "tlsCert",
-  "tlsKey",
-  "tlsCa",
+  ...Object.keys(basicFlags),
+  ...optionalFlags.filter(({ placeholder }) => placeholder !== null).map(({ name }) => name),
 ];
 
-/** The values of `--log-format`. */
-export const logFormats = ["text", "json"] as const;
+/** The flags that take no value. */
+export const switchNames: readonly string[] = [
+  "insecure",
+  ...optionalFlags.filter(({ placeholder }) => placeholder === null).map(({ name }) => name),
+];
 
 /** A node without any of these settings is a cluster of one. */
 const memberSettings = ["id", "peers", "join"];
@@ -92,27 +73,21 @@ export function requiredSettings(isGiven: (name: string) => boolean): readonly s
 /** Reads the flags of a server. Some invalid combinations are detected only later, when the server starts. */
 export function readNodeSettings(flags: Flags): ServerSettings {
   const dataDir = flags.directory("data");
-  const http = flags.text("http");
-  const advertise = flags.text("advertise");
   if (dataDir === "") throw new UsageError("Cannot start a node: --data is empty; write a directory");
   return {
     ...readMember(flags),
-    advertise: advertise === null ? undefined : readAddress("--advertise", advertise, true),
-    preferredLeaders: flags.text("preferredLeaders")?.split(/\s*,\s*/),
     dataDir,
     clusterName: flags.text("cluster") ?? "",
     isInsecure: flags.isSet("insecure"),
-    http: http === null ? undefined : readAddress("--http", http, true),
-    maxConnections: readCount("--max-connections", flags.text("maxConnections")),
-    maxRaftState: flags.amount("maxRaftState", bytes, 1, Number.MAX_SAFE_INTEGER) ?? undefined,
-    backups: readSchedule(flags),
-    upgradeAfterMs: flags.text("upgradeAfter") === "never"
-      ? Infinity
-      : flags.amount("upgradeAfter", milliseconds, 0, Number.MAX_SAFE_INTEGER) ?? undefined,
-    quotaBytes: flags.amount("quota", bytes, 2 ** 20, Number.MAX_SAFE_INTEGER) ?? undefined,
+    ...readOptionalSettings(flags),
     tls: readTls(flags),
-    ...readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
   };
+}
+
+/** The inverse of {@link readNodeSettings}: returns the values of the flags by name. */
+export function serverFlagValues(settings: ServerSettings): Record<string, unknown> {
+  const basic = Object.entries(basicFlags).map(([name, write]) => [name, write(settings)]);
+  return { ...Object.fromEntries(basic), insecure: settings.isInsecure, ...optionalFlagValues(settings) };
 }
 
 function readMember(flags: Flags): Pick<ServerSettings, "id" | "listen" | "peers" | "join" | "isSingleNode"> {
@@ -124,33 +99,6 @@ function readMember(flags: Flags): Pick<ServerSettings, "id" | "listen" | "peers
     listen: readAddress("--listen", flags.needed("listen"), true),
     ...readContacts(flags.text("peers"), flags.text("join")),
   };
-}
-
-function readSchedule(flags: Flags): BackupSchedule | undefined {
-  const everyMs = flags.amount("backupEvery", milliseconds, 1_000, Number.MAX_SAFE_INTEGER) ?? undefined;
-  const keep = readCount("--backup-keep", flags.text("backupKeep"));
-  if (flags.has("backups")) return { directory: flags.directory("backups"), everyMs, keep };
-  if (everyMs === undefined && keep === undefined) return undefined;
-  throw new UsageError("Cannot save backups: --backups is missing; add --backups DIRECTORY");
-}
-
-function readCount(flag: string, text: string | null): number | undefined {
-  if (text === null) return undefined;
-  if (/^[1-9]\d{0,14}$/.test(text)) return Number(text);
-  throw new UsageError(`Cannot read ${flag} "${text}": write a whole number, 1 or more`);
-}
-
-function readLogOptions(logFormat: string | null, logLevel: string | null): Pick<ServerSettings, "log"> {
-  if (logFormat === null && logLevel === null) return {};
-  const format = logFormats.find((known) => known === logFormat);
-  if (format === undefined && logFormat !== null) {
-    throw new UsageError(`Cannot read --log-format "${logFormat}": write ${logFormats.join(" or ")}`);
-  }
-  const level = eventLevels.find((known) => known === logLevel);
-  if (level === undefined && logLevel !== null) {
-    throw new UsageError(`Cannot read --log-level "${logLevel}": write ${eventLevels.join(", ")}`);
-  }
-  return { log: { format, level } };
 }
 
 function readContacts(peers: string | null, join: string | null): Pick<ServerSettings, "peers" | "join"> {

@@ -1,10 +1,12 @@
 import { assertEquals, assertThrows } from "@std/assert";
+import { nodeCommand } from "../../../shell/cli/node.ts";
 import { UsageError } from "../../../shell/common/failure.ts";
 import {
   fromArguments,
   nodeCommandLine,
   type NodeSettings,
   toArguments,
+  untilInputEndsFlag,
 } from "../../../shell/process/node_settings.ts";
 
 const node = { id: "n1", listen: "127.0.0.1:1", dataDir: "-a dir,with=signs", clusterName: "a b", isInsecure: false };
@@ -29,6 +31,19 @@ for (const settings of allSettings) {
     assertEquals(JSON.parse(JSON.stringify(fromArguments(toArguments(settings)))), settings);
   });
 }
+
+Deno.test("every flag of balsa node reaches a child process", () => {
+  /** A valid value by flag, or else by placeholder. */
+  const samples = { "--peers": "a=host:1", address: "host:1", count: "7", size: "2000000B", time: "5000ms" };
+  const args = [untilInputEndsFlag];
+  for (const [definition] of nodeCommand.options) {
+    const [flag, placeholder] = definition.split(/ <|:/);
+    if (flag === "--check" || flag === "--join") continue;
+    const value = samples[flag] ?? nodeCommand.choices[flag.slice(2)]?.[0] ?? samples[placeholder] ?? "a";
+    args.push(placeholder === undefined ? flag : `${flag}=${value}`);
+  }
+  assertEquals(toArguments(fromArguments(args)).sort(), args.sort(), "a setting's `write` must invert its `read`");
+});
 
 const usageErrors: readonly (readonly [args: string, message: string])[] = [
   ["n1 127.0.0.1:1", "Unexpected argument 'n1'"],

@@ -2,7 +2,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { nodeFromEnv, NodeOptionsError, replicate } from "../../../../mod.ts";
 import { dashed } from "../../../../raft/rsm/settings/flags.ts";
-import { settingNames } from "../../../../raft/rsm/settings/server_settings.ts";
+import { settingNames, switchNames } from "../../../../raft/rsm/settings/server_settings.ts";
 import { nodeCommand } from "../../../../shell/cli/node.ts";
 import { identityOptions } from "../../../../shell/common/target.ts";
 import { freePorts } from "../../../support/free_ports.ts";
@@ -54,7 +54,7 @@ Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
   const flags = [...nodeCommand.options ?? [], ...identityOptions].map(([flag]) => flag.slice(2).split(" ")[0]);
   // These are not options of a node: `--check` is a mode of the command, and a program mounts the HTTP API itself.
   const commandOnly = ["check", "api", "api-hosts", "api-origins", "api-retention"];
-  assertEquals(flags.sort(), [...settingNames.map(dashed), "insecure", "token", ...commandOnly].sort());
+  assertEquals(flags.sort(), [...settingNames.map(dashed), ...switchNames.map(dashed), "token", ...commandOnly].sort());
 });
 
 Deno.test("nodeFromEnv: an error names the variable", () => {
