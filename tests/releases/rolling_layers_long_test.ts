@@ -1,5 +1,5 @@
 /**
- * Upgrades programs on the two lower layers from 0.5.0 node by node, rolls them back and upgrades them again, under load.
+ * Upgrades programs on the two lower layers node by node, rolls them back and upgrades them again, under load.
  * Every other restart is a power failure. These layers have no sessions, so a call may end with an unknown outcome.
  */
 import { assert, assertEquals } from "@std/assert";
@@ -11,6 +11,10 @@ import { sourceOf } from "../../raft/rsm/machine/state_machine.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { until } from "../support/until.ts";
 import { unpackBundle } from "./bundle.ts";
+import { comparedReleases } from "./releases.ts";
+
+/** Release 0.5.0 lacks the option `forward`. */
+const withoutForwarding = "cb9e0a87";
 
 const peers = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const encode = (value) => new TextEncoder().encode(JSON.stringify(value));
@@ -57,10 +61,7 @@ async function upgradeTwice(simulation, earlier, startProgram) {
   const nodes = new Map();
   const start = async (id, release) => {
     const options = { id, listen: peers[id], peers, dataDir: "data", platform: simulation.process(id).start() };
-    nodes.set(
-      id,
-      await startProgram(release, { ...options, onEvent() {}, ...release === current && { forward: true } }),
-    );
+    nodes.set(id, await startProgram(release, { ...options, onEvent() {} }));
   };
   await Promise.all(names.map((id) => start(id, earlier)));
 
@@ -106,11 +107,16 @@ async function upgradeTwice(simulation, earlier, startProgram) {
   }
 }
 
-for (const [kind, startProgram] of Object.entries(programs)) {
-  Deno.test(`${kind} loses nothing in an upgrade from 0.5.0 and a rollback`, async () => {
-    using directory = mkdtempDisposableSync(join(tmpdir(), "balsa-rolling-"));
-    const earlier = await import(await unpackBundle("cb9e0a87", directory.path));
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(() => upgradeTwice(simulation, earlier, startProgram), { timeoutMs: 300_000 });
-  });
+for (const { name } of comparedReleases.filter(({ clusterVersion }) => clusterVersion >= 10)) {
+  for (const [kind, startProgram] of Object.entries(programs)) {
+    Deno.test(`${kind} loses nothing in an upgrade from ${name} and a rollback`, async () => {
+      using directory = mkdtempDisposableSync(join(tmpdir(), "balsa-rolling-"));
+      const earlier = await import(await unpackBundle(name, directory.path));
+      const forwarding = name === withoutForwarding ? [current] : [current, earlier];
+      const start = (release, options) =>
+        startProgram(release, forwarding.includes(release) ? { ...options, forward: true } : options);
+      using simulation = new Simulation({ seed: 1 });
+      await simulation.run(() => upgradeTwice(simulation, earlier, start), { timeoutMs: 300_000 });
+    });
+  }
 }
