@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { CborValue } from "./cbor_value.ts";
 import { truncate } from "./truncate.ts";
 
@@ -36,9 +37,13 @@ export interface IntegerLimits {
   readonly advice?: string;
 }
 
+/** Up to this length, a loop counts a string's bytes faster than a native call. */
+const maxLoopLength = 64;
+
 /** Returns the UTF-8 size of a well-formed string, without encoding it. */
 export function utf8Bytes(text: string): number {
   const length = text.length;
+  if (length > maxLoopLength) return Buffer.byteLength(text);
   let bytes = length;
   for (let position = 0; position < length; position++) {
     const unit = text.charCodeAt(position);

@@ -19,6 +19,7 @@ Deno.test("fields: a string is accepted exactly when its UTF-8 size is within th
     const text = Array.from({ length: random.integer(20) }, () => random.pick([...letters])).join("");
     const { length } = encoder.encode(text);
     assertEquals(utf8Bytes(text), length);
+    assertEquals(utf8Bytes(text.repeat(10)), 10 * length);
     const limits: TextLimits = { name: "it", least: random.pick([0, 1]), most: random.integer(40) };
     const isFine = length >= limits.least && length <= limits.most;
     assertEquals(textProblem(text, limits) === null, isFine, `${JSON.stringify(text)} ${JSON.stringify(limits)}`);
