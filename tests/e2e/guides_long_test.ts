@@ -18,6 +18,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { avoidingDefaultPort } from "../support/default_port.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { configFlags } from "../support/deno_config.ts";
 
@@ -158,7 +159,7 @@ async function paste(name: string, checksOutput: boolean, isExact: boolean): Pro
       shown.push(...typed.shown);
     } else if (/^([jt]s|python)$/.test(language)) {
       assert(file !== "", `block ${at + 1} is a program without a name: ${text.slice(0, 80)}`);
-      await Deno.writeTextFile(`${clone}/${file}`, text);
+      await Deno.writeTextFile(`${clone}/${file}`, avoidingDefaultPort(text));
       const isRunLater = blocks.slice(at).some((other) =>
         /^(sh|console)$/.test(other.language) && other.text.includes(file)
       );

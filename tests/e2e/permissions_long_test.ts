@@ -51,3 +51,14 @@ for (const { flags, ...expected } of environments) {
     assertEquals(found, expected, node.printed);
   });
 }
+
+Deno.test("the guide's least permissions run a node without a warning", async () => {
+  await using stack = new AsyncDisposableStack();
+  const guide = await Deno.readTextFile(new URL("docs/deploy.md", root));
+  const data = `${directoryIn(stack)}/data`;
+  const words = /^deno run (-N.*)/m.exec(guide)[1].replaceAll("'", "").replace("balsa.js", main).split(" ")
+    .map((word) => word.replace(/(?<=^|=)data$/, data));
+  const node = stack.use(new Subprocess([...run, ...words, "--listen=127.0.0.1:0"], { cwd: root }));
+  await node.prints("leaderChanged");
+  assertEquals(node.printed.match(/--allow| (warn|error) /), null, node.printed);
+});

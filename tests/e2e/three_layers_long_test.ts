@@ -7,6 +7,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { freePorts } from "../support/free_ports.ts";
 import { RunningCommand } from "../support/running_command.ts";
+import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
 import { serveSources } from "./serve_sources.ts";
 
@@ -35,9 +36,14 @@ Deno.test("the README's commands run a node and a shell beside it", async () => 
   await using stack = new AsyncDisposableStack();
   const text = read("README.md").replace("./data/node", temporaryDirectory(stack));
   const section = text.slice(text.indexOf("## Run a node"));
-  const [node, shell] = [...section.matchAll(/^npx --yes deno@\S+ task (.*)/gm)].map(([, words]) => words.split(" "));
+  const [node, shell] = [...section.matchAll(/^npx --yes deno@\S+ (?:task )?(.*)/gm)].map(([, words]) =>
+    words.split(" ")
+  );
   // Tests run in parallel, so this one leaves the default port alone, and follows the node's advice.
-  const running = stack.use(new RunningCommand([...node, "--listen", "127.0.0.1:0"]));
+  const command = [Deno.execPath(), ...node, "--listen", "127.0.0.1:0"];
+  // An empty cache that may not be filled shows that the node needs no registry.
+  const options = { cwd: new URL("../../", import.meta.url), env: { DENO_DIR: temporaryDirectory(stack) } };
+  const running = stack.use(new Subprocess(command.toSpliced(2, 0, "--cached-only"), options));
   await running.prints("leaderChanged");
   const advice = /listening: .* run: balsa (.*)/.exec(running.printed)[1].split(" ");
   assertEquals(advice.slice(0, -2), shell);

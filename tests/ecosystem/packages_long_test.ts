@@ -61,13 +61,19 @@ const typedProgram = `
   // @ts-expect-error: not a client
   adapters.keyvStore({});`;
 
+/** Changes a program as the guide says for several instances. That also keeps it off the default port. */
+function withNodeFromEnv(program: string): string {
+  const changed = program.replace('dataDir: "./data/web"', "...nodeFromEnv()");
+  return changed === program ? program : `import { nodeFromEnv } from "@balsa/balsa";\n${changed}`;
+}
+
 /** Creates the project in `cwd`, and returns the path of Node. */
 async function install(cwd: string): Promise<string> {
   cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
   const guide = await Deno.readTextFile(new URL("../../docs/frameworks.md", import.meta.url));
   for (const [, name, text = ""] of guide.matchAll(/`([\w./]+)`:\n\n```js\n([^]*?)^```/gm)) {
     await Deno.mkdir(dirname(`${cwd}/${name}`), { recursive: true });
-    await Deno.writeTextFile(`${cwd}/${name}`, text);
+    await Deno.writeTextFile(`${cwd}/${name}`, withNodeFromEnv(text));
   }
   await Deno.writeTextFile(`${cwd}/typed.mts`, typedProgram);
   await Deno.writeTextFile(`${cwd}/package.json`, JSON.stringify({ dependencies }));

@@ -1,0 +1,105 @@
+/** Follows `docs/embed.md` in an empty project, with the edits, stops and damage that its prose describes. */
+import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { freePorts } from "../support/free_ports.ts";
+import { runScript } from "../support/script.ts";
+import { Subprocess } from "../support/subprocess.ts";
+
+const root = new URL("../../", import.meta.url);
+const [nodePort, webPort] = freePorts(2);
+const guide = readFileSync(new URL("docs/embed.md", root), "utf8")
+  .replace("{ dataDir:", `{ listen: "127.0.0.1:${nodePort}", dataDir:`)
+  .replace("8000", `${webPort}`);
+const blocks = guide.match(/(?<=```sh\n)[^`]+/g).map((block) => block.trim());
+const [serve, runTests, save, restore, salvage, ...untested] = blocks;
+
+function createProject(cwd) {
+  writeFileSync(`${cwd}/deno.json`, JSON.stringify({ imports: { "@balsa/balsa": `${root}mod.ts` } }));
+  for (const [, name, text] of guide.matchAll(/`([\w.]+)`:\n\n```js\n([^]*?)^```/gm)) {
+    writeFileSync(`${cwd}/${name}`, text);
+  }
+}
+
+async function visit() {
+  const response = await fetch(`http://127.0.0.1:${webPort}`, { headers: { connection: "close" } });
+  return await response.text();
+}
+
+/** Flips a bit of the log entry that contains `text`. */
+function damage(directory, text) {
+  const path = readdirSync(directory).map((name) => `${directory}/${name}`)
+    .find((path) => readFileSync(path).includes(text));
+  const bytes = readFileSync(path);
+  bytes[bytes.indexOf(text)] ^= 1;
+  writeFileSync(path, bytes);
+}
+
+Deno.test("the guide to a single embedded node", async (test) => {
+  assertEquals(untested, []);
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => rmSync(path, { recursive: true }));
+  createProject(cwd);
+  const run = (script) => runScript(`export BALSA_SERVERS=127.0.0.1:${nodePort}\n${script}`, cwd);
+  const withApp = async (use, awaited = "Listening on") => {
+    await using app = new Subprocess([Deno.execPath(), ...serve.split(" ").slice(1)], { cwd });
+    await app.prints(awaited);
+    return await use(app);
+  };
+
+  await test.step("its test passes", async () => {
+    assertStringIncludes(await run(runTests), "1 passed");
+  });
+
+  await test.step("--watch runs an edit on the same data", () =>
+    withApp(async (app) => {
+      assertEquals(await visit(), "Visit 1");
+      writeFileSync(`${cwd}/edited`, readFileSync(`${cwd}/visits.js`, "utf8").replace("Visit", "Guest"));
+      Deno.renameSync(`${cwd}/edited`, `${cwd}/visits.js`);
+      await app.until("the restart", () => /Listening on[^]*Listening on/.test(app.printed));
+      assertEquals(await visit(), "Guest 2");
+    }));
+
+  await test.step("a module that is evaluated again keeps its node", async () => {
+    const host = `let handler;
+      Object.defineProperty(Deno, "serve", { value: (_options, latest) => handler = latest });
+      await import("./main.js?1");
+      await import("./main.js?2");
+      console.log(await (await handler()).text());
+      Deno.exit();`;
+    writeFileSync(`${cwd}/host.js`, host);
+    assertStringIncludes(await run("deno run -A host.js"), "Guest 3");
+  });
+
+  await test.step("a copy starts with a warning", async () => {
+    Deno.renameSync(`${cwd}/data`, `${cwd}/original`);
+    cpSync(`${cwd}/original`, `${cwd}/data`, { recursive: true });
+    await withApp(async (app) => {
+      assertEquals(await visit(), "Guest 4");
+      await app.prints("separate");
+    });
+  });
+
+  await test.step("a restore returns to the backup", async () => {
+    await withApp(async () => {
+      await run(save);
+      assertEquals(await visit(), "Guest 5");
+    });
+    await run(restore);
+    assertEquals(await withApp(visit), "Guest 5");
+  });
+
+  await test.step("a damaged byte costs only the writes from there on", async () => {
+    await withApp(async () => {
+      await run("balsa put key doomed");
+      for (const count of [6, 7, 8]) assertEquals(await visit(), `Guest ${count}`);
+    });
+    damage(`${cwd}/data/web`, "doomed");
+    await withApp((app) => assert(!app.printed.includes("Listening on")), "disk recover");
+    const [preview, exportKeys, recover] = salvage.split("\n");
+    await assertRejects(() => run(preview), Error, "--accept-loss");
+    await run(`set +e\n${exportKeys}\ntest $? = 1`);
+    assertEquals(JSON.parse(readFileSync(`${cwd}/keys.jsonl`, "utf8")), { key: "visits", value: "5" });
+    await run(recover);
+    assertEquals(await withApp(visit), "Guest 6");
+  });
+});
