@@ -1,6 +1,10 @@
 /**
  * Decides what a running node does when it cannot read old data. Its state contains that data, and may be the only
  * intact copy. So the node saves a snapshot, after which neither a follower nor the next start needs the damaged file.
+ * `close()` waits for that snapshot, unless it stalls for 30 seconds.
+ *
+ * A node stops if it has yet to apply the unreadable entries. So does a leader that cannot take a snapshot by itself (a
+ * `RaftServer`, or a node with `maxRaftState: -1`), if another voter has the data.
  *
  * @module
  */

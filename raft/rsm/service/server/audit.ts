@@ -1,6 +1,12 @@
 /**
  * Audit events: who made an administrative call or deleted a prefix, from where, and at which log index.
  *
+ * - Refusals are logged too. But a prefix deletion by a caller without the `write` right is usually refused before it
+ *   names the operation.
+ * - For a call that is only `authorized` or `refused`, or whose outcome is unknown, the index is the next one that the
+ *   node will apply.
+ * - For a call through the HTTP API, the address is that of the node that serves the API.
+ *
  * @module
  */
 import type { LogIndex } from "../../../core/types.ts";
