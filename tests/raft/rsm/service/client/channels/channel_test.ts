@@ -71,6 +71,25 @@ Deno.test("channel: a server whose dial hangs does not delay the next dial of an
   assertEquals(cluster.seen.map(({ address }) => address), [starting]);
 });
 
+Deno.test("channel: the failure of an earlier dial does not shorten the wait for the latest one", async () => {
+  await using cluster = await FakeCluster.start(3);
+  cluster.named = cluster.addresses;
+  const [failing, hanging, healthy] = cluster.addresses;
+  const dialled: string[] = [];
+  const network = intercepted(cluster, async (address, signal) => {
+    dialled.push(address);
+    if (address === healthy) return;
+    await sleep(cluster.clock, address === failing ? addressStaggerMs + 1 : 60_000, signal);
+    throw new Error("no route to host");
+  });
+  await using clerk = cluster.clerk({ network });
+  clerk.get("k").catch(() => {});
+  await cluster.clock.advance(2 * addressStaggerMs - 1);
+  assertEquals(dialled, [failing, hanging]);
+  await cluster.clock.advance(1);
+  assertEquals(dialled, [failing, hanging, healthy]);
+});
+
 Deno.test("channel: large answers to stale reads do not keep a write at a server that ignores it", async () => {
   const readsUntilWritten = async (value: string): Promise<number> => {
     await using cluster = await FakeCluster.start(2);
