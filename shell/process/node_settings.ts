@@ -179,16 +179,22 @@ export function readFlags(args: readonly string[]): Readonly<Record<string, unkn
 
 /** Returns the command line of a node's process, which gets only the permissions that it needs. */
 export function nodeCommandLine(settings: NodeSettings): string[] {
-  const directories = [settings.dataDir, ...(settings.backups === undefined ? [] : [settings.backups.directory])];
+  const { read, written } = pathsOf(settings);
   const permissions = [
     netPermission(settings),
-    `--allow-read=${pathList([...directories, ...Object.values(settings.tls ?? {})])}`,
-    `--allow-write=${pathList(directories)}`,
+    `--allow-read=${pathList(read)}`,
+    `--allow-write=${pathList(written)}`,
     // The node needs `statfs` to warn before the disk is full, and `systemMemoryInfo` to keep the store's quota within
     // a container's memory limit.
     "--allow-sys=statfs,systemMemoryInfo",
   ];
   return runScript("node_process", [...nodeFlags, ...permissions], toArguments(settings));
+}
+
+/** Returns the paths for which a node needs permissions. */
+export function pathsOf({ dataDir, backups, tls }: NodeSettings): Record<"read" | "written", readonly string[]> {
+  const written = backups ? [dataDir, backups.directory] : [dataDir];
+  return { read: tls ? [...written, tls.cert, tls.key, tls.ca] : written, written };
 }
 
 /**

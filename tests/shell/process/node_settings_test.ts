@@ -45,6 +45,16 @@ Deno.test("every flag of balsa node reaches a child process", () => {
   assertEquals(toArguments(fromArguments(args)).sort(), args.sort(), "a setting's `write` must invert its `read`");
 });
 
+Deno.test("a child process may read the path in every flag of balsa node", () => {
+  const flags = nodeCommand.options.flatMap(([definition]) =>
+    /^--(\S+) <(?:directory|file):/.exec(definition)?.[1] ?? []
+  );
+  const args = ["--id=n1", "--listen=host:1", "--join=host:2", ...flags.map((flag) => `--${flag}=${flag}`)];
+  const permission = nodeCommandLine(fromArguments(args)).find((word) => word.startsWith("--allow-read="));
+  const readable = permission?.split(/[=,]/).slice(1);
+  assertEquals(readable?.sort(), flags.sort(), "add the path to pathsOf in shell/process/node_settings.ts");
+});
+
 const usageErrors: readonly (readonly [args: string, message: string])[] = [
   ["n1 127.0.0.1:1", "Unexpected argument 'n1'"],
   ["--id n1 --listen 127.0.0.1:1 --join a:1", "--data are needed"],
