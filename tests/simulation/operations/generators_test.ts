@@ -12,7 +12,7 @@ Deno.test("operations scenario: every public method has a generator", () => {
   assertEquals(
     generated.sort(),
     publicMethods().map(({ name }) => name).sort(),
-    "add the method to methodGenerators in generators.ts; a write belongs in clerkWrites in writes.ts",
+    "add the method to methodGenerators in generators.ts; a write belongs in clerkWrites in writes.ts, a read in clerkReads in reads.ts",
   );
 });
 
@@ -25,6 +25,6 @@ Deno.test("operations scenario: every kind of operation and query has a generato
   assertEquals(
     Object.keys(queryGenerators).sort(),
     queries.definitions.map(({ kind }) => kind).sort(),
-    "add the query to queryGenerators in generators.ts",
+    "add the query to queryGenerators in generators.ts; a read of keys belongs in protocolReads in reads.ts",
   );
 });
