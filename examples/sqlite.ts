@@ -9,9 +9,9 @@
  *
  * For a fourth member, run `deno run -A examples/sqlite.ts n4`, and then `balsa member add n4 127.0.0.1:7004`.
  *
- * To begin with an existing database, copy it to ./data/sqlite/n1.db, and run `deno run -A examples/sqlite.ts n1 import`
- * before the first start; add `replace` if the file is all that is left of a cluster. A node locks its file, so
- * back it up with `balsa snapshot save FILE`.
+ * To begin with an existing database, copy it to ./data/sqlite/n1.db, and any write-ahead log to n1.db-wal. Run
+ * `deno run -A examples/sqlite.ts n1 import` before the first start; add `replace` if the file is all that is left of a
+ * cluster. A node locks its file, so back it up with `balsa snapshot save FILE`.
  *
  * Every node executes each write, so writes must be deterministic. These are not: `random()`, `randomblob()`, the current
  * or local time (`CURRENT_TIMESTAMP`, `'now'`, `date()`), `changes()`, `last_insert_rowid()`, `LIMIT` without `ORDER BY`,

@@ -76,7 +76,7 @@ export class SqliteExample implements AsyncDisposable {
     const guide = await Deno.readTextFile(join(rootPath, "docs/state_machine.md"));
     const block = guide.match(/(?<=```sh elsewhere\n)[^`]+/g)?.find((commands) => commands.includes(text));
     if (block === undefined) throw new Error(`The guide has no commands with ${text}`);
-    return await runScript(this.#withOwnPorts(block).replace("examples/", ""), this.#directory);
+    return await runScript(this.#withOwnPorts(block), this.#directory);
   }
 
   /** The highest `VmHWM` of the running nodes, in MiB. Linux only. */

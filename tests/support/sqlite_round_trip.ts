@@ -16,9 +16,11 @@ const summary = "SELECT count(*) AS count, sum(unicode(substr(value, -1)) * rowi
 
 /** Runs the steps on a file with this many rows of 1 kB, and calls `onStep` after each. n2 runs on Node. */
 export async function roundTrip(example: SqliteExample, rows: number, onStep: (name: string) => void): Promise<void> {
-  const items = createDatabase(example.path("app.db"), rows);
+  using original = new DatabaseSync(example.path("app.db"));
+  const items = fill(original, rows);
   onStep("Create the file");
   await example.runGuide("n1 import");
+  original.close();
   onStep("Import");
   await startAll(example);
   onStep("Grow to three voters");
@@ -38,12 +40,14 @@ export async function roundTrip(example: SqliteExample, rows: number, onStep: (n
   onStep("Compare the rows");
 }
 
-function createDatabase(path: string, rows: number): Record<string, unknown>[] {
-  using db = new DatabaseSync(path);
+/** Until `db` is closed, the last row is only in its write-ahead log, as after a program was killed. */
+function fill(db: DatabaseSync, rows: number): Record<string, unknown>[] {
   db.exec(`
     CREATE TABLE writes (id TEXT); CREATE TABLE items (value TEXT);
-    WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < ${rows})
-    INSERT INTO items SELECT hex(randomblob(500)) FROM numbers`);
+    WITH RECURSIVE numbers (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < ${rows - 1})
+    INSERT INTO items SELECT hex(randomblob(500)) FROM numbers;
+    PRAGMA journal_mode = WAL;
+    INSERT INTO items VALUES (hex(randomblob(500)))`);
   return db.prepare(summary).all().map((row) => ({ ...row }));
 }
 
