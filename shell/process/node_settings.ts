@@ -173,7 +173,8 @@ export function readFlags(args: readonly string[]): Readonly<Record<string, unkn
     const given = [...switchNames, ...namesWithValue].map((name) => [name, values[dashed(name)]]);
     return { cluster: defaultClusterName, ...Object.fromEntries(given.filter(([, value]) => value !== undefined)) };
   } catch (error) {
-    throw new UsageError(`Cannot start a node: ${error instanceof Error ? error.message : error}`);
+    const problem = error instanceof Error ? error.message : error;
+    throw new UsageError(`Cannot start a node: ${problem}\n\`balsa node --help\` and docs/flags.md list the flags`);
   }
 }
 

@@ -56,6 +56,7 @@ Deno.test("a child process may read the path in every flag of balsa node", () =>
 });
 
 const usageErrors: readonly (readonly [args: string, message: string])[] = [
+  ["--help", "`balsa node --help` and docs/flags.md list the flags"],
   ["n1 127.0.0.1:1", "Unexpected argument 'n1'"],
   ["--id n1 --listen 127.0.0.1:1 --join a:1", "--data are needed"],
   ["--id n1 --listen 127.0.0.1:1 --data d", "without --peers or --join"],
