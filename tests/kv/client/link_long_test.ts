@@ -83,6 +83,10 @@ function silence({ network }: Simulation, name: string): void {
   network.disconnect(name);
 }
 
+function delayReplies({ network }: Simulation, ms: number): void {
+  for (const name of names) network.setLinkLatency(name, "client", { minMs: ms, maxMs: ms });
+}
+
 testBoth("a silent leader is replaced within a second, by one search", "leader", async (store) => {
   await appendToAll(store);
   store.dials.length = 0;
@@ -153,9 +157,66 @@ testBoth("a silent server delays the first call by one stagger, and is dialled o
 testBoth("a distant leader keeps its connection", "leader", async (store) => {
   const { simulation, leader, dials } = store;
   await appendToAll(store);
-  for (const name of names) simulation.network.setLinkLatency(name, "client", { minMs: 600, maxMs: 600 });
+  delayReplies(simulation, 600);
   for (let round = 0; round < 4; round++) assertLess(await appendToAll(store), 700);
   assertEquals(dials.filter((name) => name === leader), [leader]);
+});
+
+testBoth("a distant client does not keep asking other servers about its leader", "leader", async (store) => {
+  const { simulation, clerk, dials } = store;
+  delayReplies(simulation, 400);
+  await clerk.put("key", "second");
+  dials.length = 0;
+  for (let count = 0; count < 100; count++) await clerk.get("key");
+  assertEquals(dials, []);
+});
+
+testBoth("a server that was slow in the handshake may be as slow to answer", "leader", async (store) => {
+  const { simulation, clerk, dials } = store;
+  delayReplies(simulation, 1_300);
+  await clerk.get("key");
+  assertEquals(dials, [...new Set(dials)]);
+});
+
+testBoth("calls complete although each reply takes longer than an attempt", "leader", async (store) => {
+  const { simulation, clerk, dials } = store;
+  await clerk.put("key", "second");
+  delayReplies(simulation, 2_500);
+  await clerk.get("key", { timeoutMs: 30_000 });
+  dials.length = 0;
+  await clerk.get("key", { timeoutMs: 20_000 });
+  assertEquals(dials, []);
+});
+
+testBoth("a large put on a narrow uplink is uploaded once", "leader", async ({ simulation, clerk, leader }) => {
+  await clerk.put("key", "second");
+  for (const name of names) simulation.network.setLinkBandwidth("client", name, 160_000);
+  await clerk.put("key", "v".repeat(1_000_000));
+  assertLess(simulation.network.bytesSent("client", leader), 1_100_000);
+});
+
+testBoth("a client that was itself paused does not suspect its leader", "leader", async (store) => {
+  const { simulation, clerk, leader, dials } = store;
+  await clerk.put("key", "second");
+  delayReplies(simulation, 150);
+  const reading = clerk.get("key");
+  await simulation.sleep(1);
+  simulation.process("client").pause();
+  await simulation.sleep(500);
+  simulation.process("client").resume();
+  await reading;
+  assertEquals(dials, [leader]);
+});
+
+testBoth("a burst is not uploaded to a server that may not lead", "leader", async (store) => {
+  const { simulation, clerk, leader } = store;
+  await appendToAll(store);
+  // An idle client that loses its connection goes on to the next server.
+  simulation.network.resetConnections("client");
+  await simulation.sleep(100);
+  await Promise.all(keys.map((key) => clerk.put(key, "v".repeat(20_000))));
+  const wastedBytes = simulation.network.bytesSent("client", names[(names.indexOf(leader) + 1) % 3]!);
+  assert(wastedBytes > 0 && wastedBytes < 150_000, `${wastedBytes} bytes`);
 });
 
 testBoth("close() returns once the sessions are freed", "leader", async (store) => {

@@ -1,5 +1,6 @@
 /** How a ShardClerk finds the group that serves a shard while groups fail. */
 import { assertEquals, assertLess } from "@std/assert";
+import { ShardClerk } from "../../../../mod.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 40 }, (_, at) => `key ${at}`);
@@ -47,5 +48,21 @@ Deno.test("shards: a client that was idle while its group left and stopped finds
     const startedMs = simulation.nowMs;
     await Promise.all(keys.map((key) => clerk.append(key, "b")));
     assertLess(simulation.nowMs - startedMs, 200);
+  });
+});
+
+Deno.test("shards: stale reads leave a server that was cut off before their shard arrived", async () => {
+  await inWorld({ groups: [1, 2], shardCount: 2 }, async (world, simulation) => {
+    const controller = world.controller();
+    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
+    const writer = world.clerk();
+    await Promise.all(keys.map((key) => writer.put(key, "a")));
+    const [isolated, ...majority] = world.namesOf(2);
+    world.cutOff([isolated!], majority);
+    await controller.settled(numberOf(await controller.leave([1])));
+    // This client tries the first server of a group first.
+    const { network, clock } = simulation.process("reader").start();
+    const reader = new ShardClerk(world.controllers, { network, clock, random: { next: () => 0 } });
+    for (const key of keys) assertEquals(await reader.get(key, { consistency: "stale" }), "a");
   });
 });

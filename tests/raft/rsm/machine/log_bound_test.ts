@@ -267,6 +267,15 @@ slow.test("a leader with a blocked snapshot keeps its log within the bound, rema
   assertEquals(await cluster.outcome(leader.replica.submit("last"), 100), done + 1);
 });
 
+Deno.test("a slow snapshot slows a writer down, but does not stop it", async () => {
+  await using held = await HeldCluster.start(1);
+  const { cluster, leader } = held;
+  held.journalOf(leader).hold();
+  const endMs = cluster.clock.monotonicMs() + 400;
+  while (cluster.clock.monotonicMs() < endMs) await cluster.outcome(leader.replica.submit("x"), 200);
+  assert(logBytesOf(leader) > smallBoundBytes / 2, "the writer was never throttled");
+});
+
 Deno.test("a follower with a blocked snapshot keeps its log within twice the bound, delays no other member, and catches up", async () => {
   await using held = await HeldCluster.start(3);
   const { cluster, leader } = held;

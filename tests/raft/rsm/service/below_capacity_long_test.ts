@@ -19,6 +19,11 @@ function setBandwidth({ network }: Simulation, bytesPerSecond: number): void {
   for (const from of names) for (const to of names) network.setLinkBandwidth(from, to, bytesPerSecond);
 }
 
+/** Delays what the nodes send to `receivers`. */
+function setLatency({ network }: Simulation, receivers: readonly string[], ms: number): void {
+  for (const from of names) for (const to of receivers) network.setLinkLatency(from, to, { minMs: ms, maxMs: ms });
+}
+
 function test(name: string, body: (cluster: KvCluster, simulation: Simulation) => Promise<unknown>): void {
   Deno.test(`below capacity: ${name}`, async () => {
     using simulation = new Simulation({ seed: 1, network: { fragmentProbability: 0 } });
@@ -97,4 +102,39 @@ test("clients that wait for their turn for many seconds upload their puts once",
   await Promise.all(clerks.map((clerk) => clerk.put("k", large.subarray(0, 32_000))));
   // Two copies go to the followers.
   assertLess((simulation.network.counters.bytes - before) / (200 * 32_000) - 2, 1.3);
+});
+
+test("a distant client's burst succeeds soon after one late reply", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  await times(100, async (n) => {
+    await simulation.sleep(20 * n);
+    setLatency(simulation, ["client"], n === 20 ? 800 : 200);
+    await clerk.put("k", "");
+  });
+  await times(20, () => clerk.put("k", large));
+});
+
+test("between distant nodes, a stale read does not make a hurried read fail", async (cluster, simulation) => {
+  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  await clerk.put("k", "");
+  setLatency(simulation, names, 100);
+  await Promise.all([
+    clerk.get("k", { consistency: "stale" }),
+    clerk.get("k"),
+    // This burst is in flight when the read above is answered.
+    simulation.sleep(190).then(() => times(500, () => clerk.get("k"))),
+    simulation.sleep(220).then(() => clerk.get("k", { timeoutMs: 300 })),
+  ]);
+});
+
+test("a put with a short timeout gets its turn among imports", async (cluster, simulation) => {
+  const clerk = cluster.client();
+  const importers = Array.from({ length: 6 }, () => cluster.client());
+  setFsync(simulation, 40);
+  await Promise.all([clerk, ...importers].map((client) => client.put("k", "")));
+  await Promise.all([
+    ...importers.map((importer) => times(30, () => importer.put("k", large))),
+    simulation.sleep(20).then(() => clerk.put("k", large.subarray(0, 8_000), { timeoutMs: 200 })),
+  ]);
 });

@@ -46,6 +46,23 @@ test("leaves a silent leader before the attempt times out", async ({ simulation,
   assertLess(simulation.nowMs - startedMs, 1_500);
 });
 
+test("retries a command that gets no reply, although reads are answered", async ({ simulation, leader, client }) => {
+  await client.execute("a");
+  simulation.network.intercept(({ from, to }) => from === leader && to === "client" ? { kind: "drop" } : null);
+  let isPending = true;
+  const executing = client.execute("b", { timeoutMs: 20_000 }).finally(() => isPending = false);
+  await simulation.sleep(100);
+  simulation.network.intercept(null);
+  async function keepReading(): Promise<void> {
+    while (isPending) {
+      await client.read("a");
+      await simulation.sleep(500);
+    }
+  }
+  const [result] = await Promise.all([executing, keepReading()]);
+  assertEquals(result, "2");
+});
+
 test("does not suspect a server that has just completed its handshake", async (stage) => {
   const { simulation, cluster, leader, client, dials } = stage;
   // The server holds the request, as it does during an election.
