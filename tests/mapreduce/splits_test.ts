@@ -4,9 +4,11 @@ import { Buffer } from "node:buffer";
 import { gzipSync } from "node:zlib";
 import { Progress, TaskContext } from "../../mapreduce/context.ts";
 import type { MapInput } from "../../mapreduce/input/inputs.ts";
-import { splitFile } from "../../mapreduce/input/splits.ts";
+import { splitFile, splitInputs } from "../../mapreduce/input/splits.ts";
+import { usualMapBytes } from "../../mapreduce/limits.ts";
 import { type JobContext, jobFromModule } from "../../mapreduce/mod.ts";
 import { mapFile } from "../../mapreduce/tasks/map_task.ts";
+import { slow } from "../support/slow.ts";
 import { captureWarnings } from "../support/warnings.ts";
 
 const job = jobFromModule({
@@ -51,3 +53,19 @@ for (const [name, bytes, maxParts] of files) {
     }
   });
 }
+
+slow.test("splits: a file is split only if it exceeds the usual task size, and there are several workers", async () => {
+  const path = await Deno.makeTempFile();
+  const isSplit = async (textBytes: number, workers: number): Promise<boolean> => {
+    await Deno.writeFile(path, Buffer.alloc(textBytes, `${"x".repeat(1_000)}\n`));
+    const tasks = await splitInputs([{ path, textBytes }], workers);
+    return tasks.flat().length > 1;
+  };
+  try {
+    assertEquals(await isSplit(usualMapBytes, 2), false);
+    assertEquals(await isSplit(usualMapBytes + 1, 2), true);
+    assertEquals(await isSplit(usualMapBytes + 1, 1), false);
+  } finally {
+    await Deno.remove(path);
+  }
+});

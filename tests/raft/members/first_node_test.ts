@@ -336,6 +336,30 @@ test("a cluster that has given way because of a slow clock serves again after a 
   assertMatch(advice, /judging by the clocks.*stop the new cluster, then restart n2/);
 });
 
+test("a cluster that has given way because of the clocks remembers a proven successor", async (world) => {
+  const backup = await world.backup();
+  await world.restore(backup);
+  await world.append("n1", "stale");
+  await world.restore(backup, -3_600_000, "/slow");
+  await world.grow();
+  const ownBackup = await world.backup();
+  world.kill("n1");
+  await world.startSingle();
+  await world.untilOthersYield();
+
+  await world.restore(ownBackup);
+  await world.append("n1", "b");
+  const { clusterId } = world.server("n1").status();
+  await world.until(
+    "n2 and n3 to find the successor",
+    () => others.every((id) => world.waiting(id).includes(clusterId)),
+  );
+  world.killAll();
+  for (const id of others) await world.start(id);
+  const reason = `was succeeded by cluster ${clusterId}`;
+  await world.until("n2 and n3 to wait for it", () => others.every((id) => world.waiting(id).includes(reason)));
+});
+
 test("the restored backup of an unrelated cluster stops nobody", async (world, simulation) => {
   const backup = await world.backup();
   await world.grow();

@@ -1,7 +1,9 @@
 /** The invariants of a page that spans shards, against shards in memory. */
 import { assert, assertEquals, assertLessOrEqual } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import type { Page } from "../../../../kv/client/options.ts";
 import { maxPageBytes } from "../../../../kv/limits.ts";
+import { PageDraft } from "../../../../kv/shards/client/page_draft.ts";
 import { readShardedPage } from "../../../../kv/shards/client/pages.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { slow } from "../../../support/slow.ts";
@@ -119,6 +121,20 @@ Deno.test("sharded pages: a misleading sample costs only the requests in flight"
   const shards = new Shards(all, 1024);
   assertEquals((await shards.page(1_000)).cursor, plainPage(all, 1_000, null, false).cursor);
   assertLessOrEqual(shards.fetchedBytes, totalOf(all) / 10);
+});
+
+Deno.test("sharded pages: the surplus is trimmed, but at most once for two pages' worth of replies", async () => {
+  const { trim } = PageDraft.prototype;
+  let trims = 0;
+  using _trim = stub(PageDraft.prototype, "trim", function (this: PageDraft) {
+    trims++;
+    trim.call(this);
+  });
+  const shards = new Shards(entriesOf(2_000, (at) => shardOf(`${100_000 + at}`, 256) === 0 ? 1 : 50_000), 256);
+  await shards.page(1_000);
+  assert(trims > 0);
+  // A trim sorts all listings, which is too slow to do for each reply.
+  assertLessOrEqual(trims, shards.fetchedBytes / (2 * maxPageBytes));
 });
 
 Deno.test("sharded pages: a page is full and shows one state of each shard, although each changes before every read", async () => {

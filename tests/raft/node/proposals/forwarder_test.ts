@@ -1,5 +1,5 @@
 /** `forward: true` through the public calls of both layers, in virtual time. */
-import { assert, assertEquals, assertGreater, assertLess, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertGreater, assertGreaterOrEqual, assertLess, assertRejects } from "@std/assert";
 import { NotDoneError } from "../../../../mod.ts";
 import { frameHeaderBytes } from "../../../../raft/wire/frame.ts";
 import { decodeMessage } from "../../../../raft/wire/message_codec.ts";
@@ -101,6 +101,16 @@ test("both nodes need the option", async ({ cluster, simulation, leader, followe
   const startMs = simulation.nowMs;
   assertEquals([await outcomeOf(follower.add("d")), simulation.nowMs], ["notDone notLeader", startMs]);
   assertEquals(await leader.read(), []);
+}, { forward: false });
+
+test("a leader has a full second to answer the first poll", async ({ cluster, simulation, followers }) => {
+  const { id } = followers[0].options;
+  await cluster.stop(id);
+  const pollTimesMs = [];
+  intercept(simulation, () => void pollTimesMs.push(simulation.nowMs));
+  const follower = await cluster.start(id, { forward: true });
+  assertEquals(await outcomeOf(follower.add("a")), "notDone notLeader");
+  assertGreaterOrEqual(simulation.nowMs - pollTimesMs[0], 1_000);
 }, { forward: false });
 
 test("node.propose is not forwarded, and blocks nothing", async ({ leader, follower }) => {

@@ -1,8 +1,11 @@
 /** A client of an overloaded cluster: what it sends, and how its calls fail. */
-import { assert, assertEquals, assertLess } from "@std/assert";
+import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
 import type { ClerkError } from "../../../../../../kv/mod.ts";
+import { kvProtocol } from "../../../../../../kv/protocol.ts";
 import { currentVersion, requestTimeoutsSince } from "../../../../../../raft/core/version.ts";
 import { FlowControl } from "../../../../../../raft/rsm/service/client/calls/flow_control.ts";
+import { ServiceClient } from "../../../../../../raft/rsm/service/client/client.ts";
+import { CallError } from "../../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { type Action, FakeCluster, operationsIn } from "../../../../../kv/fake_cluster.ts";
 import { setThresholds } from "../../../../../support/thresholds.ts";
 
@@ -92,6 +95,21 @@ Deno.test("overload: once a call is shed, the calls behind it need a margin to b
   // The tenth call is shed at 990 ms. The last two then have 410 ms and 810 ms left.
   const codes = await cluster.after(1_000, Promise.all(calls));
   assertEquals(codes.slice(8), ["done", "overloaded", "overloaded", "done"]);
+});
+
+Deno.test("overload: each call that a service client sheds gets an error of its own", async () => {
+  await using cluster = await FakeCluster.start(1);
+  const { addresses, network, clock } = cluster;
+  await using client = new ServiceClient(addresses, kvProtocol, { network, clock, timeoutMs: 1_000 });
+  const put = () => client.execute({ kind: "put", key: "k", value: "" });
+  await put();
+  cluster.script = () => ({ kind: "serveAfter", delayMs: 110 });
+  using _narrow = setThresholds({ "client.callsPerBatch": 1, "client.maxInFlightCalls": 1 });
+  const served = Promise.all(Array.from({ length: 9 }, put));
+  const shed = Promise.all([assertRejects(put, CallError), assertRejects(put, CallError)]);
+  const [errors] = await cluster.after(1_000, Promise.all([shed, served]));
+  assertEquals(errors.map(({ reason }) => reason), ["overloaded", "overloaded"]);
+  assertEquals(new Set(errors).size, 2);
 });
 
 Deno.test("overload: a late refusal of a call that may have run does not end the call", async () => {

@@ -3,6 +3,7 @@ import { assert, assertEquals, assertLess } from "@std/assert";
 import { type Clerk, MembersClient } from "../../../../../../mod.ts";
 import { HttpApi } from "../../../../../../kv/http/mod.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
+import { FakeCluster } from "../../../../../kv/fake_cluster.ts";
 import { KvCluster } from "../../../../../support/simulated_cluster.ts";
 
 const roundTripMs = 100;
@@ -220,4 +221,16 @@ test("a watch whose first poll gets no answer does not try that node again", asy
   const startMs = region.simulation.nowMs;
   await region.client().watch({ key: "k" }).started;
   assertLess(region.simulation.nowMs - startMs, 3_000);
+});
+
+Deno.test("near reads: a client that closes while it checks its server leaves no timer", async () => {
+  await using cluster = await FakeCluster.start(1);
+  await using clerk = cluster.clerk();
+  await clerk.get("k", { consistency: "stale" });
+  await cluster.clock.advance(2_000);
+  cluster.script = () => ({ kind: cluster.seen.length <= 2 ? "serve" : "ignore" });
+  await cluster.after(0, clerk.get("k", { consistency: "stale" }));
+  assertEquals(cluster.seen.length, 3, "two reads and the check");
+  await cluster.after(0, clerk.close());
+  assertEquals(cluster.clock.pendingTimers, 0);
 });
