@@ -27,8 +27,8 @@
  * long to arrive, is outside the strict CBOR subset that `encoding/cbor.ts` defines, or is not allowed for the sender's
  * role. Between peers, a frame may take 3 s to arrive. On other connections it may take 30 s, plus 1 s per 50 kB.
  *
- * The receiver checks the declared length against the limit first. It allocates memory only for the bytes that have
- * arrived, never for the declared length.
+ * The receiver checks the declared length against the limit first. It allocates memory in proportion to the bytes that
+ * have arrived, never for the declared length alone.
  *
  * Peers use two more kinds of frame. A "part" carries a fragment of a long message, so that short messages can be sent
  * between the fragments and need not wait. A "numbered ping" is a ping that the receiver echoes. A node sends these
@@ -208,14 +208,14 @@ export class FrameAssembler {
   }
 
   /**
-   * Returns a buffer with space for `more` additional bytes. The buffer grows by doubling, so at most 2n bytes are
-   * copied for a frame of n bytes.
+   * Returns a buffer with space for `more` additional bytes. The buffer grows to twice what has arrived, so at most 2n
+   * bytes are copied for a frame of n bytes, and a frame of up to twice its first chunk needs one allocation.
    */
   #grow(more: number): Uint8Array {
     const part = this.#part;
     const needed = this.#partBytes + more;
     if (part !== null && needed <= part.length) return part;
-    const larger = new Uint8Array(Math.min(Math.max(needed, 2 * this.#partBytes, firstPartBytes), this.#length));
+    const larger = new Uint8Array(Math.min(Math.max(2 * needed, firstPartBytes), this.#length));
     if (part !== null) larger.set(part.subarray(0, this.#partBytes));
     this.#part = larger;
     return larger;
