@@ -55,6 +55,7 @@ const folders: Readonly<Record<string, string>> = {
   "642aa849": "0.4.0",
   "cb9e0a87": "0.5.0",
   "3b3e9b68": "0.6.0",
+  "de61a00c": "0.7.0",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -115,6 +116,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 10,
     namesHash: "485c776ab8535e03e295cfef724f862168b58a4c32c5c3f0d78710a31645c4d5",
   },
+  {
+    name: "de61a00c",
+    clusterVersion: 10,
+    namesHash: "57a450b230c53e2a3b33172df08b6809b56ba3fa5cab38f849ff4c1e9a6459b2",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
@@ -131,4 +137,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "642aa849", clusterVersion: 9, hasApi: true },
   { name: "cb9e0a87", clusterVersion: 10, hasApi: true },
   { name: "3b3e9b68", clusterVersion: 10, hasApi: true },
+  { name: "de61a00c", clusterVersion: 10, hasApi: true },
 ];
