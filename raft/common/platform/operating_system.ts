@@ -17,6 +17,23 @@ interface FileStats {
   readonly ino: bigint;
 }
 
+/** The times of a file's creation and of its last change. */
+interface FileTimes {
+  readonly birthtimeNs: bigint;
+  readonly ctimeNs: bigint;
+}
+
+/**
+ * Whether the runtime reports the time of the last change as the creation time. Node and Bun do so on Linux without
+ * `statx`: before 4.11, on WSL 1, and in some containers. Every rename then seems to create a new file.
+ *
+ * `proc` is a file in /proc, which has no creation time, or null if there is none. `directory` has changed since its
+ * creation. Both must show the symptom, so that a real creation time is never discarded.
+ */
+export function inventsCreationTimes(proc: FileTimes | null, directory: FileTimes): boolean {
+  return [proc, directory].every((times) => Boolean(times?.birthtimeNs) && times?.birthtimeNs === times?.ctimeNs);
+}
+
 /** Returns `StorageFile.identity`: the creation time, or the inode number if there is none. */
 export function identityOf({ birthtimeNs, ino }: FileStats): string {
   // In whole milliseconds, because runtimes disagree on the fraction.
@@ -57,6 +74,11 @@ const diskFullNumbers: Readonly<Record<string, readonly number[]>> = { darwin: [
 /** Whether a write has failed because the disk or the user's disk quota is full. */
 export function isDiskFull(error: unknown, platform: string = process.platform): boolean {
   return hasCode(error, ["ENOSPC", "EDQUOT"], diskFullNumbers[platform] ?? [28, 122]);
+}
+
+/** Whether a call has failed because the file does not exist, or a part of its path is no directory. */
+export function isMissing(error: unknown): boolean {
+  return hasCode(error, ["ENOENT", "ENOTDIR"], [2]);
 }
 
 /** Whether opening a file has failed because another process has locked it. 32 is ERROR_SHARING_VIOLATION. */

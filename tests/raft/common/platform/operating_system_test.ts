@@ -1,7 +1,13 @@
 /** Tests the differences between Linux, macOS and Windows, with the values that each of them reports. */
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { StorageError } from "../../../../raft/common/ports/file_system.ts";
-import { identityOf, isDiskFull, isHeld, strictIdentityOf } from "../../../../raft/common/platform/operating_system.ts";
+import {
+  identityOf,
+  inventsCreationTimes,
+  isDiskFull,
+  isHeld,
+  strictIdentityOf,
+} from "../../../../raft/common/platform/operating_system.ts";
 
 const original = { birthtimeNs: 1_700_000_000_000_000_123n, ino: 42n };
 const ext4 = { type: 0xef53, files: 65_536 };
@@ -12,6 +18,16 @@ Deno.test("a copy that keeps the creation time has another strict identity in th
     assertEquals(ofCopy?.scope, ofOriginal?.scope);
     assertNotEquals(ofCopy?.id, ofOriginal?.id);
   }
+});
+
+Deno.test("creation times count as invented only if /proc and the directory both repeat their last change", () => {
+  const repeated = { birthtimeNs: 9n, ctimeNs: 9n };
+  const real = { birthtimeNs: 5n, ctimeNs: 9n };
+  const unknown = { birthtimeNs: 0n, ctimeNs: 9n };
+  assertEquals(inventsCreationTimes(repeated, repeated), true);
+  assertEquals(inventsCreationTimes(repeated, real), false);
+  assertEquals(inventsCreationTimes(unknown, repeated), false);
+  assertEquals(inventsCreationTimes(null, repeated), false);
 });
 
 Deno.test("the identity has the form that 0.2.0 expects", () => {

@@ -7,7 +7,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { statfsSync, statSync } from "node:fs";
 import { syncNameOf } from "../../../../raft/rsm/admin/backup.ts";
 import { realClock } from "../../../../raft/common/ports/clock.ts";
-import { StorageError } from "../../../../raft/common/ports/file_system.ts";
+import { StorageError, type StrictIdentity } from "../../../../raft/common/ports/file_system.ts";
 import { strictIdentityOf } from "../../../../raft/common/platform/operating_system.ts";
 import { folderOf, NoDirectorySyncError, RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../../../raft/storage/file_storage.ts";
@@ -135,6 +135,26 @@ Deno.test("a directory is not mistaken for a copy when its file system starts to
       if (isFile) await Deno.copyFile(`${parent}/${name}`, `${parent}/copy/${name}`);
     }
     await assertRejects(() => open(`${parent}/copy`), StorageError, "it is a copy");
+  }));
+
+Deno.test("without creation times, the inode number in a recorded strict identity tells a copy from the original", () =>
+  withDirectory(async (parent) => {
+    const openWith = (identity: string, strict: StrictIdentity | null): Promise<FileStorage> => {
+      const fileSystem = new RealFileSystem(parent);
+      const openFile = fileSystem.open.bind(fileSystem);
+      fileSystem.open = async (...args) =>
+        Object.assign(await openFile(...args), {
+          identity: () => Promise.resolve(identity),
+          strictIdentity: () => Promise.resolve(strict),
+        });
+      return FileStorage.open({ ...owner, clock: realClock, fileSystem });
+    };
+    {
+      await using storage = await openWith("made 5", { scope: "ext 9", id: "made 5 inode 142" });
+      await storage.meta.update(() => ({ clusterId: "k3" }));
+    }
+    await assertRejects(() => openWith("inode 42", null), StorageError, "it is a copy");
+    await using _original = await openWith("inode 142", null);
   }));
 
 testNeeding("Linux")(
