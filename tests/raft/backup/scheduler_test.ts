@@ -1,0 +1,76 @@
+/** Tests which scheduled backups are deleted, and the order of their names. */
+import { assertEquals } from "@std/assert";
+import { saveFile } from "../../../raft/backup/file.ts";
+import { Scheduler } from "../../../raft/backup/scheduler.ts";
+import { type Clock, realRandom } from "../../../raft/common/ports/clock.ts";
+import { mintClusterId } from "../../../raft/members/discovery/bootstrap.ts";
+import { originFrom } from "../../../raft/members/discovery/continued.ts";
+import { mintSuccessorId } from "../../../raft/members/discovery/lineage.ts";
+import { SeededRandom } from "../../../raft/testing/mod.ts";
+import { emptyState, TemporaryFolder } from "./files.ts";
+
+const dayMs = 24 * 3_600_000;
+const today = 15;
+const nameOf = (day: number): string => `balsa-c-2030-01-${day}T00-00-00Z`;
+
+function clockAt(wallMs: number, onTimer: (delayMs: number) => void = () => {}): Clock {
+  return {
+    wallMs: () => wallMs,
+    monotonicMs: () => 0,
+    after(delayMs) {
+      onTimer(delayMs);
+      return { cancel(): void {} };
+    },
+  };
+}
+
+/** Lets a daily schedule check its directory once. */
+async function checkOnce(directory: string, keep: number): Promise<void> {
+  const checked = Promise.withResolvers<void>();
+  const scheduler = new Scheduler({ directory, everyMs: dayMs, keep }, {
+    name: "n1",
+    // The timers during a check are shorter than the pause after it.
+    clock: clockAt(Date.UTC(2030, 0, today), (delayMs) => delayMs > 60_000 && checked.resolve()),
+    random: realRandom,
+    tell: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
+    metrics: undefined,
+    clusterId: () => "c",
+    save: (path) => saveFile(path, () => Promise.resolve(emptyState("c")), {}),
+  });
+  await checked.promise.finally(() => scheduler.close());
+}
+
+/** The numbers are the days of the backups. */
+const cases = [
+  { name: "only the newest are kept", keep: 2, intact: [12, 13, 14], damaged: [], left: [14, 15] },
+  { name: "a damaged newest file does not count", keep: 2, intact: [12, 13], damaged: [14], left: [13, 14, 15] },
+  { name: "a damaged older file does not count", keep: 3, intact: [11, 12, 14], damaged: [13], left: [12, 13, 14, 15] },
+  { name: "a damaged file goes when it is too old", keep: 2, intact: [14], damaged: [13], left: [14, 15] },
+  { name: "a damaged file of the next period does not count", keep: 1, intact: [14], damaged: [16], left: [15, 16] },
+  { name: "the future neither counts nor is deleted", keep: 2, intact: [13, 14, 20], damaged: [], left: [14, 15, 20] },
+];
+
+for (const { name, keep, intact, damaged, left } of cases) {
+  Deno.test(`backup retention: ${name}`, async () => {
+    using folder = new TemporaryFolder();
+    const pathOf = (day: number): string => `${folder.path}/${nameOf(day)}`;
+    for (const day of [...intact, ...damaged]) await saveFile(pathOf(day), () => Promise.resolve(emptyState("c")), {});
+    for (const day of damaged) await Deno.truncate(pathOf(day), (await Deno.stat(pathOf(day))).size - 1);
+    await checkOnce(folder.path, keep);
+    assertEquals(folder.names(), left.map(nameOf));
+  });
+}
+
+Deno.test("backup names: each restore sorts last, also if the same backup is restored twice", () => {
+  const random = new SeededRandom(1);
+  for (let round = 0; round < 100; round++) {
+    const root = mintClusterId(random);
+    const restore = (id: string, days: number): string =>
+      mintSuccessorId(originFrom([id]), clockAt(days * dayMs), random);
+    const first = restore(root, 20_000);
+    const second = restore(root, 20_001);
+    const withWrongClock = restore(second, 1);
+    const names = [root, first, second, withWrongClock].map((id) => `balsa-${id}-2030-01-15T00-00-00Z`);
+    assertEquals(names.toSorted(), names);
+  }
+});
