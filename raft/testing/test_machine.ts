@@ -182,7 +182,7 @@ export function replicatedNodes<State extends object, Commands extends Record<st
       };
       copy.prepare = (context, changes) => {
         const problem = withPlatform(platform, () => prepare(context, changes));
-        const { failure } = machine.program;
+        const { failure } = machine.rollout;
         // The invariant describes this version, so it does not apply between the steps to earlier ones.
         const isCurrent = requiredVersion(copy.system) === machine.program.version;
         if (failure !== null || (changes.length > 0 && isCurrent)) check(() => "the migration", failure);
