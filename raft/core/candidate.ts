@@ -11,10 +11,10 @@ import type { NodeId } from "./types.ts";
 /** State of an election. */
 type Tally = "won" | "lost" | "open";
 
-function tally(state: RaftState): Tally {
+function tally(state: RaftState, votes: ReadonlyMap<NodeId, boolean>): Tally {
   const { configuration } = state.log;
-  if (hasQuorum(configuration, (member) => state.votes.get(member) === true)) return "won";
-  return hasQuorum(configuration, (member) => state.votes.get(member) !== false) ? "open" : "lost";
+  if (hasQuorum(configuration, (member) => votes.get(member) === true)) return "won";
+  return hasQuorum(configuration, (member) => votes.get(member) !== false) ? "open" : "lost";
 }
 
 function otherVoters(state: RaftState): NodeId[] {
@@ -27,8 +27,8 @@ export function campaign(state: RaftState): void {
   // that it is free to vote. Its vote may be needed, because it may have been promoted to voter without knowing it.
   if (!state.isPromotable) return state.becomeFollower(state.currentTerm, null);
   state.becomePreCandidate();
-  state.votes.set(state.config.id, true);
-  if (tally(state) === "won") return startElection(state, false);
+  state.preVotes.set(state.config.id, true);
+  if (tally(state, state.preVotes) === "won") return startElection(state, false);
   requestVotes(state);
 }
 
@@ -45,8 +45,9 @@ export function startElection(state: RaftState, leadershipTransfer: boolean): vo
 function requestVotes(state: RaftState): void {
   const { log, effects, currentTerm, leadershipTransfer } = state;
   const lastLog = { index: log.last.index, term: log.last.term };
+  const answers = state.role === "preCandidate" ? state.preVotes : state.election?.votes;
   for (const to of otherVoters(state)) {
-    if (state.votes.has(to)) continue;
+    if (answers?.has(to)) continue;
     const header = state.headerTo(to);
     if (state.role === "preCandidate") effects.send({ ...header, type: "PreVote", term: currentTerm + 1, lastLog });
     else effects.sendAfterPersist({ ...header, type: "RequestVote", lastLog, leadershipTransfer });
@@ -68,8 +69,7 @@ export function tickCampaign(state: RaftState): void {
 export function countDurableOwnVote(state: RaftState): void {
   const { currentTerm, votedFor } = state.effects.durableHardState;
   if (currentTerm !== state.currentTerm || votedFor !== state.config.id) return;
-  state.votes.set(state.config.id, true);
-  if (tally(state) === "won") state.becomeLeader();
+  countVote(state, state.config.id, true);
 }
 
 /**
@@ -79,17 +79,23 @@ export function countDurableOwnVote(state: RaftState): void {
 export function handlePreVoteReply(state: RaftState, reply: PreVoteReply): void {
   if (state.role !== "preCandidate") return;
   if (reply.voteGranted && reply.term !== state.currentTerm + 1) return;
-  state.votes.set(reply.from, reply.voteGranted);
-  const result = tally(state);
+  state.preVotes.set(reply.from, reply.voteGranted);
+  const result = tally(state, state.preVotes);
   if (result === "won") startElection(state, false);
   else if (result === "lost") state.becomeFollower(state.currentTerm, null);
 }
 
 /** Counts a RequestVote reply of the current term. */
 export function handleRequestVoteReply(state: RaftState, reply: RequestVoteReply): void {
-  if (state.role !== "candidate") return;
-  state.votes.set(reply.from, reply.voteGranted);
-  const result = tally(state);
+  countVote(state, reply.from, reply.voteGranted);
+}
+
+/** A vote counts even if it arrives after the election timeout, as long as the election is open. */
+function countVote(state: RaftState, voter: NodeId, isGranted: boolean): void {
+  const { election } = state;
+  if (election === null) return;
+  election.votes.set(voter, isGranted);
+  const result = tally(state, election.votes);
   if (result === "won") state.becomeLeader();
-  else if (result === "lost") state.becomeFollower(state.currentTerm, null);
+  else if (result === "lost" && state.role === "candidate") state.becomeFollower(state.currentTerm, null);
 }

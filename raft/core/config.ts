@@ -14,7 +14,15 @@
  * - The duration of the election predicts how long the first replies to the new leader will take. The new leader gets
  *   that much extra time before CheckQuorum can force it to step down.
  *
- * Neither adjustment changes electionTimeoutTicks, which is always the same on all nodes. This matters for leader
+ * **Nor does it depend on the disks**, because heartbeats and their replies need none. But a vote needs two writes in a
+ * row, the candidate's and the voter's, and no new term may undo them:
+ *
+ * - While a node writes its vote, its timeout grows by twice the time that passes: once for its own write, and once for
+ *   the other node's.
+ * - Meanwhile it answers no PreVote. So if a quorum needs its vote, no new term begins, however slow its disk is.
+ * - A vote still counts after the candidate's timeout, as long as the term is the same.
+ *
+ * No adjustment changes electionTimeoutTicks, which is always the same on all nodes. This matters for leader
  * leases: after a voter has heard from the leader, it must refuse to vote for electionTimeoutTicks. No measurement or
  * runtime change can shorten that time. The drawback is that leases do not grow with latency: if the quorum is far
  * away, a lease expires before the replies that confirm it arrive. Reads then take a round trip.

@@ -10,6 +10,7 @@
  * @module
  */
 import type { RaftConfig } from "./config.ts";
+import { StoreTime } from "./store_time.ts";
 import { type EntryId, isSameEntry, type LogIndex, type NodeId, type SnapshotMeta } from "./types.ts";
 
 /** How a leader replicates to one follower. */
@@ -65,6 +66,8 @@ export class Progress {
   isCatchingUp = false;
   /** Whether the driver is loading entries from disk for this follower. */
   isLoading = false;
+  /** How long the follower takes to store entries. */
+  readonly storeTime: StoreTime = new StoreTime();
   /**
    * Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state.
    */
@@ -109,6 +112,7 @@ export class Progress {
 
   /** Records that the logs match up to `index`. Returns whether matchIndex has advanced. */
   matched(index: LogIndex): boolean {
+    this.storeTime.stored(index);
     while ((this.#inflight[0]?.last ?? Infinity) <= index) this.#inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
     this.nextIndex = Math.max(this.nextIndex, index + 1);
     if (index <= this.matchIndex) return false;
@@ -140,6 +144,7 @@ export class Progress {
     this.pendingSnapshot = null;
     this.#inflight.length = 0;
     this.#inflightBytes = 0;
+    this.storeTime.abandon();
   }
 
   /** Whether the follower is receiving the snapshot whose last entry is `id`. */

@@ -82,7 +82,7 @@ export class Raft {
       case "snapshotUnavailable":
         return leader.snapshotUnavailable(state, event.to, event.snapshot);
       case "peerGone":
-        return follower.peerGone(state, event.peer);
+        return state.role === "leader" ? leader.peerGone(state, event.peer) : follower.peerGone(state, event.peer);
       case "transferLeader":
         return leader.transferLeader(state, event.to);
       case "begin":
@@ -205,6 +205,7 @@ export class Raft {
   #receive(message: Message): void {
     const state = this.#state;
     if (message.to !== state.config.id || message.from === state.config.id) return;
+    if (state.isWritingVote && waitsForVote(message, state)) return;
     if (message.term > state.currentTerm) {
       if (this.#isIgnored(message)) return;
       if (adoptsTerm(message)) {
@@ -322,6 +323,17 @@ function adoptsTerm(message: Message): boolean {
   return message.type !== "PreVote" && !(message.type === "PreVoteReply" && message.voteGranted);
 }
 
+/**
+ * Returns whether a node that is writing its vote ignores a message, because its answer could undo that vote. A granted
+ * PreVote lets a new term begin. A refusal spreads the current term ahead of the vote requests: it deposes a leader that
+ * is transferring its leadership, and lets the others campaign for the next term. All senders repeat their messages.
+ *
+ * If the write is stuck, the node does refuse a stale leader. Otherwise it could follow no leader until its disk works.
+ */
+function waitsForVote({ type, term }: Message, { currentTerm, isVoteStuck }: RaftState): boolean {
+  return type === "PreVote" || (term < currentTerm && !isVoteStuck);
+}
+
 // The status that operators and drivers see.
 
 /** A leader's view of one follower. */
@@ -336,6 +348,12 @@ export interface ProgressStatus {
   readonly nextIndex: LogIndex;
   /** Ticks since the leader last heard from the follower, or since the follower became a member. */
   readonly silentTicks: number;
+  /**
+   * The longest time that the follower has recently needed to store entries, in milliseconds; 0 for a fast disk.
+   *
+   * @internal
+   */
+  readonly storeMs?: number;
 }
 
 /** A copy of a node's state. */
@@ -403,6 +421,7 @@ function statusOf(state: RaftState): RaftStatus {
       matchIndex: progress.matchIndex,
       nextIndex: progress.nextIndex,
       silentTicks: progress.silentTicks,
+      storeMs: progress.storeTime.slowestTicks * state.config.tickMs,
     })),
   };
 }

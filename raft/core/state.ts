@@ -89,6 +89,21 @@ export interface LeaderState {
   hasSentTimeoutNow: boolean;
 }
 
+/**
+ * The election that a node has started in its current term. It is open until the node wins it, or learns of a leader or
+ * a later term. So it outlasts the election timeout, after which the node asks for PreVotes again. It does not outlast
+ * the process: a node that has led a term must never win that term a second time.
+ */
+export interface Election {
+  /** The answers so far. This node's own vote is included once it is durable. */
+  readonly votes: Map<NodeId, boolean>;
+  /** Ticks since the election began, up to {@link maxWaitTimeouts} election timeouts. */
+  elapsedTicks: number;
+}
+
+/** The most that a slow election adds to a later wait, in election timeouts. A disk may hang for hours. */
+const maxWaitTimeouts = 16;
+
 /** The state of one node. */
 export class RaftState {
   /** Settings. */
@@ -132,7 +147,7 @@ export class RaftState {
   /**
    * The node campaigns when electionElapsedTicks reaches this deadline. The deadline is normally a random value between
    * one and two election timeouts. A follower shortens the deadline when it notices that the leader's process has
-   * exited. A candidate extends the deadline if its latency to the voters is high. See `config.ts`.
+   * exited. An election extends it if the voters are distant or the disk is slow. See `config.ts`.
    */
   electionDeadlineTicks = 0;
   /** The lowest term that can have a leader in this cluster; null unless this process has bootstrapped its log. */
@@ -149,8 +164,12 @@ export class RaftState {
    * the first win, and is reset to Infinity when an election times out.
    */
   #minVoteTicks = Infinity;
-  /** Votes in the current campaign, this node's own included. */
-  readonly votes: Map<NodeId, boolean> = new Map();
+  /** The answers to the current PreVote, this node's own included. */
+  readonly preVotes: Map<NodeId, boolean> = new Map();
+  /** This node's open election, or null. Never null on a candidate. */
+  election: Election | null = null;
+  /** For how many ticks this node has been writing its vote. */
+  #voteWriteTicks = 0;
   /** The leader's state. Null unless this node is the leader. */
   leadership: LeaderState | null = null;
 
@@ -172,6 +191,18 @@ export class RaftState {
   /** Term and vote. */
   get hardState(): HardState {
     return { currentTerm: this.currentTerm, votedFor: this.votedFor };
+  }
+
+  /** Whether this node has voted in the current term, and that vote is not on disk yet. */
+  get isWritingVote(): boolean {
+    const { currentTerm, votedFor } = this.effects.durableHardState;
+    const isDurable = currentTerm === this.currentTerm && votedFor === this.votedFor;
+    return this.votedFor !== null && !isDurable;
+  }
+
+  /** Whether the write of this node's vote has taken so long that its disk must be full or hang. */
+  get isVoteStuck(): boolean {
+    return this.#voteWriteTicks >= maxWaitTimeouts * this.config.electionTimeoutTicks;
   }
 
   /**
@@ -208,6 +239,20 @@ export class RaftState {
   }
 
   /**
+   * Advances an election by one tick. While this node writes its vote, the tick does not count towards the timeout, and
+   * the other node's write gets one tick too.
+   */
+  tickElection(): void {
+    const maxTicks = maxWaitTimeouts * this.config.electionTimeoutTicks;
+    if (this.election !== null && this.election.elapsedTicks < maxTicks) this.election.elapsedTicks += 1;
+    this.#voteWriteTicks = this.isWritingVote ? this.#voteWriteTicks + 1 : 0;
+    const awaitsOutcome = this.leader === null && this.role !== "preCandidate";
+    if (!awaitsOutcome || !this.isWritingVote) return;
+    const remainingTicks = this.electionDeadlineTicks - this.electionElapsedTicks;
+    this.electionDeadlineTicks += remainingTicks < maxTicks ? 2 : 1;
+  }
+
+  /**
    * Becomes a follower in `term`, which must not be lower than the current term. `leader` is null if the leader is not
    * known yet.
    */
@@ -216,6 +261,7 @@ export class RaftState {
     if (term > this.currentTerm) {
       this.currentTerm = term;
       this.votedFor = null;
+      this.election = null;
     }
     // If this node was the leader, its unconfirmed reads must start over: another leader may have committed writes in
     // the meantime.
@@ -223,8 +269,10 @@ export class RaftState {
     this.leadership = null;
     this.role = "follower";
     this.leader = leader;
-    if (leader !== null) this.ticksSincePromise = 0;
-    this.votes.clear();
+    if (leader !== null) {
+      this.ticksSincePromise = 0;
+      this.election = null;
+    }
     this.resetElectionTimer();
   }
 
@@ -236,7 +284,7 @@ export class RaftState {
     if (this.role === "candidate") this.#minVoteTicks = Infinity;
     this.role = "preCandidate";
     this.leader = null;
-    this.votes.clear();
+    this.preVotes.clear();
     this.resetElectionTimer();
   }
 
@@ -251,14 +299,15 @@ export class RaftState {
     this.role = "candidate";
     this.leadershipTransfer = leadershipTransfer;
     this.leader = null;
-    this.votes.clear();
+    this.election = { votes: new Map(), elapsedTicks: 0 };
     // In a transfer, no PreVote has measured the round trip, so allow for a long one.
     this.resetElectionTimer(2 * (leadershipTransfer ? this.config.electionTimeoutTicks : roundTripTicks));
   }
 
   /** Figure 2, "Leaders": starts the term with a no-op, and probes all followers. */
   becomeLeader(): void {
-    invariant(this.role === "candidate", `a ${this.role} cannot become leader`);
+    const { election } = this;
+    invariant(election !== null, `a ${this.role} without an open election cannot become leader`);
     invariant(this.effects.durableHardState.currentTerm === this.currentTerm, "this node's own vote is not durable");
     const { log } = this;
     const uncommittedBytes = log.bytesBetween(log.commitIndex, log.last.index);
@@ -266,8 +315,8 @@ export class RaftState {
     log.append({ kind: "noop", index: firstIndex, term: this.currentTerm, clusterTimeMs: 0 });
     this.role = "leader";
     this.leader = this.config.id;
-    if (this.votes.size > 1) this.#minVoteTicks = Math.min(this.#minVoteTicks, this.electionElapsedTicks);
-    this.votes.clear();
+    if (election.votes.size > 1) this.#minVoteTicks = Math.min(this.#minVoteTicks, election.elapsedTicks);
+    this.election = null;
     this.leadership = {
       firstIndex,
       progress: new Map(this.others.map((member) => [member, new Progress(member, firstIndex)])),
@@ -275,7 +324,7 @@ export class RaftState {
       reads: new ReadIndexQueue(),
       roundTimes: new RoundTimes(this.config.electionTimeoutTicks),
       heartbeatElapsedTicks: 0,
-      graceTicks: this.config.electionTimeoutTicks + this.electionElapsedTicks,
+      graceTicks: this.config.electionTimeoutTicks + election.elapsedTicks,
       uncommittedBytes,
       transfer: null,
       lease: null,

@@ -134,13 +134,14 @@ class Recorder {
     const { log, role, currentTerm: term, votedFor, config } = state;
     const nowMs = this.#simulation.nowMs;
     const fromMs = nowMs - state.electionElapsedTicks * config.tickMs;
+    const votes = role === "preCandidate" ? state.preVotes : state.election?.votes ?? [];
     return {
       atMs: nowMs,
       power: "on",
       role,
       term,
       votedFor: votedFor === null ? null : nameOf(votedFor),
-      votes: Object.fromEntries([...state.votes].map(([id, isGranted]) => [nameOf(id), isGranted])),
+      votes: Object.fromEntries([...votes].map(([id, isGranted]) => [nameOf(id), isGranted])),
       runs: runsOf(state, former),
       last: log.last.index,
       commit: log.commitIndex,

@@ -53,7 +53,10 @@ export class HandOver {
   /** See `RaftNode.handOver`. */
   async run(): Promise<void> {
     const { raft, clock, timing, enqueue } = this.#node;
-    const candidates = this.candidates();
+    // On slow disks, an earlier transfer may still be in progress. A second target would compete with the first.
+    const { transferTarget } = raft.status();
+    const isStarted = transferTarget !== null && !this.#exited.has(transferTarget);
+    const candidates = isStarted ? [transferTarget] : this.candidates();
     const hasChoice = candidates.length > 1 && this.#isRunning();
     const found = hasChoice ? await this.#findSuccessor(candidates, searchMs) : null;
     const ranked = found === null ? candidates : [found, ...candidates];
@@ -62,7 +65,7 @@ export class HandOver {
 
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#onEnded = resolve;
-    enqueue({ type: "transferLeader", to: successor });
+    if (!isStarted) enqueue({ type: "transferLeader", to: successor });
     const timer = clock.after(electionTimeoutMs(timing), resolve);
     await promise;
     timer.cancel();
@@ -71,8 +74,8 @@ export class HandOver {
 
   /** Transfers leadership to the first of `candidates` that can serve. If none can, this node keeps leading. */
   offerTo(candidates: readonly NodeId[]): void {
-    if (candidates.length === 0 || this.#isOffering) return;
     const { raft, enqueue } = this.#node;
+    if (candidates.length === 0 || this.#isOffering || raft.isTransferring) return;
     const term = raft.currentTerm;
     this.#isOffering = true;
     void this.#findSuccessor(candidates).then((successor) => {

@@ -9,16 +9,19 @@
  * A leader with a full disk refuses new commands.
  *
  * A leader tries to transfer leadership if its disk is full, or if a write has been in flight for
- * {@link maxWriteTimeouts} election timeouts. It does so only if a quorum of other voters has stored the pending batch,
- * and it picks one of those voters. Without such a quorum it remains leader, because the other voters' disks may be
- * full too. A voter with a full disk cannot store a vote. If the leader stepped down, no new leader could be elected,
- * and the cluster could not even serve reads.
+ * {@link maxWriteTimeouts} election timeouts. It does so only if a quorum of other voters has better disks, and it picks
+ * one of those voters. A better disk has stored the pending batch. Without such a quorum the leader remains, because
+ * the other voters' disks may be full too. A voter with a full disk cannot store a vote. If the leader stepped down, no
+ * new leader could be elected, and the cluster could not even serve reads.
+ *
+ * Among uneven disks, some other one is often quicker with one batch. So unless the leader's disk is full or hangs, a
+ * better disk must also have been {@link betterFactor} times as quick with all its recent batches.
  *
  * @module
  */
 import { hasQuorum } from "../../core/configuration.ts";
 import { invariant } from "../../core/invariant.ts";
-import type { RaftStatus } from "../../core/raft.ts";
+import type { ProgressStatus, RaftStatus } from "../../core/raft.ts";
 import type { PersistBatch } from "../../core/ready.ts";
 import type { NodeId } from "../../core/types.ts";
 import type { NodeContext } from "../contracts/context.ts";
@@ -26,6 +29,9 @@ import { DiskFullError } from "../../storage/storage.ts";
 
 /** How many election timeouts a write may take before the leader tries to transfer leadership. */
 const maxWriteTimeouts = 2;
+
+/** How many times as long as a voter's slowest recent write the leader's write must take before that voter leads. */
+const betterFactor = 4;
 
 /** The age at which a write is first reported as stalled, in milliseconds. */
 const stalledMs = 5_000;
@@ -80,9 +86,15 @@ export class LogWriter {
     if (this.#writing === null) this.#try(batch);
     else this.#reportStall();
     if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return [];
-    const hasBatch = (voter: NodeId): boolean =>
-      progress.some(({ id, matchIndex }) => id === voter && matchIndex >= batch.last.index);
-    return hasQuorum(configuration, hasBatch) ? configuration.voters.filter(hasBatch) : [];
+    const isBetter = (voter: NodeId): boolean =>
+      progress.some((follower) => follower.id === voter && this.#hasBetterDisk(follower, batch));
+    return hasQuorum(configuration, isBetter) ? configuration.voters.filter(isBetter) : [];
+  }
+
+  #hasBetterDisk({ matchIndex, storeMs = 0 }: ProgressStatus, batch: PersistBatch): boolean {
+    if (matchIndex < batch.last.index) return false;
+    const tookMs = this.#node.clock.monotonicMs() - this.#startedMs;
+    return this.#isFull || tookMs >= Math.min(betterFactor * storeMs, stalledMs);
   }
 
   /** Stops the writer. If a write in flight completes later, no messages are sent and the core is not notified. */

@@ -28,6 +28,7 @@ function batchUpTo(index: LogIndex): PersistBatch {
  */
 function statusWith(
   matchIndexes: Readonly<Record<NodeId, LogIndex>> = {},
+  storeMs: Readonly<Record<NodeId, number>> = {},
 ): Pick<RaftStatus, "configuration" | "progress"> {
   const progress = Object.entries(matchIndexes).map(([id, matchIndex]) => ({
     id,
@@ -35,6 +36,7 @@ function statusWith(
     matchIndex,
     nextIndex: matchIndex + 1,
     silentTicks: 0,
+    storeMs: storeMs[id] ?? 0,
   }));
   return { configuration, progress };
 }
@@ -163,6 +165,34 @@ Deno.test("a leader whose disk hangs transfers leadership to a voter after the s
   assertEquals(log.tick(replicated), []);
   log.write(batchUpTo(5));
   assertEquals(log.tick(replicated), []);
+});
+
+/** Returns the age of a write at which the leader first offers its leadership, to the nearest 100 ms. */
+async function handOverMs(storeMs: Readonly<Record<NodeId, number>>): Promise<number> {
+  const clock = new ManualClock();
+  const { writer: log } = writer(clock);
+  log.write(batchUpTo(4));
+  await settle();
+  let ageMs = 0;
+  do {
+    clock.stall(100);
+    ageMs += 100;
+  } while (log.tick(statusWith({ n2: 4, n3: 4 }, storeMs)).length === 0 && ageMs < 60_000);
+  return ageMs;
+}
+
+Deno.test("a slow write costs the leadership once it takes four times as long as a quorum's slowest, or 5 s", async () => {
+  assertEquals(await handOverMs({ n2: 900, n3: 900 }), 3_600);
+  assertEquals(await handOverMs({ n2: 0, n3: 200 }), 800);
+  assertEquals(await handOverMs({ n2: 4_000, n3: 4_000 }), 5_000);
+});
+
+Deno.test("a full disk costs the leadership at once, however slow the other disks are", async () => {
+  const { writer: log, answer } = writer();
+  log.write(batchUpTo(4));
+  await settle();
+  await answer(new DiskFullError("disk full"));
+  assertEquals(log.tick(statusWith({ n2: 4, n3: 4 }, { n2: 900, n3: 900 })), ["n2", "n3"]);
 });
 
 Deno.test("a write that hangs is reported after 5 s, then once a minute, and when it finishes", async () => {
