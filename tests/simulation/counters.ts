@@ -151,6 +151,7 @@ export const rareNames = [
   "backlogs drained under load",
   "follower caught up under load",
   "run between distant nodes",
+  "cluster healed on slow disks",
   "state loaded in several chunks",
   "command call failed as notDone",
   "state migrated",

@@ -75,6 +75,7 @@ export const scenarioNames = [
   "deploys",
   "crossings",
   "steady",
+  "syncs",
 ] as const;
 
 /** The name of a scenario. */

@@ -100,6 +100,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     replicate: "state loaded in several chunks",
     steady: "backlogs drained under load",
     crossings: "handle closed or aborted",
+    syncs: "cluster healed on slow disks",
   };
   for (const focus of focusNames) {
     const counters = new Counters();

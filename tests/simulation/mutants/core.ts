@@ -20,6 +20,20 @@ export const coreMutants: readonly Mutant[] = [
     focus: "elections",
   },
   {
+    name: "election-ignores-the-disk",
+    origin: "thesis 9.4 assumes that a vote takes one round trip; 0.7.0 elected no leader with syncs of 600 ms",
+    file: "raft/core/state.ts",
+    find: "return this.votedFor !== null && !isDurable;",
+    replace: "return false;",
+    also: [{
+      file: "raft/core/candidate.ts",
+      find: "if (election === null) return;",
+      replace: 'if (election === null || state.role !== "candidate") return;',
+    }],
+    whyItMatters: "each election times out while its votes are being written, so slow disks never get a leader",
+    focus: "syncs",
+  },
+  {
     name: "leader-not-sticky",
     origin: "thesis 4.2.3; etcd 14893",
     knownBug: 10,
