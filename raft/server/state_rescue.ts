@@ -1,70 +1,79 @@
 /**
- * Saves a state on disk that is about to be reset, although the cluster cannot rebuild it. The backup goes to the data
- * directory, which is the only place where a node is known to be allowed to write. The node never deletes it.
+ * Saves a state on disk that is about to be reset, for `node/apply/state_reset.ts`. The backup goes to the data
+ * directory, which is the only place where a node is known to be allowed to write. It stays until an operator deletes it,
+ * unless the state turns out to have been empty.
  *
  * @module
  */
 import { type SavedState, writeBackup } from "../backup/file.ts";
 import { idleMachineSnapshot, type TakeSource } from "../backup/layers.ts";
 import { crc32 } from "../common/encoding/checksums.ts";
+import { openSnapshot } from "../common/encoding/snapshot_header.ts";
 import { shellWord } from "../common/ports/advice.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
-import type { RescueState, ResetGuard } from "../node/contracts/durable_state.ts";
+import type { Fingerprint, ResetGuard, StateRescue } from "../node/contracts/durable_state.ts";
 import { decodePosition } from "../node/apply/position.ts";
 import { damagedPrefix, rescuedName, rescuingName } from "../storage/file_names.ts";
+import type { FileStorage } from "../storage/file_storage.ts";
 import { type NodeOptions, type OpenedRaft, realPlatform } from "./open.ts";
 import { contactsOf } from "./options.ts";
-import { isImported } from "./state_import.ts";
 
 /** Returns the guard of a node's state. `take` is undefined if the node cannot take a snapshot of it. */
 export function resetGuardOf(options: NodeOptions, { storage }: OpenedRaft, take: TakeSource | undefined): ResetGuard {
   return {
     isAlone: Object.keys(contactsOf(options)).length === 0,
     formerIds: storage.meta.meta.origin?.formerIds ?? [],
-    rescue: take && stateRescue(options, take),
+    rescue: take && stateRescue(options, storage, take),
     async isCutBefore(index): Promise<boolean> {
       const { firstEntry } = storage.meta.meta;
       if (firstEntry?.isRecovery !== true || index < firstEntry.index) return false;
       const { dataDir, platform = realPlatform } = options;
       return (await platform.fileSystem(dataDir).list()).some((name) => name.startsWith(damagedPrefix));
     },
-    async differsFromImport(signal) {
-      if (take === undefined || !isImported(storage.meta.meta)) return false;
-      // After a crash in `reset`, the state may be unreadable.
-      const present = await checksumOf(idleMachineSnapshot(take, null, signal)).catch(() => null);
-      return present !== null && present !== await checksumOf(storage.readSnapshot());
+  };
+}
+
+function stateRescue(options: NodeOptions, storage: FileStorage, take: TakeSource): StateRescue {
+  const { dataDir, clusterName = "balsa", platform = realPlatform } = options;
+  return {
+    fingerprint: (signal) => fingerprintOf(idleMachineSnapshot(take, null, signal)),
+    async isStored({ bytes, checksum }): Promise<boolean> {
+      if (storage.newestSnapshot === null) return false;
+      const stored = await fingerprintOf(storage.readSnapshot(), bytes);
+      return stored.bytes === bytes && stored.checksum === checksum;
+    },
+    async save(label, bytes, signal): Promise<string> {
+      const fileSystem = platform.fileSystem(dataDir);
+      const position = bytes && decodePosition(bytes);
+      const clusterId = position?.clusterId ?? "";
+      const name = rescuedName(label);
+      // After a crash in `reset`, the state may be incomplete, and still have its position.
+      if (!(await fileSystem.list()).includes(name)) {
+        const chunks = idleMachineSnapshot(take, position, signal);
+        await writeTemporary(fileSystem, { clusterName, clusterId, chunks });
+        await fileSystem.rename(rescuingName, name);
+      }
+      await fileSystem.syncDirectory();
+      return restoreAdvice(options, label);
+    },
+    async discard(label): Promise<void> {
+      const fileSystem = platform.fileSystem(dataDir);
+      await fileSystem.remove(rescuedName(label));
+      await fileSystem.syncDirectory();
     },
   };
 }
 
-async function checksumOf(chunks: AsyncIterable<Uint8Array>): Promise<number> {
+/** Covers the bytes after the header. Stops once they exceed `maxBytes`, so that a small state is compared quickly. */
+async function fingerprintOf(snapshot: AsyncIterable<Uint8Array>, maxBytes = Infinity): Promise<Fingerprint> {
+  let bytes = 0;
   let checksum = 0;
-  for await (const chunk of chunks) checksum = crc32(chunk, checksum);
-  return checksum;
-}
-
-function labelOf(bytes: Uint8Array | null): string {
-  if (bytes === null) return "after-import";
-  const position = decodePosition(bytes);
-  return position === null ? `unknown-${crc32(bytes)}` : `${position.clusterId}-${position.index}`;
-}
-
-function stateRescue(options: NodeOptions, take: TakeSource): RescueState {
-  const { dataDir, clusterName = "balsa", platform = realPlatform } = options;
-  return async (bytes, signal) => {
-    const fileSystem = platform.fileSystem(dataDir);
-    const position = bytes && decodePosition(bytes);
-    const clusterId = position?.clusterId ?? "";
-    const label = labelOf(bytes);
-    const name = rescuedName(label);
-    // After a crash in `reset`, the state may be incomplete, and still have its position.
-    if (!(await fileSystem.list()).includes(name)) {
-      await writeTemporary(fileSystem, { clusterName, clusterId, chunks: idleMachineSnapshot(take, position, signal) });
-      await fileSystem.rename(rescuingName, name);
-    }
-    await fileSystem.syncDirectory();
-    return restoreAdvice(options, label);
-  };
+  for await (const chunk of (await openSnapshot(snapshot)).chunks) {
+    bytes += chunk.length;
+    checksum = crc32(chunk, checksum);
+    if (bytes > maxBytes) break;
+  }
+  return { bytes, checksum };
 }
 
 async function writeTemporary(fileSystem: FileSystem, state: SavedState): Promise<void> {

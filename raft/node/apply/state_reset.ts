@@ -1,14 +1,20 @@
 /**
- * Resets a state on disk that the node cannot resume, without destroying the only copy of its data.
+ * Resets a state on disk that the node cannot resume.
  *
- * | the log | the position | `canRebuild` | saved first |
- * |---|---|---|---|
- * | empty | missing | no | no: most such states are empty, and only the program can tell |
- * | empty | of another cluster, or damaged | unless the node bootstraps | yes |
- * | any | of this cluster | yes | if the log of the only voter lacks it |
- * | has entries | of another cluster | yes | unless the log has inherited that entry |
- * | is only an import | missing | yes | if the state has changed since |
- * | has entries | missing or damaged | yes | no: a reset or a restore was interrupted |
+ * **Invariant: when `reset` is called, the state's data exists elsewhere, or the program is told that it may not.** A
+ * position says where the data came from. A missing or damaged one proves nothing: the state may be empty, half restored,
+ * or a database that somebody has put there. So its content decides, whatever the log holds.
+ *
+ * | the position | the state is saved first |
+ * |---|---|
+ * | of this cluster | if the log of the only voter lacks that entry |
+ * | of another cluster | unless the log has inherited that entry |
+ * | missing or damaged | unless its snapshot equals the node's. The copy goes if `reset` changes nothing |
+ *
+ * If the copy cannot be written, the state is not reset. Two states have no copy, and only their program can keep them:
+ *
+ * - One without a position whose `snapshot()` fails, as it may after a crash in `reset`. It gets `canRebuild: false`.
+ * - That of a `RaftServer`, which takes no snapshots itself. The node warns, unless its log and the position are empty.
  *
  * The node takes no part in its cluster before the reset. So if that fails, an empty log stays empty, and the next start
  * decides in the same way.
@@ -17,7 +23,7 @@
  */
 import { messageOf } from "../../common/ports/file_system.ts";
 import type { NodeContext } from "../contracts/context.ts";
-import type { DurableState } from "../contracts/durable_state.ts";
+import type { DurableState, Fingerprint, StateRescue } from "../contracts/durable_state.ts";
 import { decodePosition, type Position } from "./position.ts";
 
 /** A state that cannot be resumed. */
@@ -31,28 +37,77 @@ export interface UnusableState {
   readonly isBootstrap: boolean;
 }
 
+const onlyCopy = "The state may be the only copy of its data";
 const keepAdvice =
   "If the state has its data directory elsewhere, correct `dataDir`. To start a new cluster from its " +
   "data, call `importState`. To do without that data, move the state's files aside";
 
 /** Resets the state, unless `stopped` is aborted first. */
 export async function resetState(node: NodeContext, unusable: UnusableState, stopped: AbortSignal): Promise<void> {
-  const { state, bytes, reason } = unusable;
-  const position = bytes === null ? null : decodePosition(bytes);
+  const position = unusable.bytes === null ? null : decodePosition(unusable.bytes);
   const canRebuild = isRebuildable(node, unusable, position);
-  const sentences = [
-    `Cannot resume the state on disk: ${reason}`,
-    canRebuild ? "The node rebuilds it" : "This cluster is new and empty, so the node calls `reset`",
-  ];
-  if (bytes !== null && mayBeOnlyCopy(node, position)) {
+  const rescue = node.resetGuard?.rescue;
+  if (position !== null && !mayBeOnlyCopy(node, position)) return await reset(node, unusable, { canRebuild }, stopped);
+  if (rescue === undefined) {
     if (position !== null) await refuseUnsavedLoss(node, position);
-    sentences.push("The state may be the only copy of some commands", await rescue(node, bytes, stopped));
+    const advice = position === null ? "" : ". To keep such a state, throw in `reset` unless `canRebuild` is set";
+    const note = `${onlyCopy}, and the node cannot save it${advice}`;
+    return await reset(node, unusable, { canRebuild, note }, stopped);
   }
-  if (bytes === null && await hasChangedSinceImport(node, stopped)) {
-    sentences.push("Its snapshot differs from the imported one, which replaces it", await rescue(node, null, stopped));
+  if (position === null) return await resetByContent(node, unusable, { canRebuild, rescue }, stopped);
+  const label = `${position.clusterId}-${position.index}`;
+  const whereSaved = await rescue.save(label, unusable.bytes, stopped).catch(refuseReset);
+  const note = `${onlyCopy}. ${whereSaved}`;
+  await reset(node, unusable, { canRebuild, note }, stopped);
+}
+
+/** Resets a state whose position is missing or damaged. */
+async function resetByContent(
+  node: NodeContext,
+  unusable: UnusableState,
+  { canRebuild, rescue }: { readonly canRebuild: boolean; readonly rescue: StateRescue },
+  stopped: AbortSignal,
+): Promise<void> {
+  let content: Fingerprint;
+  try {
+    content = await rescue.fingerprint(stopped);
+  } catch (error) {
+    const note = `${onlyCopy}, and the node cannot save it (${messageOf(error)})`;
+    return await reset(node, unusable, { canRebuild: false, note }, stopped);
   }
+  if (await rescue.isStored(content)) return await reset(node, unusable, { canRebuild }, stopped);
+  const label = `unknown-${content.bytes}-${content.checksum}`;
+  const whereSaved = await rescue.save(label, null, stopped).catch(refuseReset);
+  // Only `reset` can show what an empty state looks like.
+  let wasEmpty = false;
+  try {
+    await reset(node, unusable, { canRebuild }, stopped);
+    if (stopped.aborted) return;
+    const initial = await rescue.fingerprint(stopped).catch(() => null);
+    wasEmpty = initial?.bytes === content.bytes && initial.checksum === content.checksum;
+  } finally {
+    const finding = "The state on disk had data, but no valid position: it is either not from this cluster, or the " +
+      "remains of an interrupted reset or restore";
+    if (wasEmpty) await rescue.discard(label);
+    else node.tell?.("stateRebuilt", `${finding}. ${whereSaved}`);
+  }
+}
+
+/** Warns, with `note` as the last sentences, and calls `reset`. The first start of a new node is no cause for a warning. */
+async function reset(
+  node: NodeContext,
+  { state, bytes, reason }: UnusableState,
+  { canRebuild, note }: { readonly canRebuild: boolean; readonly note?: string },
+  stopped: AbortSignal,
+): Promise<void> {
   if (stopped.aborted) return;
-  if (bytes !== null || canRebuild) node.tell?.("stateRebuilt", sentences.join(". "));
+  const hasLog = node.raft.log.last.index > 0;
+  const plan = canRebuild || hasLog
+    ? "The node rebuilds it"
+    : "This cluster is new and empty, so the node calls `reset`";
+  const sentences = [`Cannot resume the state on disk: ${reason}`, plan];
+  if (note !== undefined) sentences.push(note);
+  if (bytes !== null || hasLog) node.tell?.("stateRebuilt", sentences.join(". "));
   try {
     await state.reset({ canRebuild });
   } catch (cause) {
@@ -78,8 +133,7 @@ function isRebuildable(node: NodeContext, { bytes, isBootstrap }: UnusableState,
   return !isBootstrap || position?.clusterId === node.members?.clusterId;
 }
 
-function mayBeOnlyCopy({ id, raft: { log }, members, resetGuard }: NodeContext, position: Position | null): boolean {
-  if (position === null) return log.last.index === 0;
+function mayBeOnlyCopy({ id, raft: { log }, members, resetGuard }: NodeContext, position: Position): boolean {
   const { clusterId, memberId, index, term } = position;
   const isInLog = log.termAt(index) === term;
   if (clusterId === (members?.clusterId ?? "")) {
@@ -102,26 +156,10 @@ async function refuseUnsavedLoss({ id, members, resetGuard }: NodeContext, posit
   );
 }
 
-async function hasChangedSinceImport(
-  { raft: { log }, resetGuard }: NodeContext,
-  stopped: AbortSignal,
-): Promise<boolean> {
-  // A state without a position is imported at index 1. With a longer log, the node has run, and so has reset it.
-  const isFirstStart = log.last.index === 1;
-  return isFirstStart && await resetGuard?.differsFromImport(stopped) === true;
-}
-
-async function rescue({ resetGuard }: NodeContext, bytes: Uint8Array | null, stopped: AbortSignal): Promise<string> {
-  if (resetGuard?.rescue === undefined) {
-    return "The node cannot save it. To keep a state from an empty cluster, throw in `reset` unless `canRebuild` is set";
-  }
-  try {
-    return await resetGuard.rescue(bytes, stopped);
-  } catch (cause) {
-    throw new Error(
-      "Cannot reset the state on disk: it may be the only copy of some commands, and its backup failed " +
-        `(${messageOf(cause)}). The state is unchanged; fix that and restart. ${keepAdvice}`,
-      { cause },
-    );
-  }
+function refuseReset(cause: unknown): never {
+  throw new Error(
+    "Cannot reset the state on disk: it may be the only copy of its data, and its backup failed " +
+      `(${messageOf(cause)}). The state is unchanged; fix that and restart. ${keepAdvice}`,
+    { cause },
+  );
 }

@@ -43,8 +43,9 @@ export interface DurableState {
    * Returns to the initial state, without a position. Called during `start` unless the node resumes. But a state that has
    * a position, beside an empty data directory, is kept until the node has found its cluster.
    *
-   * If a state with a position may hold commands that the cluster lacks, a `ReplicatedStateMachine` first saves its
-   * snapshot as a backup in the data directory. A `RaftServer` only warns. The node always passes `context`.
+   * If the state may hold data that the cluster lacks, a `ReplicatedStateMachine` first saves its snapshot as a backup in
+   * the data directory. For a state without a position, it calls `snapshot()` before and after the reset, and keeps the
+   * backup if their bytes differ. A `RaftServer` only warns. The node always passes `context`.
    */
   reset(context?: ResetContext): unknown;
 }
@@ -52,17 +53,32 @@ export interface DurableState {
 /** The argument of {@link DurableState.reset}. */
 export interface ResetContext {
   /**
-   * Whether the node rebuilds the state from its cluster's data. False if the cluster is new and empty, and if a node
-   * with an empty data directory finds a state without a position. Any data in it may then be the only copy.
+   * Whether the node rebuilds the state from its cluster's data. False if the cluster is new and empty. For a state
+   * without a position, also false if the data directory is empty, or if the machine's `snapshot()` fails. Any data in
+   * the state may then be the only copy.
    */
   readonly canRebuild: boolean;
 }
 
-/**
- * Saves a backup of the state that has this position, which is null after an import. Returns sentences that say where it
- * is and how to restore it.
- */
-export type RescueState = (position: Uint8Array | null, signal: AbortSignal) => Promise<string>;
+/** Identifies the bytes of a program's snapshot. */
+export interface Fingerprint {
+  /** Their number. */
+  readonly bytes: number;
+  /** Their CRC-32. */
+  readonly checksum: number;
+}
+
+/** Copies a state that no node drives yet. */
+export interface StateRescue {
+  /** Reads a snapshot of the state. */
+  fingerprint(signal: AbortSignal): Promise<Fingerprint>;
+  /** Whether the node's newest snapshot has this content. */
+  isStored(content: Fingerprint): Promise<boolean>;
+  /** Saves a backup, unless one with this label exists. Returns sentences that say where it is and how to restore it. */
+  save(label: string, position: Uint8Array | null, signal: AbortSignal): Promise<string>;
+  /** Deletes the backup with this label. */
+  discard(label: string): Promise<void>;
+}
 
 /** What a node needs from its server to reset a state safely. */
 export interface ResetGuard {
@@ -70,10 +86,8 @@ export interface ResetGuard {
   readonly isAlone: boolean;
   /** The clusters from which this one was recovered or restored. */
   readonly formerIds: readonly string[];
-  /** Whether the state is known to differ from the snapshot that was imported. */
-  readonly differsFromImport: (signal: AbortSignal) => Promise<boolean>;
   /** Undefined if the program takes its own snapshots, or none. */
-  readonly rescue: RescueState | undefined;
+  readonly rescue: StateRescue | undefined;
   /** Whether the salvage of a damaged directory has cut this member's former log before `index`. */
   isCutBefore(index: number): Promise<boolean>;
 }

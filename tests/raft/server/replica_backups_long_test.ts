@@ -30,23 +30,43 @@ function setUp() {
   };
 }
 
-Deno.test("the commands in the warning of a reset bring the state back", async () => {
-  using test = setUp();
-  const { state, machine } = test;
-  machine.durable = {
+function durableOf(state) {
+  return {
     position: () => state.position,
     commit: (position) => state.position = position,
     reset: () => Object.assign(state, { text: "", position: null }),
   };
-  const run = async (node, text) => {
-    await using server = await ReplicatedStateMachine.start({ ...node, machine });
-    return await server.submit(text);
-  };
-  await run(test.node("data"), "a");
-  const mistyped = test.node("it's; wrong");
-  assertEquals(await run(mistyped, "b"), "b");
+}
+
+async function submitOnce(options, text) {
+  await using server = await ReplicatedStateMachine.start(options);
+  return await server.submit(text);
+}
+
+async function runAdvice(test) {
   await runScript(test.messageOf("stateRebuilt").match(/(?<=`)(?:mv|balsa) [^`]+/g).join("\n"), test.path);
-  assertEquals(await run(mistyped, "c"), "ac");
+}
+
+Deno.test("the commands in the warning of a reset bring the state back", async () => {
+  using test = setUp();
+  const { state, machine } = test;
+  machine.durable = durableOf(state);
+  await submitOnce({ ...test.node("data"), machine }, "a");
+  const mistyped = { ...test.node("it's; wrong"), machine };
+  assertEquals(await submitOnce(mistyped, "b"), "b");
+  await runAdvice(test);
+  assertEquals(await submitOnce(mistyped, "c"), "ac");
+});
+
+Deno.test("the commands in the warning bring back a state that had no position", async () => {
+  using test = setUp();
+  const { state, machine } = test;
+  machine.durable = durableOf(state);
+  const node = test.node("data");
+  state.text = "old";
+  assertEquals(await submitOnce({ ...node, machine }, "a"), "a");
+  await runAdvice(test);
+  assertEquals(await submitOnce({ ...node, machine }, "b"), "oldb");
 });
 
 Deno.test("a machine saves scheduled backups, and serves its state only to its operators", async () => {

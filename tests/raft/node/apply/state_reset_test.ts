@@ -135,16 +135,73 @@ testMachine("a state that has changed since its import is saved", async (context
   const database = new Database(["a", "b"]);
   assertEquals(await (await database.start(context.cluster, "n1", empty)).read(), ["a"]);
   assertEquals(rescued(context, "/empty"), [["a", "b"]]);
-  assertStringIncludes(database.warnings.at(-1), "/empty/state-after-import.backup");
+  assertStringIncludes(database.warnings.at(-1), "/empty/state-unknown-");
 });
 
-for (const [name, snapshotOf] of [["unchanged"], ["half reset", () => Promise.reject(new Error("no table"))]]) {
-  testMachine(`an imported state that is ${name} is not saved`, async (context) => {
+for (const [name, lines] of [["unchanged", ["a"]], ["emptied by an earlier reset", []]]) {
+  testMachine(`an imported state that is ${name} leaves no backup`, async (context) => {
     await importLine(context);
-    const program = await new Database(["a"]).start(context.cluster, "n1", { ...empty, snapshotOf });
+    const database = new Database(lines);
+    const program = await database.start(context.cluster, "n1", empty);
     assertEquals([await program.read(), rescued(context, "/empty")], [["a"], []]);
+    assertEquals(database.warnings.filter((warning) => warning.includes(".backup")), []);
   });
 }
+
+testMachine("each database that is imported after a rehearsal is saved", async (context) => {
+  const importing = { ...empty, imports: {} };
+  await (await new Database(["sample"]).start(context.cluster, "n1", importing)).add("b");
+  for (const line of ["real", "other", "real"]) await new Database([line]).start(context.cluster, "n1", importing);
+  assertEquals(rescued(context, "/empty").sort(), [["other"], ["real"]]);
+});
+
+for (const [directory, log] of [["/data", "a used log"], ["/empty", "an empty log"]]) {
+  for (const [kind, position] of [["missing", null], ["damaged", new Uint8Array(3)]]) {
+    testMachine(`a state whose position is ${kind} is saved beside ${log}, unless it is empty`, async (context) => {
+      await context.leader.add("a");
+      for (const lines of [[], ["old"]]) {
+        const database = Object.assign(new Database(lines), { position });
+        const dataDir = directory === "/data" ? directory : directory + lines.length;
+        await database.start(context.cluster, "n1", { dataDir });
+        assertEquals(rescued(context, dataDir).flat(), lines);
+        assertEquals(rescued(context, dataDir).length, lines.length);
+        assertEquals(database.warnings.filter((warning) => warning.includes(".backup")).length, lines.length);
+      }
+    });
+  }
+}
+
+testMachine("a state without a position is not reset if the disk has no space for it", async (context) => {
+  await context.leader.add("a");
+  const fault = { operation: "write", effect: "error", name: /^state-/, code: "ENOSPC" };
+  context.simulation.process("n1").disk.faults.add(fault);
+  const database = new Database(["old"]);
+  await assertRejects(() => database.start(context.cluster, "n1"), Error, "its backup failed");
+  assertEquals([database.lines, database.resets], [["old"], []]);
+});
+
+testMachine("a state without a position that cannot be read is left to its program", async (context) => {
+  await importLine(context);
+  const options = { ...empty, snapshotOf: () => Promise.reject(new Error("no table")) };
+  const database = Object.assign(new Database(["old"]), { isGuarded: true });
+  await assertRejects(() => database.start(context.cluster, "n1", options), Error, "move the state's files aside");
+  assertStringIncludes(database.warnings.at(-1), "no table");
+  assertEquals(database.lines, ["old"]);
+  database.lines = [];
+  assertEquals(await (await database.start(context.cluster, "n1", options)).read(), ["a"]);
+});
+
+slow(testMachine)("a power failure at any step leaves a state without a position, or its backup", async (context) => {
+  const { cluster } = context;
+  for (let step = 0;; step++) {
+    const database = new Database(["old"]);
+    const dataDir = `/empty-${step}`;
+    const run = async () => await (await database.start(cluster, "n1", { dataDir })).read();
+    if (!await crashesAt(cluster, step, "power", run)) return assertGreater(step, 50);
+    await run();
+    assert(rescued(context, dataDir).flat().includes("old"), `step ${step}`);
+  }
+});
 
 slow(testMachine)("a power failure at any step leaves the state or its backup", async (context) => {
   const { cluster } = context;
