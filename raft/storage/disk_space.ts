@@ -20,12 +20,7 @@ import { DiskFullError } from "./storage.ts";
  */
 export function writeFailure(directory: string, error: unknown): unknown {
   if (!isDiskFull(error)) return error;
-  return new DiskFullError(
-    `Cannot write to data directory ${directory}: ${
-      messageOf(error)
-    }. Free some space; the node then resumes automatically.`,
-    error,
-  );
+  return new DiskFullError(`Cannot write to data directory ${directory}: ${messageOf(error)}. Free some space`, error);
 }
 
 /** Creates a file and passes it to `initialize`. Removes the file if `initialize` fails because the disk is full. */

@@ -16,6 +16,7 @@ import {
   type Term,
   zeroEntryId,
 } from "../core/types.ts";
+import { importAdvice } from "../common/ports/advice.ts";
 import { type FileSystem, isCorruptError, StorageError } from "../common/ports/file_system.ts";
 import { isMediumError, skippingBadSectors } from "./bad_sectors.ts";
 import { type LogRemains, readRemains } from "./damaged_log.ts";
@@ -193,6 +194,6 @@ function noStateError(directory: string, reason: string): StorageError {
   return new StorageError(
     "corrupt",
     `Cannot salvage data directory ${directory}: no state is left, as ${reason}. Nothing was changed. ` +
-      "Keep the directory, and use another member's or a backup",
+      `${importAdvice}. Otherwise keep the directory, and use another member's or a backup`,
   );
 }

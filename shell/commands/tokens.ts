@@ -5,7 +5,7 @@
  */
 import type { Token } from "../../mod.ts";
 import { tokenProblem } from "../../raft/internal.ts";
-import { UsageError } from "../common/failure.ts";
+import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption } from "../common/command.ts";
 import { palette, renderTable } from "../common/render.ts";
 import type { ShellCommand, ShellContext, TokenCalls } from "../common/session.ts";
@@ -99,6 +99,8 @@ async function printTokens(context: ShellContext, flags: Flags): Promise<void> {
 }
 
 const noTokensNote = "There are no tokens: every client that can connect has full access";
+const lostTokenAdvice = "If no admin token is left, repeat this with a node's certificate and no token. If the nodes " +
+  "have no certificates, first restart them with those of `balsa tls init`";
 
 async function call(
   context: ShellContext,
@@ -106,5 +108,16 @@ async function call(
 ): Promise<void> {
   const { signal, timeoutMs } = context;
   await using tokens = context.tokens();
-  await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
+  try {
+    await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
+  } catch (error) {
+    throw isForbidden(error) ? new CommandFailed(`${error.message}\n${lostTokenAdvice}`) : error;
+  }
+}
+
+/** Whether this is the refusal of a plain store (`CallError`) or of a sharded one (`ClerkError`). */
+function isForbidden(error: unknown): error is Error {
+  if (!(error instanceof Error)) return false;
+  if ("reason" in error && error.reason === "forbidden") return true;
+  return "code" in error && error.code === "forbidden";
 }

@@ -4,6 +4,7 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { Clerk, ClerkError, realPlatform, TokensClient } from "../../mod.ts";
+import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { runProgram } from "../../shell/program.ts";
 import { TestCertificates } from "../support/certificates.ts";
 import { RecordedOutput } from "../shell/fakes.ts";
@@ -55,4 +56,32 @@ Deno.test("access: over TLS, a call whose token lacks the required right gets a 
     (await balsa("", "get", "public/color")).note,
     "this cluster requires a token",
   );
+});
+
+Deno.test("access: the refusal of a token command says how to replace a lost token without TLS", async () => {
+  let certificate = {};
+  const commandLine = (settings) => nodeCommandLine({ ...settings, ...certificate });
+  await using nodes = ProcessCluster.start({ count: 1, commandLine });
+  const addAdmin = async (name, ...flags) => {
+    const output = new RecordedOutput();
+    const words = ["token", "add", name, "--admin", `--servers=${nodes.addresses}`, "--timeout=30000", ...flags];
+    const code = await runProgram(words, output, { variable: () => undefined, readFile: () => "" });
+    return { code, result: output.results.join("\n"), note: output.notes.join("\n") };
+  };
+  const restart = async (settings) => {
+    await nodes.kill("n1");
+    certificate = settings;
+    nodes.start("n1");
+  };
+  await addAdmin("lost");
+  for (const flags of [[], [`--token=undone.${"0".repeat(64)}`]]) {
+    const { code, note } = await addAdmin("ops", ...flags);
+    assertEquals(code, 1);
+    assertStringIncludes(note, "`balsa tls init`");
+  }
+  const node = certificates.of("node");
+  await restart({ tls: node });
+  const { result } = await addAdmin("ops", `--tls-cert=${node.cert}`, `--tls-key=${node.key}`, `--tls-ca=${node.ca}`);
+  await restart({});
+  assertEquals((await addAdmin("other", `--token=${result}`)).code, 0);
 });

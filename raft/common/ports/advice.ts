@@ -49,6 +49,10 @@ export function joinAdvice(names: string, contact: string = ""): string {
   return `Start ${names} with an empty directory, and with ${flag} in place of any --peers or --join`;
 }
 
+/** Says how to go on from a state on disk, which may be newer than a damaged log and than any backup. */
+export const importAdvice: string = "If no other member has the data, but the program has an intact `durable` state, " +
+  "move the directory aside, and call `importState` with `replacesCluster`";
+
 function asidePath({ directory = "DIR", clusterId = "" }: AdvisedDirectory): string {
   return `${directory.replace(/[/\\]+$/, "")}.old${clusterId === "" ? "" : `-${clusterId}`}`;
 }

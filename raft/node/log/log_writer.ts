@@ -148,7 +148,7 @@ export class LogWriter {
   }
 
   #onDiskFull(error: DiskFullError): void {
-    if (!this.#isFull) this.#node.tell?.("diskFull", error.message);
+    if (!this.#isFull) this.#node.tell?.("diskFull", `${error.message}; the node then resumes automatically`);
     this.#isFull = true;
   }
 }

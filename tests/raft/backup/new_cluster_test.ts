@@ -1,7 +1,7 @@
 /** Imports and restores, on both lower layers. */
-import { assertEquals, assertGreater, assertRejects, assertStringIncludes } from "@std/assert";
+import { assertEquals, assertGreater, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
 import { KvServer, RaftServer, ReplicatedStateMachine } from "../../../mod.ts";
-import { BackupError, restoreBackup, StorageError } from "../../../raft/mod.ts";
+import { BackupError, restoreBackup, salvageDataDirectory, StorageError } from "../../../raft/mod.ts";
 import { snapshotLine, testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { crashesAt, Database, fetchBackup } from "./support.ts";
@@ -57,6 +57,32 @@ testLayers("the state of a lost cluster is imported on request, after a refused 
   const program = await database.start(cluster, "n1", { ...importing, imports: { replacesCluster: true } });
   assertGreater(await program.add("b"), index);
   assertEquals(await program.read(), ["a", "b"]);
+});
+
+testLayers("a node whose log is lost advises the import of its state", alone, async ({ cluster, simulation }) => {
+  const database = new Database();
+  const program = await database.start(cluster, "n1");
+  await program.add("first");
+  await program.add("second");
+  await program.read();
+  cluster.kill("n1");
+  const { disk } = simulation.process("n1");
+  const segment = disk.list("/data").find((name) => name.startsWith("wal-"));
+  disk.flipBit("/data", segment, new TextDecoder("latin1").decode(disk.bytes("/data", segment)).indexOf("first"), 1);
+  const refusal = await assertRejects(() => database.start(cluster, "n1"), StorageError);
+  assertMatch(refusal.message, /`importState` with `replacesCluster`.*disk recover/);
+  const salvage = () => salvageDataDirectory("/data", freshNode(cluster, "/data").platform);
+  assertMatch((await assertRejects(salvage, StorageError)).message, /no state is left.*`importState`.*a backup/);
+  const imported = await database.start(cluster, "n1", { ...importing, imports: { replacesCluster: true } });
+  assertEquals(await imported.read(), ["first", "second"]);
+});
+
+testLayers("an import to a full disk does not promise to resume", alone, async ({ cluster, simulation }) => {
+  const database = new Database(["old"]);
+  simulation.process("n1").disk.inject({ operation: "write", effect: "error", name: /^snapshot-/, code: "ENOSPC" });
+  const { message } = await assertRejects(() => database.start(cluster, "n1", importing), BackupError);
+  assertMatch(message, /Free some space$/);
+  assertEquals(await (await database.start(cluster, "n1", importing)).read(), ["old"]);
 });
 
 testLayer("ReplicatedStateMachine", "a failed import can be repeated", alone, async ({ cluster }) => {

@@ -115,7 +115,7 @@ Deno.test("a write to a full disk is retried once per election timeout, and disk
   assertEquals(log.isFull, false);
   assertEquals(trace, [
     "write",
-    "diskFull: disk full",
+    "diskFull: disk full; the node then resumes automatically",
     "write",
     "write",
     "roomAgain: The disk has free space again",
