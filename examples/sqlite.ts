@@ -13,14 +13,20 @@
  * `deno run -A examples/sqlite.ts n1 import` before the first start; add `replace` if the file is all that is left of a
  * cluster. A node locks its file, so back it up with `balsa snapshot save FILE`.
  *
- * Every node executes each write, so writes must be deterministic. These are not: `random()`, `randomblob()`, the current
- * or local time (`CURRENT_TIMESTAMP`, `'now'`, `date()`), `changes()`, `last_insert_rowid()`, `LIMIT` without `ORDER BY`,
- * and whatever differs between the nodes' builds of SQLite (Deno's lacks `sqrt()`). Pass such values as parameters.
- * The common cases are refused, but not in an imported schema. Replicas compare only the rows that a write returns.
+ * Every node executes each write, so writes must be deterministic. `'now'`, `CURRENT_TIMESTAMP`, `random()` and
+ * `randomblob()` are, also in defaults and triggers: they come from the log. These are not, and are not detected: the
+ * order of rows without `ORDER BY`, `total_changes()`, `changes()` and `last_insert_rowid()` before a call's first
+ * INSERT, and whatever differs between the nodes' builds of SQLite (Deno's lacks `sqrt()`). Replicas compare only the
+ * rows that a write returns.
+ *
+ * Foreign keys are always enforced. Refused by name are `INITIALLY DEFERRED`, `ROLLBACK`, local time in a write, and a
+ * `DROP TABLE` that would change the rows of another table.
  *
  * Send only SQL that you trust. A write that never ends, or that exhausts memory or an `AUTOINCREMENT`, stays in the log,
  * and stops every node at each start.
  */
+import { Buffer } from "node:buffer";
+import { createHash, randomUUID } from "node:crypto";
 import { accessSync, closeSync, openSync, readSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { createServer, type IncomingMessage } from "node:http";
@@ -32,9 +38,10 @@ import { NotDoneError, ReplicatedStateMachine, UnknownOutcomeError } from "@bals
 import type { ApplyContext, DurableState, SnapshotSource, StateMachine } from "@balsa/balsa";
 
 type Statement = [sql: string, ...parameters: (string | number | null)[]];
-type Call = { id: string | null; statements: Statement[] };
+type Call = { id: string | null; seed: string; statements: Statement[] };
+type Row = Record<string, unknown>;
 /** The rows of the last statement, or why none took effect. */
-type Result = { rows: unknown[] } | { error: string };
+type Result = { rows: Row[] } | { error: string };
 
 /** A call's id is remembered for this many log entries. */
 const rememberedEntries = 1_000_000;
@@ -47,6 +54,7 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   readonly #db: DatabaseSync;
   /** A statement holds its parameters until it is garbage collected, so reusing it saves memory as well as time. */
   readonly #prepared = new Map<string, StatementSync>();
+  readonly #functions = new Functions();
   /** Reads snapshots. It stays open with the database, because closing any descriptor of a file drops SQLite's lock. */
   #descriptor = -1;
 
@@ -71,7 +79,8 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
     this.#db = new DatabaseSync(path, { open: false });
   }
 
-  apply({ id, statements }: Call, { index }: ApplyContext): Result {
+  apply({ id, seed, statements }: Call, { index, clusterTimeMs }: ApplyContext): Result {
+    this.#functions.beginCall({ timeMs: clusterTimeMs, seed, isWrite: true });
     if (id === null) return this.#transact(statements);
     const [earlier] = this.#run("SELECT result FROM _balsa_calls WHERE id = ?", id);
     if (earlier) return JSON.parse(earlier.result as string);
@@ -82,6 +91,7 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   }
 
   query(statements: Statement[]): Result {
+    this.#functions.beginCall({ timeMs: Date.now(), seed: randomUUID(), isWrite: false });
     this.#db.exec("PRAGMA query_only = ON");
     try {
       return this.#transact(statements);
@@ -129,6 +139,7 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   #open(): void {
     this.#prepared.clear();
     this.#db.open();
+    this.#functions.defineIn(this.#db);
     this.#db.exec(`
       PRAGMA locking_mode = EXCLUSIVE; PRAGMA journal_mode = WAL; PRAGMA synchronous = NORMAL;
       CREATE TABLE IF NOT EXISTS _balsa (position BLOB);
@@ -140,19 +151,51 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   #transact(statements: Statement[]): Result {
     this.#run("SAVEPOINT call");
     try {
-      const rows = statements.map((statement) => this.#run(...statement)).at(-1) ?? [];
+      const rows = statements.map((statement) => this.#execute(statement)).at(-1) ?? [];
       this.#run("RELEASE call");
       return { rows };
     } catch (error) {
-      // A full or broken disk is no result: it must stop this node, and only this one.
-      const { errcode, message } = error as Error & { errcode?: number };
-      if (errcode !== undefined && !statementErrors.includes(errcode & 0xff)) throw error;
+      if (isFatal(error)) throw error;
       this.#db.exec("ROLLBACK TO call; RELEASE call");
-      return { error: message };
+      return { error: (error as Error).message };
     }
   }
 
-  #run(sql: string, ...parameters: SQLInputValue[]): Record<string, unknown>[] {
+  /** Runs a statement of a call. Throws if the call must be rolled back. */
+  #execute([sql, ...parameters]: Statement): Row[] {
+    const [beforeDrop] = /^\s*drop\b/i.test(sql) ? this.#run("SELECT total_changes() AS changes") : [];
+    const { rows, clockReaders } = this.#functions.observe(() => this.#run(sql, ...parameters));
+    if (beforeDrop) this.#refuseCascade(beforeDrop.changes as number);
+    for (const name of clockReaders) this.#refuseIndexedClock(sql, name);
+    return rows;
+  }
+
+  /** DROP TABLE first deletes the rows, with their cascades. Within a transaction, foreign keys cannot be turned off. */
+  #refuseCascade(changesBefore: number): void {
+    const [key] = this.#run(
+      `SELECT name, "table" FROM sqlite_schema, pragma_foreign_key_list(name)
+       WHERE total_changes() - ? > changes() AND on_delete NOT IN ('NO ACTION', 'RESTRICT')
+         AND "table" COLLATE NOCASE NOT IN (SELECT name FROM sqlite_schema)`,
+      changesBefore,
+    );
+    if (key === undefined) return;
+    throw new Error(
+      `Dropping ${key.table} would change the rows of ${key.name}. ` +
+        `First replace ${key.name} with a copy that refers to the new table, or drop it`,
+    );
+  }
+
+  /** An index of a value that depends on `'now'` becomes corrupt. SQLite refuses that only for its own functions. */
+  #refuseIndexedClock(sql: string, name: string): void {
+    const checkConstraint = 4;
+    const isIndexed = ({ opcode, p4, p5 }: Row): boolean =>
+      opcode === "PureFunc" && String(p4).startsWith(`${name}(`) && p5 !== checkConstraint;
+    const changesSchema = /^\s*(create|alter|drop)\b/i.test(sql);
+    if (!changesSchema && !this.#db.prepare(`EXPLAIN ${sql}`).all().some(isIndexed)) return;
+    throw new Error(`${name}() may compute an index or a generated column here, so give it a time other than 'now'`);
+  }
+
+  #run(sql: string, ...parameters: SQLInputValue[]): Row[] {
     if (this.#prepared.size > 100) this.#prepared.clear();
     const statement = this.#prepared.get(sql) ?? this.#db.prepare(sql);
     if (statement.sourceSQL.trim() !== sql.trim()) throw new Error("Give each statement its own array");
@@ -162,24 +205,146 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   }
 }
 
+/** SQLite's date and time functions, with the positions of the arguments that are times. */
+const timeArguments = {
+  date: [0],
+  time: [0],
+  datetime: [0],
+  julianday: [0],
+  unixepoch: [0],
+  strftime: [1],
+  timediff: [0, 1],
+};
+
+/** Replaces SQLite's clock and random numbers with those of the call, so that all replicas compute the same. */
+class Functions {
+  /** Has the original functions. */
+  readonly #plain = new DatabaseSync(":memory:");
+  readonly #prepared = new Map<string, StatementSync>();
+  #call = { now: "", seed: "", isWrite: false, draws: 0 };
+  #statement = { clockReaders: new Set<string>(), errors: [] as unknown[] };
+
+  defineIn(db: DatabaseSync): void {
+    const define = (name: string, compute: (values: SQLInputValue[]) => SQLInputValue): void => {
+      const options = { varargs: true, useBigIntArguments: true, deterministic: name in timeArguments };
+      db.function(name, options, (...values) => {
+        try {
+          return compute(values);
+        } catch (error) {
+          // On Deno, `all()` never returns if a function throws. So `observe` throws instead.
+          this.#statement.errors[0] ??= error;
+          return null;
+        }
+      });
+    };
+    for (const [name, times] of Object.entries(timeArguments)) {
+      define(name, (values) => this.#time(name, times, values));
+    }
+    define("current_date", () => this.#original("date", [this.#call.now]));
+    define("current_time", () => this.#original("time", [this.#call.now]));
+    define("current_timestamp", () => this.#original("datetime", [this.#call.now]));
+    define("random", () => this.#randomBytes(8).readBigInt64BE());
+    define("randomblob", ([length]) => this.#randomBytes(Number(length) >= 1 ? Math.trunc(Number(length)) : 1));
+  }
+
+  beginCall({ timeMs, seed, isWrite }: { timeMs: number; seed: string; isWrite: boolean }): void {
+    this.#call = { now: new Date(timeMs).toISOString(), seed, isWrite, draws: 0 };
+  }
+
+  /** Runs a statement. Also returns the functions that were given `'now'` in a write. */
+  observe(run: () => Row[]): { rows: Row[]; clockReaders: Set<string> } {
+    this.#statement = { clockReaders: new Set(), errors: [] };
+    const { clockReaders, errors } = this.#statement;
+    let rows: Row[] = [];
+    try {
+      rows = run();
+    } catch (error) {
+      // After a function has failed, its NULL may have broken a constraint. Any other failure matters more.
+      if (errors.length === 0 || isFatal(error)) throw error;
+    }
+    if (errors.length > 0) throw errors[0];
+    return { rows, clockReaders };
+  }
+
+  #time(name: string, times: number[], values: SQLInputValue[]): SQLInputValue {
+    const { now, isWrite } = this.#call;
+    const words = values.map(wordOf);
+    let readsClock = false;
+    for (const at of times) {
+      const word = at === words.length ? "now" : words[at];
+      if (word === "now") values[at] = now;
+      else if (word === "subsec" || word === "subsecond") values.splice(at, 0, now);
+      else continue;
+      readsClock = true;
+    }
+    if (!isWrite) return this.#original(name, values);
+    if (readsClock) this.#statement.clockReaders.add(name);
+    const zoneModifiers = readsClock ? ["localtime"] : ["localtime", "utc"];
+    const zone = words.slice(Math.max(...times) + 1).find((word) => zoneModifiers.includes(word));
+    if (zone) throw new Error(`'${zone}' depends on each node's time zone; give an offset, such as '+2 hours'`);
+    return this.#original(name, values);
+  }
+
+  #original(name: string, values: SQLInputValue[]): SQLInputValue {
+    const sql = `SELECT ${name}(${values.map(() => "?").join()}) AS value`;
+    const statement = this.#prepared.get(sql) ?? this.#plain.prepare(sql);
+    this.#prepared.set(sql, statement);
+    statement.setReadBigInts(true); // A number would return to SQLite as a real.
+    return statement.get(...values)?.value ?? null;
+  }
+
+  #randomBytes(length: number): Buffer {
+    if (length > 1e9) throw new Error("string or blob too big");
+    this.#call.draws++;
+    return createHash("shake256", { outputLength: length }).update(`${this.#call.seed} ${this.#call.draws}`).digest();
+  }
+}
+
+/** Reads an argument of a time function as SQLite does. */
+function wordOf(value: SQLInputValue): string {
+  const text = value instanceof Uint8Array ? Buffer.from(value).toString() : String(value);
+  return text.replace(/\0.*/s, "").toLowerCase();
+}
+
+/** A full or broken disk is no result: it must stop this node, and only this one. */
+function isFatal(error: unknown): boolean {
+  const { errcode } = error as { errcode?: number };
+  return errcode !== undefined && !statementErrors.includes(errcode & 0xff);
+}
+
 async function writeSynced(path: string, chunks: AsyncIterable<Uint8Array> | Uint8Array[]): Promise<void> {
   await using file = await open(path, "w");
   for await (const chunk of chunks) await file.writeFile(chunk);
   await file.sync();
 }
 
-/** Matches the usual ways to get a random number or the current time. */
-const nondeterministic =
-  /\b(random(blob)?\s*\(|current_(date|time|timestamp)\b|(date|time|datetime|unixepoch)\(\))|'now'/i;
+/** Returns the advice for SQL that could roll back the shared transaction, or fail its COMMIT. */
+function transactionAdvice(sql: string): string | null {
+  const keywords = sql.replace(/'[^']*'|"[^"]*"|`[^`]*`|\[[^\]]*\]|--[^\n]*|\/\*.*?(\*\/|$)/gs, " ");
+  if (/\binitially\s+deferred\b/i.test(keywords)) return "remove INITIALLY DEFERRED";
+  return /\b(raise\s*\(|conflict|or)\s*rollback\b/i.test(keywords) ? "replace ROLLBACK with ABORT" : null;
+}
+
+/** Returns what must change in a database before it can be imported. */
+function schemaProblems(path: string): string[] {
+  accessSync(path); // SQLite would create a missing file.
+  using db = new DatabaseSync(path);
+  return db.prepare("SELECT type, name, sql FROM sqlite_schema").all().flatMap(({ type, name, sql }) => {
+    const writesLocalTime = type !== "view" && /,\s*'localtime'\s*[,)]/i.test(String(sql));
+    const advice = writesLocalTime ? "remove 'localtime'" : transactionAdvice(String(sql));
+    return advice === null ? [] : [`in ${type} ${name}, ${advice}`];
+  });
+}
 
 /** Refuses SQL that could end or fail the shared transaction, or keep state outside the file. It is no sandbox. */
-function checked(body: unknown, isWrite: boolean): Statement[] {
+function checked(body: unknown): Statement[] {
   if (!Array.isArray(body) || !body.every(Array.isArray)) throw new Error("Send [[sql, ...parameters], ...]");
   for (const [sql, ...parameters] of body) {
     const isOrdinary = /^\s*(select|insert|update|delete|replace|with|create|alter|drop)\b/i.test(sql);
-    const isUnsafe = /\b(rollback|deferred|create\s+(temp|temporary|virtual)|_balsa\w*)\b|\btemp\W?\./i.test(sql);
+    const isUnsafe = /\b(create\s+(temp|temporary|virtual)|_balsa\w*)\b|\btemp\W?\./i.test(sql);
     if (!isOrdinary || isUnsafe) throw new Error(`Cannot replicate this statement: ${sql}`);
-    if (isWrite && nondeterministic.test(sql)) throw new Error(`Pass times and random values as parameters: ${sql}`);
+    const advice = transactionAdvice(sql);
+    if (advice !== null) throw new Error(`Cannot replicate this statement; ${advice}: ${sql}`);
     const arePlain = parameters.every((value) => value === null || ["string", "number"].includes(typeof value));
     if (!arePlain) throw new Error("A parameter must be a string, a number or null");
   }
@@ -206,9 +371,14 @@ const options = {
 };
 
 if (process.argv[3] === "import") {
-  accessSync(path); // SQLite would create a missing file.
+  const problems = schemaProblems(path);
+  if (problems.length > 0) {
+    console.error(`Cannot import ${path}:\n${problems.join("\n")}`);
+    process.exit(1);
+  }
   const isNew = await ReplicatedStateMachine.importState(options, { replacesCluster: process.argv[4] === "replace" });
-  console.log(isNew ? `Imported ${path}` : `Imported nothing: ${options.dataDir} already has a cluster`);
+  const refusal = `Imported nothing: ${options.dataDir} already has a cluster. To import anew, move it aside`;
+  console.log(isNew ? `Imported ${path}` : refusal);
   process.exit();
 }
 
@@ -218,10 +388,9 @@ process.once("SIGTERM", () => database.close().then(() => process.exit()));
 async function answer(request: IncomingMessage): Promise<[status: number, Result]> {
   try {
     const { pathname, searchParams } = new URL(request.url ?? "", "http://localhost");
-    const isWrite = pathname === "/execute";
-    const statements = checked(await json(request), isWrite);
-    const result = isWrite
-      ? await database.submit({ id: searchParams.get("id"), statements })
+    const statements = checked(await json(request));
+    const result = pathname === "/execute"
+      ? await database.submit({ id: searchParams.get("id"), seed: randomUUID(), statements })
       : await database.read(statements);
     return ["rows" in result ? 200 : 400, result];
   } catch (error) {

@@ -51,7 +51,8 @@ function fill(db: DatabaseSync, rows: number): Record<string, unknown>[] {
   return db.prepare(summary).all().map((row) => ({ ...row }));
 }
 
-async function startAll(example: SqliteExample): Promise<void> {
+/** Starts three nodes, n2 on Node, and waits until all are voters. */
+export async function startAll(example: SqliteExample): Promise<void> {
   for (const node of nodes) example.start(node, node === 2 ? "node" : "deno");
   for (const node of nodes) await example.call(node, "/query", ["SELECT 1"]);
   const members = new MembersClient([example.address(1)]);
