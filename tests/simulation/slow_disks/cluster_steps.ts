@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { MembersClient } from "../../../mod.ts";
+import { MembersClient } from "../../../raft/members/client.ts";
 import { nameOf } from "../../../raft/core/types.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";

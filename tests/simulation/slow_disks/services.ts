@@ -3,8 +3,8 @@
  *
  * @module
  */
-import { Clerk, KvServer, type NodeOptions, ReplicatedStateMachine } from "../../../mod.ts";
-import type { Platform } from "../../../raft/mod.ts";
+import { Clerk, KvServer } from "../../../kv/mod.ts";
+import { type NodeOptions, type Platform, ReplicatedStateMachine } from "../../../raft/mod.ts";
 import type { RaftNode } from "../../../raft/node/node.ts";
 import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
 import type { Server } from "../../support/simulated_cluster.ts";

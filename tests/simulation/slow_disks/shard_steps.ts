@@ -7,7 +7,6 @@ import { ShardController } from "../../../kv/mod.ts";
 import type { ShardChange } from "../../../kv/shards/config.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { numberOf } from "../../kv/shards/in_world.ts";
 import { Counters } from "../counters.ts";
 import type { Scenario } from "../scenario.ts";
 import { ShardedWorld } from "../shards/sharded_world.ts";
@@ -49,7 +48,11 @@ export class ShardSteps implements Scenario {
     const { network, clock, random } = simulation.process("client").start();
     const patient = { network, clock, random, timeoutMs: Infinity };
     const controller = new ShardController(world.controllers, { ...patient, shardCount });
-    const settled = async (change: Promise<ShardChange>) => await controller.settled(numberOf(await change));
+    const settled = async (changing: Promise<ShardChange>): Promise<void> => {
+      const change = await changing;
+      if (change.kind !== "changed") throw new Error(`the controller answered ${change.kind}`);
+      await controller.settled(change.configuration.number);
+    };
 
     world.startAll();
     await progress.within("bootstrap", progress.until(() => groups.every((id) => world.leaderOf(id) !== undefined)));
