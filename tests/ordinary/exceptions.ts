@@ -114,10 +114,18 @@ export const exceptions: readonly Exception[] = [
       "batch, whereas each shard needs its own.",
   },
   {
-    cells: /^import\/uneven-disks\/ShardClerk\//,
+    cells: /^import\/uneven-disks\/(?:Shard)?Clerk\//,
     checks: /^release p99 get$/,
     factor: 1.4,
-    reason: "p99 is 51 ms on some schedules. With 0.4.0, they include --shift 4 and --shift 6.",
+    reason: "p99 is 51 ms if one get meets the import's last commit, and waits until it is applied. With 0.4.0, a " +
+      "ShardClerk's does with --shift 4 and --shift 6. Since 0.8.0, the import ends sooner, and a Clerk's does too.",
+  },
+  {
+    cells: /^import\/longer-route\/connect\//,
+    checks: /^release p99 get$/,
+    factor: 1.65,
+    reason: "Since 0.8.0, the import ends sooner, and one get meets its last commits. It takes two round trips, as " +
+      "it does if the route is long from the start.",
   },
   {
     cells: /^ttls\/uneven-disks\/(?:Clerk|HTTP)\//,

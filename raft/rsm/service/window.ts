@@ -6,6 +6,9 @@
  * took `tookMs`, then `load * targetMs / tookMs` takes the target time. Under light load this understates the capacity,
  * because a smaller load shortens neither an fsync nor a route. So a window shrinks only on a sign of overload.
  *
+ * Slow disks answer only a few times within a timeout, which is too rarely for that growth. So a window also widens in a
+ * *pause*: a time without answers, although all that was sent has arrived.
+ *
  * Invariants:
  * - A request can always start in an empty window, so there is always an answer to correct the limit.
  * - {@link Window.grow} follows the load. A limit that grew unused would let the next burst through.
@@ -28,6 +31,15 @@ const bytesPerCall = 256;
 
 /** A window grows to at most this multiple of the load that it has carried. */
 const maxGrowth = 2;
+
+/** A pause lasts at least this many milliseconds. A node that is only busy answers more often. */
+export const pauseMs = 100;
+/**
+ * Pauses widen a window to one initial window for each second of the timeout, which a disk of 1 MB/s can write. Eight
+ * of them are twice what a leader has in speculative entries, so the next fsync is always full.
+ */
+const timeoutMsPerWindow = 1000;
+const maxPauseWindows = 8;
 
 /** Returns the cost of a request. */
 export function costOf(calls: number, bytes: number): number {
@@ -69,6 +81,22 @@ export class Window {
   grow(load: number, tookMs: number, targetMs: number): void {
     const scale = maxGrowth * tookMs <= targetMs ? maxGrowth : targetMs / tookMs;
     this.resize(Math.max(this.#limit, scale * load));
+  }
+
+  /** Whether {@link widen} would let a request start that has to wait now. */
+  canWiden(timeoutMs: number): boolean {
+    return !this.isOpen && this.#widerLimit(timeoutMs) > this.#inFlight;
+  }
+
+  /** Raises the limit in a pause, to at most `maxLimit`. One step only doubles the load, because a link may be narrow. */
+  widen(timeoutMs: number, maxLimit = Infinity): void {
+    this.resize(Math.max(this.#limit, Math.min(this.#widerLimit(timeoutMs), maxLimit)));
+  }
+
+  #widerLimit(timeoutMs: number): number {
+    const { initial, max } = windowThresholds;
+    const windows = Math.min(timeoutMs / timeoutMsPerWindow, maxPauseWindows);
+    return Math.min(maxGrowth * this.#inFlight, windows * initial, max);
   }
 
   /** Sets the limit. */

@@ -258,3 +258,19 @@ Deno.test("outbox: a follower's poll reopens a window whose pings were lost", as
   await link.pass(100);
   assertEquals(link.outbox.queuedBytes, 0);
 });
+
+Deno.test("outbox: a link is clear only since its last late echo, and not while an echo is overdue", async () => {
+  const link = new Link(1_000);
+  link.send(append(1, 5_000));
+  await link.pass(50);
+  assertEquals(link.outbox.clearForMs, Infinity);
+  link.send(append(2, 500_000));
+  await link.pass(400);
+  assertLess(link.outbox.clearForMs, 100);
+  await link.pass(400);
+  assertLess(200, link.outbox.clearForMs);
+  link.isCut = true;
+  link.send(append(3, 500_000));
+  await link.pass(50);
+  assertEquals(link.outbox.clearForMs, 0);
+});

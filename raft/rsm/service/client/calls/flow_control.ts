@@ -14,6 +14,8 @@
  * 4. A refusal pauses the client, and shrinks the window by half of the request.
  * 5. A waiting call is *shed* if it has less time left than a request takes.
  * 6. For one timeout after that, calls need a margin. If some must fail, it is best to send those that will complete.
+ * 7. A backlogged client that gets no reply for a while sends an *echo*, a request that the server answers at once. Its
+ *    answer shows that the silence is a pause (`window.ts`), not a narrow uplink. That widens an unthrottled window.
  *
  * Invariants:
  * - A shed call was not executed.
@@ -25,7 +27,7 @@
  */
 import { Backoff, type Random } from "../../../../common/ports/clock.ts";
 import type { Reply } from "../../../../wire/reply.ts";
-import { costOf, Window, windowThresholds } from "../../window.ts";
+import { costOf, pauseMs, Window, windowThresholds } from "../../window.ts";
 import type { Batch, Call } from "./calls.ts";
 import { clientLimits } from "../contracts/options.ts";
 
@@ -60,6 +62,13 @@ export class FlowControl {
   #sheddingUntilMs = 0;
   #shedTimeoutMs = 0;
   #hasShedSinceAnswer = false;
+  /** Whether the latest answer or refusal has throttled the client. */
+  #isThrottled = false;
+  /** Since when requests have been in flight without a reply or an echo. */
+  #silentSinceMs = 0;
+  /** The timeout of the request that was sent last. */
+  #timeoutMs = 0;
+  #awaitsEcho = false;
 
   constructor(random: Random) {
     this.#pauses = new Backoff(minPauseMs, maxPauseMs, random);
@@ -79,6 +88,8 @@ export class FlowControl {
   sent(batch: Batch): void {
     const { kind, calls, writer } = batch;
     if (kind === "wait") return;
+    if (this.#window.inFlight === 0) this.#silentSinceMs = batch.sentAtMs;
+    this.#timeoutMs = calls[0]?.timeoutMs ?? 0;
     batch.priorLatencyMs = this.#latestMs;
     batch.load = this.#window.add(costOf(calls.length, writer.length));
     this.#inFlightCalls += calls.length;
@@ -91,7 +102,11 @@ export class FlowControl {
     this.#inFlightCalls -= calls.length;
     const cost = costOf(calls.length, writer.length);
     this.#window.remove(cost);
-    if (end === "overloaded") this.#window.resize(this.#window.limit - cost / 2);
+    this.#silentSinceMs = nowMs;
+    if (end === "overloaded") {
+      this.#isThrottled = true;
+      this.#window.resize(this.#window.limit - cost / 2);
+    }
     if (end !== "done") return;
     const tookMs = nowMs - sentAtMs;
     const wasAlone = load === cost;
@@ -104,6 +119,25 @@ export class FlowControl {
     this.#latestMs = tookMs;
     this.#hasShedSinceAnswer = false;
     this.#pauses.reset();
+  }
+
+  /** Returns whether an echo is due. If so, the caller must send it, and then call {@link echoEnded}. */
+  startEcho(nowMs: number): boolean {
+    if (this.#awaitsEcho || !this.isBacklogged || !this.#mayWiden(nowMs)) return false;
+    this.#awaitsEcho = true;
+    return true;
+  }
+
+  /** Records the outcome of an echo. */
+  echoEnded(isAnswered: boolean, nowMs: number): void {
+    this.#awaitsEcho = false;
+    if (isAnswered && this.#mayWiden(nowMs)) this.#window.widen(this.#timeoutMs);
+    this.#silentSinceMs = nowMs;
+  }
+
+  #mayWiden(nowMs: number): boolean {
+    const isSilent = nowMs - this.#silentSinceMs >= pauseMs;
+    return isSilent && !this.#isThrottled && this.#window.canWiden(this.#timeoutMs);
   }
 
   /** Backs off after a refusal. Refusals of requests that were in flight together count as one. */
@@ -124,7 +158,8 @@ export class FlowControl {
   }
 
   #resizeWindow(load: number, tookMs: number, idleMs: number, timeoutMs: number, nowMs: number): void {
-    if (this.#isFallingBehind(load, tookMs, idleMs, timeoutMs) || this.#isOverloaded(timeoutMs, nowMs)) {
+    this.#isThrottled = this.#isFallingBehind(load, tookMs, idleMs, timeoutMs) || this.#isOverloaded(timeoutMs, nowMs);
+    if (this.#isThrottled) {
       const targetMs = idleMs + throttledShare * (timeoutMs - idleMs);
       this.#window.resize(load * targetMs / tookMs);
     } else {

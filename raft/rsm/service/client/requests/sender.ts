@@ -10,12 +10,14 @@ import type { LinkedList } from "../../../../common/collections/linked_list.ts";
 import type { Clock } from "../../../../common/ports/clock.ts";
 import { type Reply, replyReader } from "../../../../wire/reply.ts";
 import type { RpcOutcome } from "../../../../wire/rpc_client.ts";
-import { openRequest } from "../../protocol.ts";
+import { openRequest, readRequest } from "../../protocol.ts";
 import type { Protocol } from "../../served_machine.ts";
 import { BatchCodec, type BatchReply } from "./batch_codec.ts";
 import type { CallTimeouts } from "./call_timeouts.ts";
 import { Batch, lanes } from "../calls/calls.ts";
+import type { FlowControl } from "../calls/flow_control.ts";
 import type { Link } from "../channels/channel.ts";
+import { readAnyReply } from "../channels/silence.ts";
 import { replacedMessage } from "../contracts/cluster_scope.ts";
 import type { ClientContext } from "./context.ts";
 import type { PendingCalls } from "./pending_calls.ts";
@@ -26,6 +28,9 @@ import type { SessionRelease } from "../session/session_release.ts";
 
 /** Reads the reply to {@link openRequest}. */
 const readOpened = replyReader((reader) => reader.unsigned());
+
+/** A server answers this request as soon as it has read it. */
+const echoRequest = readRequest("stale", 0, new Uint8Array());
 
 /** Sends the batches of one client. */
 export class Sender<Command, Result, Query, Answer> {
@@ -96,7 +101,15 @@ export class Sender<Command, Result, Query, Answer> {
     for (const lane of lanes) {
       const flow = this.#pending.flows[lane];
       flow.isBacklogged = this.#pending.queue.has(lane) && !flow.isOpen(nowMs);
+      if (link !== null && flow.startEcho(nowMs)) this.#sendEcho(link, flow);
     }
+  }
+
+  #sendEcho(link: Link, flow: FlowControl): void {
+    link.client.call(this.#route.wrap(echoRequest), (outcome) => {
+      flow.echoEnded(outcome.kind === "reply", this.#clock.monotonicMs());
+      this.schedule();
+    }, readAnyReply);
   }
 
   /** Sends the next batch. Returns false if none can be sent now. Only stale reads can do without the `main` link. */

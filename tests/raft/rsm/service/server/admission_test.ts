@@ -20,7 +20,13 @@ class Client {
 /** A node whose requests end when the test says so. By default, each request fills the initial window. */
 class Node {
   readonly clock = new ManualClock();
-  readonly admission = new Admission(this.clock, () => {});
+  /** By default the links have a queue, so there is no pause. */
+  areLinksClear = false;
+  readonly admission = new Admission({
+    clock: this.clock,
+    onRefused() {},
+    linksClearForMs: () => this.areLinksClear ? Infinity : 0,
+  });
   readonly started: string[] = [];
   /** The reply code of each refused request. */
   readonly refused: Record<string, unknown> = {};
@@ -180,4 +186,81 @@ Deno.test("admission: on slow disks, neither a light load nor an answer out of t
   await node.endAll();
   start(16);
   assertEquals(node.running.length, 16);
+});
+
+/** A node with a backlog of requests. Sixteen of them fill the initial window. */
+class BackloggedNode extends Node {
+  constructor(timeoutMs: number, areLinksClear: boolean, readonly client = new Client()) {
+    super();
+    this.areLinksClear = areLinksClear;
+    this.add(400, timeoutMs);
+  }
+
+  add(count: number, timeoutMs: number): void {
+    for (let n = 0; n < count; n++) this.request("", this.client, { cost: windowThresholds.initial / 16, timeoutMs });
+  }
+
+  /** Returns how many requests are in progress after `ms`. */
+  widthAfter(ms: number): number {
+    this.clock.advanceNow(ms);
+    return this.running.length;
+  }
+}
+
+Deno.test("admission: each pause doubles the window, up to a limit that follows the timeout", () => {
+  const widths = (timeoutMs: number, areLinksClear: boolean): number[] => {
+    const node = new BackloggedNode(timeoutMs, areLinksClear);
+    return [99, 1, 100, 100, 100].map((ms) => node.widthAfter(ms));
+  };
+  assertEquals(widths(Infinity, true), [16, 32, 64, 128, 128]);
+  assertEquals(widths(3_000, true), [16, 32, 48, 48, 48]);
+  assertEquals(widths(10_000, false), [16, 16, 16, 16, 16]);
+});
+
+Deno.test("admission: a node that answers steadily has no pause, so its backlog shrinks the window", async () => {
+  const node = new BackloggedNode(10_000, true);
+  for (let n = 0; n < 40; n++) {
+    node.clock.advanceNow(50);
+    node.running.shift()?.();
+    await Promise.resolve();
+  }
+  assertLess(node.running.length, 9);
+});
+
+Deno.test("admission: after a pause, only an answer near its timeout shrinks the window", async () => {
+  const widthAfter = async (tookMs: number): Promise<number> => {
+    const node = new BackloggedNode(1_000, true);
+    node.clock.advanceNow(tookMs);
+    await node.endAll();
+    node.add(16, 1_000);
+    return node.running.length;
+  };
+  assertEquals([await widthAfter(880), await widthAfter(960)], [16, 6]);
+});
+
+Deno.test("admission: a narrow link's throughput limits the window in a stall, until the lane is idle", async () => {
+  const node = new BackloggedNode(Infinity, false);
+  node.clock.advanceNow(2_500);
+  await node.endAll();
+  node.areLinksClear = true;
+  assertEquals(node.widthAfter(1_000), 32);
+  while (node.running.length > 0) await node.endAll();
+  node.add(400, Infinity);
+  assertLess(127, node.widthAfter(1_000));
+});
+
+Deno.test("admission: one stall does not excuse a backlog that takes most of the timeout", async () => {
+  const node = new Node();
+  const client = new Client();
+  const startAll = (): number => {
+    for (let n = 0; n < 32; n++) node.request("", client, { cost: windowThresholds.initial / 16, timeoutMs: 1_000 });
+    return node.running.length;
+  };
+  node.request("stalled", client, { cost: 1 });
+  node.clock.advanceNow(800);
+  await node.endAll();
+  assertEquals(startAll(), 16);
+  node.clock.advanceNow(800);
+  await node.endAll();
+  assertEquals(startAll(), 10);
 });

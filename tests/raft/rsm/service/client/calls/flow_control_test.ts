@@ -12,13 +12,14 @@ const timeoutMs = 1_000;
 class Sender {
   readonly flow = Object.assign(new FlowControl({ next: () => 0 }), { isBacklogged: true });
   nowMs = 0;
+  timeoutMs = timeoutMs;
 
-  call(leftMs = timeoutMs, kind: BatchKind = "commands"): Call {
-    return new Call(new Batch(kind), null, this.nowMs + leftMs - timeoutMs, timeoutMs, () => {});
+  call(leftMs = this.timeoutMs, kind: BatchKind = "commands"): Call {
+    return new Call(new Batch(kind), null, this.nowMs + leftMs - this.timeoutMs, this.timeoutMs, () => {});
   }
 
   send(kind: BatchKind): Batch {
-    const call = this.call(timeoutMs, kind);
+    const call = this.call(this.timeoutMs, kind);
     call.batch.calls.push(call);
     call.batch.sentAtMs = this.nowMs;
     this.flow.sent(call.batch);
@@ -142,4 +143,38 @@ test("a route that takes most of the timeout throttles only once requests queue"
     return isOpen;
   };
   assertEquals([800, 900, 901].map(answerFirst), [true, true, false]);
+});
+
+/** Fills the window, and returns how many more requests fit after each of four silences that end with an echo. */
+function gainsFromEchoes(sender: Sender, isAnswered = true): number[] {
+  sender.fill();
+  return Array.from({ length: 4 }, () => {
+    assertEquals(sender.flow.startEcho(sender.nowMs + 99), false);
+    sender.nowMs += 100;
+    if (!sender.flow.startEcho(sender.nowMs)) return 0;
+    assertEquals([sender.flow.isOpen(sender.nowMs), sender.flow.startEcho(sender.nowMs)], [false, false]);
+    sender.flow.echoEnded(isAnswered, sender.nowMs);
+    return sender.fill().length;
+  });
+}
+
+test("in a silence, each answered echo doubles the window, up to a limit that follows the timeout", () => {
+  const withTimeout = (timeoutMs: number): Sender => Object.assign(new Sender(), { timeoutMs });
+  assertEquals(gainsFromEchoes(withTimeout(10_000)), [10, 20, 40, 0]);
+  assertEquals(gainsFromEchoes(withTimeout(1_000)), [0, 0, 0, 0]);
+  assertEquals(gainsFromEchoes(withTimeout(10_000), false), [0, 0, 0, 0]);
+});
+
+test("an echo does not widen the window after a refusal, or if replies have arrived meanwhile", (sender) => {
+  sender.timeoutMs = 10_000;
+  const [first, second] = sender.fill() as [Batch, Batch];
+  assertEquals(sender.flow.startEcho(100), true);
+  sender.nowMs = 150;
+  sender.flow.ended(first, "done", sender.nowMs);
+  sender.fill();
+  sender.flow.echoEnded(true, 200);
+  assertEquals(sender.fill().length, 0);
+  sender.flow.ended(second, "overloaded", 200);
+  sender.fill();
+  assertEquals(sender.flow.startEcho(1_000), false);
 });
