@@ -20,7 +20,8 @@
  * rows that a write returns.
  *
  * Foreign keys are always enforced. Refused by name are `INITIALLY DEFERRED`, `ROLLBACK`, local time in a write, and a
- * `DROP TABLE` that would change the rows of another table.
+ * `DROP TABLE` that would change the rows of another table. So is a write that gives `'now'` to a function that also
+ * computes an index or a generated column of its table, even in a default: use `CURRENT_TIMESTAMP` there.
  *
  * Send only SQL that you trust. A write that never ends, or that exhausts memory or an `AUTOINCREMENT`, stays in the log,
  * and stops every node at each start.
@@ -192,7 +193,8 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
       opcode === "PureFunc" && String(p4).startsWith(`${name}(`) && p5 !== checkConstraint;
     const changesSchema = /^\s*(create|alter|drop)\b/i.test(sql);
     if (!changesSchema && !this.#db.prepare(`EXPLAIN ${sql}`).all().some(isIndexed)) return;
-    throw new Error(`${name}() may compute an index or a generated column here, so give it a time other than 'now'`);
+    const advice = "give it a time other than 'now', such as CURRENT_TIMESTAMP";
+    throw new Error(`${name}() may compute an index or a generated column here, so ${advice}`);
   }
 
   #run(sql: string, ...parameters: SQLInputValue[]): Row[] {
