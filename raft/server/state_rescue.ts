@@ -1,7 +1,7 @@
 /**
  * Saves a state on disk that is about to be reset, for `node/apply/state_reset.ts`. The backup goes to the data
  * directory, which is the only place where a node is known to be allowed to write. It stays until an operator deletes it,
- * unless the state turns out to have been empty.
+ * unless the reset shows that it is not needed.
  *
  * @module
  */
@@ -13,7 +13,7 @@ import { shellWord } from "../common/ports/advice.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import type { Fingerprint, ResetGuard, StateRescue } from "../node/contracts/durable_state.ts";
 import { decodePosition } from "../node/apply/position.ts";
-import { damagedPrefix, rescuedName, rescuingName } from "../storage/file_names.ts";
+import { damagedPrefix, parseRescuedName, rescuedName, rescuingName } from "../storage/file_names.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
 import { type NodeOptions, type OpenedRaft, realPlatform } from "./open.ts";
 import { contactsOf } from "./options.ts";
@@ -55,6 +55,9 @@ function stateRescue(options: NodeOptions, storage: FileStorage, take: TakeSourc
       }
       await fileSystem.syncDirectory();
       return restoreAdvice(options, label);
+    },
+    async labels(): Promise<string[]> {
+      return (await platform.fileSystem(dataDir).list()).flatMap((name) => parseRescuedName(name) ?? []);
     },
     async discard(label): Promise<void> {
       const fileSystem = platform.fileSystem(dataDir);

@@ -11,6 +11,8 @@
  * | of another cluster | unless the log has inherited that entry |
  * | missing or damaged | unless its snapshot equals the node's. The copy goes if `reset` changes nothing |
  *
+ * If `reset` throws, a new copy goes only if the state still has its size, and an earlier copy has that size too.
+ *
  * If the copy cannot be written, the state is not reset. Two states have no copy, and only their program can keep them:
  *
  * - One without a position whose `snapshot()` fails, as it may after a crash in `reset`. It gets `canRebuild: false`.
@@ -76,20 +78,28 @@ async function resetByContent(
     return await reset(node, unusable, { canRebuild: false, note }, stopped);
   }
   if (await rescue.isStored(content)) return await reset(node, unusable, { canRebuild }, stopped);
-  const label = `unknown-${content.bytes}-${content.checksum}`;
+  const prefix = `unknown-${content.bytes}-`;
+  const label = `${prefix}${content.checksum}`;
+  const earlier = await rescue.labels().catch(refuseReset);
   const whereSaved = await rescue.save(label, null, stopped).catch(refuseReset);
-  // Only `reset` can show what an empty state looks like.
-  let wasEmpty = false;
+  const contentNow = (): Promise<Fingerprint | null> => rescue.fingerprint(stopped).catch(() => null);
+  let isNeeded = true;
   try {
     await reset(node, unusable, { canRebuild }, stopped);
     if (stopped.aborted) return;
-    const initial = await rescue.fingerprint(stopped).catch(() => null);
-    wasEmpty = initial?.bytes === content.bytes && initial.checksum === content.checksum;
+    // Only `reset` can show what an empty state looks like.
+    const initial = await contentNow();
+    isNeeded = initial?.bytes !== content.bytes || initial.checksum !== content.checksum;
+  } catch (error) {
+    // A supervisor repeats a refused start. If snapshots contain a time, each start would add a copy of the same state.
+    const isRepeated = !earlier.includes(label) && earlier.some((other) => other.startsWith(prefix));
+    if (isRepeated) isNeeded = (await contentNow())?.bytes !== content.bytes;
+    throw error;
   } finally {
-    const finding = "The state on disk had data, but no valid position: it is either not from this cluster, or the " +
-      "remains of an interrupted reset or restore";
-    if (wasEmpty) await rescue.discard(label);
-    else node.tell?.("stateRebuilt", `${finding}. ${whereSaved}`);
+    const finding = "The state on disk had no valid position, and may have had data: from outside this cluster, or " +
+      "the remains of an interrupted reset or restore";
+    if (isNeeded) node.tell?.("stateRebuilt", `${finding}. ${whereSaved}`);
+    else await rescue.discard(label);
   }
 }
 

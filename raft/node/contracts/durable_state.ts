@@ -45,7 +45,8 @@ export interface DurableState {
    *
    * If the state may hold data that the cluster lacks, a `ReplicatedStateMachine` first saves its snapshot as a backup in
    * the data directory. For a state without a position, it calls `snapshot()` before and after the reset, and keeps the
-   * backup if their bytes differ. A `RaftServer` only warns. The node always passes `context`.
+   * backup if their bytes differ. So `snapshot()` must see the reset: commit it here. A `RaftServer` only warns. The node
+   * always passes `context`.
    */
   reset(context?: ResetContext): unknown;
 }
@@ -76,6 +77,8 @@ export interface StateRescue {
   isStored(content: Fingerprint): Promise<boolean>;
   /** Saves a backup, unless one with this label exists. Returns sentences that say where it is and how to restore it. */
   save(label: string, position: Uint8Array | null, signal: AbortSignal): Promise<string>;
+  /** Lists the backups. */
+  labels(): Promise<string[]>;
   /** Deletes the backup with this label. */
   discard(label: string): Promise<void>;
 }

@@ -69,6 +69,7 @@ testLayers("a single node that starts afresh is reset during start, with a warni
   await database.start(context.cluster, "n1", empty);
   assertEquals([database.lines, database.resets], [[], [false]]);
   assertStringIncludes(database.warnings.at(-1), context.layer === "RaftServer" ? "cannot save" : "/empty/state-");
+  assertStringIncludes(database.warnings.at(-1), "This cluster is new and empty");
 });
 
 testLayers("the state of a copied project is rebuilt once, with all its data", alone, async (context) => {
@@ -170,6 +171,46 @@ for (const [directory, log] of [["/data", "a used log"], ["/empty", "an empty lo
     });
   }
 }
+
+testMachine("repeated refusals save a state once, even if each of its snapshots has a time", async (context) => {
+  let time = 100;
+  const snapshotOf = ({ lines }) => sourceOf([new TextEncoder().encode(time++ + JSON.stringify(lines))]);
+  for (const line of ["old", "old", "old", "longer", "longer"]) {
+    const database = Object.assign(new Database([line]), { isGuarded: true });
+    await assertRejects(() => database.start(context.cluster, "n1", { ...empty, snapshotOf }), Error, "it has data");
+  }
+  assertEquals(rescued(context, "/empty").sort(), [["longer"], ["old"]]);
+});
+
+testMachine("a refused start keeps the backup that an earlier start has named", async (context) => {
+  for (const line of ["one", "two"]) {
+    const database = Object.assign(new Database([line]), { position: new Uint8Array(3) });
+    await (await database.start(context.cluster, "n1", empty)).read();
+  }
+  context.cluster.kill("n1");
+  const durableOf = (program) => {
+    program.lines = ["two"];
+    return { position: () => null, commit() {}, reset: () => Promise.reject(new Error("it has data")) };
+  };
+  await assertRejects(() => context.cluster.start("n1", { ...empty, durableOf }), Error, "it has data");
+  assertEquals(rescued(context, "/empty").sort(), [["one"], ["two"]]);
+});
+
+testMachine("a state that a failing reset has emptied keeps its backup", async (context) => {
+  for (const line of ["one", "two"]) {
+    context.cluster.kill("n1");
+    const durableOf = (program) => {
+      program.lines = [line];
+      const reset = () => {
+        program.lines = [];
+        throw new Error("disk error");
+      };
+      return { position: () => null, commit() {}, reset };
+    };
+    await assertRejects(() => context.cluster.start("n1", { ...empty, durableOf }), Error, "disk error");
+  }
+  assertEquals(rescued(context, "/empty").sort(), [["one"], ["two"]]);
+});
 
 testMachine("a state without a position is not reset if the disk has no space for it", async (context) => {
   await context.leader.add("a");
