@@ -12,11 +12,13 @@ import { shellWord } from "../common/ports/advice.ts";
 import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
 import { isSetAside, latestConfiguration, readDirectory, restoringName } from "./directory.ts";
+import { parseSpareName } from "./file_names.ts";
 import { runsOf, type TermRun } from "./known_log.ts";
 import { type Meta, metaName, readMeta } from "./meta.ts";
 import { recordTypes, type StoredRecord } from "./record.ts";
 import { parseSnapshotName, SnapshotFile } from "./snapshot_file.ts";
 import { snapshotNames } from "./snapshot_store.ts";
+import { spareNames } from "./spare_snapshot.ts";
 import { readSyncMarker, syncMarkerName } from "./sync_marker.ts";
 import { readHardState, readSegment, readSegmentHeader, segmentName, segmentNumbers } from "./wal.ts";
 import { scanSegment, type TornTail } from "./wal_recovery.ts";
@@ -91,7 +93,7 @@ export interface DirectoryReport {
   readonly meta: Meta | null;
   /** The log's segments, oldest first. */
   readonly segments: readonly SegmentReport[];
-  /** The snapshots, newest first. */
+  /** The snapshots, newest first, including a sole voter's spare. */
   readonly snapshots: readonly SnapshotReport[];
   /** The content of the sync marker, a file that records the last durable batch; null if it is missing or damaged. */
   readonly syncMarker: { readonly batch: number; readonly last: EntryId } | null;
@@ -169,7 +171,7 @@ class Examination {
       if (segment !== null) segments.push(segment);
     }
     const snapshots: SnapshotReport[] = [];
-    for (const name of snapshotNames(names)) snapshots.push(await this.#snapshot(name));
+    for (const name of [...spareNames(names), ...snapshotNames(names)]) snapshots.push(await this.#snapshot(name));
     const note = await this.#syncMarker();
     const recovered = this.#meta === null ? null : await this.#checkRecovery(this.#meta);
     const damaged = recovered === null && this.#meta !== null ? await readDamagedLog(this.#fileSystem) : null;
@@ -189,7 +191,7 @@ class Examination {
       syncMarkerName,
       "lock",
       ...segments.map(({ name }) => name),
-      ...snapshotNames(names),
+      ...snapshots.map(({ name }) => name),
     ]);
     return {
       directory: this.#fileSystem.directory,
@@ -203,7 +205,9 @@ class Examination {
       repair,
       otherFiles: names.filter((name) => !known.has(name) && (isSetAside(name) || segmentNumbers([name]).length === 0)),
       problems: this.#problems.map((problem) => ({
-        remedy: remedyOf(this.#fileSystem.directory, damaged),
+        remedy: recovered !== null && parseSpareName(problem.file) !== null
+          ? "The other files hold the same state: the next start keeps this one as damaged-…"
+          : remedyOf(this.#fileSystem.directory, damaged),
         ...problem,
       })),
     };
@@ -240,7 +244,7 @@ class Examination {
   }
 
   async #snapshot(name: string): Promise<SnapshotReport> {
-    const last = parseSnapshotName(name);
+    const last = parseSnapshotName(name) ?? parseSpareName(name);
     const opened = last === null || this.#meta === null
       ? null
       : await this.#attempt(name, () => SnapshotFile.open(this.#fileSystem, name, this.#meta?.memberId ?? "", last));

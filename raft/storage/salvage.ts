@@ -26,6 +26,7 @@ import { type Meta, readMeta } from "./meta.ts";
 import { preambleBytes, readRecord, recordTypes } from "./record.ts";
 import type { SnapshotFile } from "./snapshot_file.ts";
 import { openSnapshots } from "./snapshot_store.ts";
+import { openSpare } from "./spare_snapshot.ts";
 import { readSegment, readSegmentHeader } from "./wal.ts";
 
 /** A snapshot with the consecutive intact entries after it. */
@@ -43,7 +44,7 @@ export interface Salvage extends Disposable {
   /** If the meta file is lost, this has only the member id. */
   readonly meta: Meta;
   readonly isMetaLost: boolean;
-  /** The prefix from the newest intact snapshot. */
+  /** The prefix from the newest intact snapshot. That may be a spare, which must be promoted before a recovery. */
   readonly newest: LogPrefix;
   /** The prefixes from earlier states that join up with it, newest first. */
   readonly older: readonly LogPrefix[];
@@ -67,9 +68,11 @@ export async function readSalvage(disk: FileSystem): Promise<Salvage | null> {
   const fileSystem = skippingBadSectors(disk);
   const stored = names.includes(metaName) ? await readMeta(fileSystem).catch(nullIfDamage) : null;
   const meta = stored?.meta ?? blankMeta(await ownerOfLog(fileSystem, names));
-  const { intact } = await openSnapshots(fileSystem, names, meta.memberId);
+  const intact = [...(await openSnapshots(fileSystem, names, meta.memberId)).intact];
   const close = (): void => intact.forEach((file) => file.close());
   try {
+    const spare = await openSpare(fileSystem, names, meta, intact[0]?.snapshot.last.index ?? 0);
+    if (spare !== null) intact.unshift(spare);
     const remains = await readRemains(fileSystem, meta.memberId, intact[0]?.snapshot.last ?? zeroEntryId);
     const [first = null, ...rest] = [...intact, null];
     const newest = prefixFrom(first, remains, meta.memberId);
@@ -79,6 +82,7 @@ export async function readSalvage(disk: FileSystem): Promise<Salvage | null> {
     const older = rest.map((file) => prefixFrom(file, remains, meta.memberId))
       .filter((prefix) => lastOf(prefix).index >= newest.snapshot.last.index);
     const snapshots = names.flatMap((name) => parseSnapshotName(name) ?? []);
+    if (spare !== null) snapshots.push(spare.snapshot.last);
     const runs = [...remains.former, remains.log].flatMap(({ runs }) => runs);
     const logEnd = remains.end?.last.index ?? Math.max(0, ...runs.map(({ last }) => last));
     const lost = intactAfter(lastOf(newest).index, remains);

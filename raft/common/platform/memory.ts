@@ -124,6 +124,12 @@ class MemoryFile implements StorageFile {
 export class MemoryFileSystem implements FileSystem {
   /** See {@link FileSystem.directory}. */
   readonly directory: string;
+  /**
+   * See {@link FileSystem.isVolatile}.
+   *
+   * @internal
+   */
+  readonly isVolatile = true;
   readonly #files = new Map<string, Content>();
   #isLocked = false;
 

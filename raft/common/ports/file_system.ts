@@ -77,6 +77,12 @@ export interface DirectoryLock {
 export interface FileSystem {
   /** The directory, for error messages. */
   readonly directory: string;
+  /**
+   * Whether the files are in memory, where a second copy protects nothing.
+   *
+   * @internal
+   */
+  readonly isVolatile?: boolean;
   /** Creates the directory (mode 0700) if it is missing, and checks that it can be written. */
   prepare(): Promise<void>;
   /** Locks the directory for this process. If the lock is held, throws an error that names the holder's process id. */

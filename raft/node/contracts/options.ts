@@ -8,7 +8,7 @@ import type { Entry, NodeId, SnapshotMeta } from "../../core/types.ts";
 import type { Tell } from "../../common/monitoring/events.ts";
 import type { NodeMetrics } from "../../common/monitoring/metrics.ts";
 import type { Clock, Random } from "../../common/ports/clock.ts";
-import type { Storage } from "../../storage/storage.ts";
+import type { SpareStorage, Storage } from "../../storage/storage.ts";
 import type { ForwardChannel } from "../../wire/forward_messages.ts";
 import type { Transport } from "../../wire/transport.ts";
 import type { NodeCommands } from "../pending/commands.ts";
@@ -57,6 +57,20 @@ export interface LogQuota {
   readonly maxPinnedBytes?: number;
 }
 
+/**
+ * The part of an applier that provides spare snapshots; see `snapshots/spare_saver.ts`.
+ *
+ * @internal
+ */
+export interface SpareSource {
+  /** Whether a view of the state can be taken now. */
+  readonly isFree: boolean;
+  /** Makes a backup fail that holds a view, as the stop of the node would. */
+  endBackup(): void;
+  /** Takes a view before it returns, and saves it. A failure of the state machine only rejects the promise. */
+  saveTo(storage: SpareStorage, signal: AbortSignal): Promise<void>;
+}
+
 /** Applies committed entries to a state; Balsa's implementation is `StateMachineDriver`. */
 export interface Applier {
   /**
@@ -78,6 +92,12 @@ export interface Applier {
    * @internal
    */
   readonly hasExclusiveQueries?: boolean | undefined;
+  /**
+   * Undefined if the applier takes no snapshots by itself.
+   *
+   * @internal
+   */
+  readonly spareSource?: SpareSource | undefined;
   /**
    * Asks for a snapshot as soon as `index` is applied. Returns false if none will be taken.
    *

@@ -11,7 +11,7 @@ const thresholds = defineThresholds("snapshot", {
 });
 
 /** A proportional threshold is this share of the state, so overwriting one byte causes four bytes of snapshots. */
-const stateShare = 1 / 4;
+export const stateShare = 1 / 4;
 
 /** What `MachineOptions.maxRaftState` asks for. */
 export interface SnapshotPolicy {

@@ -1,0 +1,122 @@
+/**
+ * The *spare snapshot*: a second copy of the writes that only the log holds. A sole voter saves one, because no other
+ * member can repair its log; `node/snapshots/spare_saver.ts` decides when. The file has the format of any snapshot.
+ *
+ * - A spare changes nothing else. No log is deleted for it, and the regular snapshots follow their own schedule. So the
+ *   past reaches as far back as without it, and releases before 0.8, which ignore the file, find all that they need.
+ * - A node never starts from a spare. If a repair or a salvage needs it, it is first *promoted*: renamed to a regular
+ *   snapshot. A crash after that leaves the same damage, and the next attempt finds the same state.
+ * - A spare holds committed entries of the cluster whose id is hashed into its name. Whatever cuts or rewrites a log
+ *   gives the directory a new cluster id, also in earlier releases, so a spare of a discarded history is never used.
+ * - A spare is deleted only after a later spare or snapshot is durable, or if it is of a former cluster. If it reaches
+ *   beyond the log, it is set aside instead.
+ *
+ * @module
+ */
+import type { EntryId, LogIndex } from "../core/types.ts";
+import { checksumOfText } from "../common/encoding/checksums.ts";
+import { type FileSystem, isCorruptError } from "../common/ports/file_system.ts";
+import { damagedPrefix, parseSpareName, snapshotName, spareName } from "./file_names.ts";
+import type { Meta } from "./meta.ts";
+import { SnapshotFile } from "./snapshot_file.ts";
+
+/** A spare snapshot on disk. */
+export interface Spare {
+  readonly name: string;
+  readonly last: EntryId;
+  /** The size of its state. */
+  readonly bytes: number;
+}
+
+type Owner = Pick<Meta, "memberId" | "clusterId">;
+
+/** Returns the file name for a cluster's spare. */
+export function nameOfSpare(last: EntryId, clusterId: string): string {
+  return spareName(last, checksumOfText(clusterId));
+}
+
+/** Returns the names of the spares among `names`, newest first. */
+export function spareNames(names: readonly string[]): string[] {
+  return names.filter((name) => parseSpareName(name) !== null).sort().reverse();
+}
+
+/** Opens the newest intact spare that ends after `snapshotIndex`, if there is one. Modifies no file. */
+export async function openSpare(
+  fileSystem: FileSystem,
+  names: readonly string[],
+  owner: Owner,
+  snapshotIndex: LogIndex,
+): Promise<SnapshotFile | null> {
+  for (const name of spareNames(names)) {
+    const last = usableEnd(name, owner, snapshotIndex);
+    const file = last && await openIfIntact(fileSystem, name, owner, last, true);
+    if (file !== null) return file;
+  }
+  return null;
+}
+
+/** Makes a spare the newest regular snapshot. Does nothing if `name` is not a spare's. */
+export async function promoteSpare(fileSystem: FileSystem, name: string): Promise<void> {
+  const last = parseSpareName(name);
+  if (last === null) return;
+  await fileSystem.rename(name, snapshotName(last));
+  await fileSystem.syncDirectory();
+}
+
+/** The state of a directory that can be opened without its spares. */
+interface IntactState {
+  readonly snapshotIndex: LogIndex;
+  readonly lastIndex: LogIndex;
+  /** If false, only the header and the footer of the spare are checked. */
+  readonly verifies: boolean;
+}
+
+/** Keeps the newest usable spare, and removes the others. `damaged` names those that were set aside as damaged. */
+export async function tidySpares(
+  fileSystem: FileSystem,
+  names: readonly string[],
+  owner: Owner,
+  { snapshotIndex, lastIndex, verifies }: IntactState,
+): Promise<{ readonly spare: Spare | null; readonly damaged: readonly string[] }> {
+  let spare: Spare | null = null;
+  const damaged: string[] = [];
+  for (const name of spareNames(names)) {
+    const last = usableEnd(name, owner, snapshotIndex);
+    const isBeyondLog = (parseSpareName(name)?.index ?? 0) > lastIndex;
+    if (isBeyondLog) await fileSystem.rename(name, damagedPrefix + name);
+    else if (last === null || spare !== null) await fileSystem.remove(name);
+    else {
+      const file = await openIfIntact(fileSystem, name, owner, last, verifies);
+      file?.close();
+      if (file === null) damaged.push(name);
+      else spare = { name, last, bytes: file.bytes };
+    }
+  }
+  for (const name of damaged) await fileSystem.rename(name, damagedPrefix + name);
+  return { spare, damaged };
+}
+
+/** Returns a spare's last entry; null if the spare is of another cluster, or the snapshot covers it. */
+function usableEnd(name: string, { clusterId }: Owner, snapshotIndex: LogIndex): EntryId | null {
+  const last = parseSpareName(name);
+  return last !== null && last.index > snapshotIndex && name === nameOfSpare(last, clusterId) ? last : null;
+}
+
+async function openIfIntact(
+  fileSystem: FileSystem,
+  name: string,
+  { memberId }: Owner,
+  last: EntryId,
+  verifies: boolean,
+): Promise<SnapshotFile | null> {
+  let file: SnapshotFile | null = null;
+  try {
+    file = await SnapshotFile.open(fileSystem, name, memberId, last);
+    if (verifies) await file.verify();
+    return file;
+  } catch (error) {
+    file?.close();
+    if (isCorruptError(error)) return null;
+    throw error;
+  }
+}
