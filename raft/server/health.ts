@@ -5,7 +5,7 @@
  *
  * - it is not a member, knows no leader, or has not caught up since its start;
  * - it has no vote: a new or replaced member is a learner until its promotion is committed (a non-voter needs no vote);
- * - its disk is full, or a write has been in flight for 5 s;
+ * - its data directory is gone, its disk is full, or a write has been in flight for 5 s;
  * - its state lags 5 s behind the leader's log, or as the leader, it needs 5 s to commit a write;
  * - it cannot run its `replicate()` program;
  * - its shard group serves no keys, because the controller contradicts it or has not answered since the group's last
@@ -24,6 +24,9 @@ export function whyNotAlive(node: ManagedNode | null): string | null {
   const state = node?.status().state ?? "running";
   return state === "running" ? null : `the node has ${state}; see its log for the reason`;
 }
+
+/** Why a node without its data directory is not ready. It takes precedence, because the node reports a full disk. */
+export const directoryLost = "the data directory was deleted, moved or replaced: the node accepts no writes";
 
 /** A node is not ready if a write takes this long, or if its state lags by this much, in milliseconds. */
 export const stalledMs = 5_000;
@@ -61,7 +64,7 @@ export interface HealthSample {
    * too.
    */
   readonly slowestWriteMs: number;
-  /** Whether the data directory was deleted. */
+  /** Whether the data directory was deleted, moved or replaced. */
   readonly isDirectoryDeleted: boolean;
   /** Size and free space of the disk; null if unknown. */
   readonly diskSpace: { readonly freeBytes: number; readonly totalBytes: number } | null;
@@ -107,7 +110,8 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
   if (isDirectoryDeleted) {
     warnings.push([
       "directoryDeleted",
-      "The data directory was deleted. This node's writes will be lost when it stops. If the other members still have their " +
+      "The data directory was deleted, moved or replaced, so this node accepts no writes until it is back. " +
+      "Without it, this node's state is lost when it stops. If the other members still have their " +
       `directories, stop this node. ${joinAdvice("this node")}. ` +
       "Otherwise, save the state first with `balsa snapshot save FILE`",
     ]);

@@ -20,7 +20,7 @@ import type { TlsFiles } from "../common/platform/tls_files.ts";
 import type { Storage } from "../storage/storage.ts";
 import { DefaultLog } from "./default_log.ts";
 import { singleNodeEvent } from "./single_node.ts";
-import { type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
+import { directoryLost, type HealthSample, warningsOf, whyNotAlive, whyNotReady } from "./health.ts";
 import type { NodeOptions } from "./options.ts";
 
 /** The components of a node that the monitor checks. They exist only once the data directory is open. */
@@ -70,6 +70,7 @@ export class Monitor implements AsyncDisposable {
   #parts: MonitoredParts | null = null;
   #diskSpace: DiskRoom | null = null;
   #isMeasuringDisk = false;
+  #isDirectoryLost = false;
   /** When each warning was last logged, and when the checks began, in monotonic milliseconds. */
   readonly #loggedMs = new Map<EventName, number>();
   #startedMs = 0;
@@ -91,7 +92,7 @@ export class Monitor implements AsyncDisposable {
     const node = () => this.#parts?.members.node ?? null;
     this.#httpSources = {
       whyNotAlive: () => whyNotAlive(node()),
-      whyNotReady: () => whyNotReady(node(), serviceProblem()),
+      whyNotReady: () => this.#isDirectoryLost ? directoryLost : whyNotReady(node(), serviceProblem()),
       metrics: this.metrics,
       clusterStatus: cachedFor(
         statusLifetimeMs,
@@ -205,9 +206,10 @@ export class Monitor implements AsyncDisposable {
     if (this.#parts !== parts) return;
     const { members, clusterClock, fileSystem, storage, tlsFiles } = parts;
     this.metrics.read();
+    this.#isDirectoryLost = fileSystem.isDeleted?.() ?? false;
     const sample = {
       slowestWriteMs: storage.status().sync.maxMs,
-      isDirectoryDeleted: fileSystem.isDeleted?.() ?? false,
+      isDirectoryDeleted: this.#isDirectoryLost,
       diskSpace: this.#diskSpace,
       clockOffsetMs: members.clocks.offsetMs(),
       clusterTimeAheadMs: clusterClock.aheadMs(),

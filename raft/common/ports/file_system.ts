@@ -36,6 +36,12 @@ export interface StorageFile {
    * If a node has recorded one of the same scope, it takes precedence over {@link identity}.
    */
   strictIdentity?(): Promise<StrictIdentity | null>;
+  /**
+   * Whether the name under which the file was opened still leads to it. True if that cannot be determined.
+   *
+   * @internal
+   */
+  isInPlace?(): boolean;
   /** Releases the file. */
   close(): void;
 }
@@ -100,10 +106,16 @@ export interface FileSystem {
   /** Returns the size and free space of the directory's disk; null if they are unknown. */
   room?(): Promise<DiskRoom | null>;
   /**
-   * Returns whether the directory was deleted after it was locked. After such a deletion, writes to open files still
-   * succeed, but the data is lost.
+   * Returns whether the directory was deleted, moved or replaced after it was locked. Writes to open files then still
+   * succeed, but the next start does not find them.
    */
   isDeleted?(): boolean;
+  /**
+   * Whether a file is known not to exist. Absent if no other program can delete files.
+   *
+   * @internal
+   */
+  isMissing?(name: string): boolean;
 }
 
 /** Kinds of {@link StorageError}. */
@@ -157,6 +169,13 @@ export class StorageError extends Error {
 
   static {
     shareAcrossCopies(this, "StorageError");
+  }
+}
+
+/** A call was not made, because the directory's path no longer leads to the directory that was locked. */
+export class DirectoryLostError extends StorageError {
+  constructor(directory: string) {
+    super("io", `Cannot use data directory ${directory}: it was deleted, moved or replaced while it was open`);
   }
 }
 

@@ -35,10 +35,17 @@ export class DamageResponse {
     if (!isInState) return this.#stop(problem, cause);
     if (this.#requestSnapshot(last)) return this.#report(problem, replacedBySnapshot);
     if (this.#isOnAnotherVoter(last)) return this.#stop(problem, cause);
-    this.#report(
-      problem,
-      "The node goes on, but its state may be the only copy, and it takes no snapshots by itself. Before you stop it, " +
-        "call snapshot() on a RaftServer, or else save a backup",
+    this.#report(problem, needsOwnSnapshot);
+  }
+
+  /** Handles the loss of segments with entries up to `last`. */
+  entriesLost(problem: string, last: LogIndex): void {
+    if (last <= this.#snapshotIndex) {
+      return this.#node.tell?.("damageFound", `${problem}. A snapshot holds those entries`);
+    }
+    this.#node.tell?.(
+      "damageFound",
+      `${problem}. ${this.#requestSnapshot(last) ? replacedBySnapshot : needsOwnSnapshot}`,
     );
   }
 
@@ -121,6 +128,9 @@ export class DamageResponse {
 }
 
 const replacedBySnapshot = "The node's state is intact, so it goes on. Do not stop it until it reports a new snapshot";
+const needsOwnSnapshot =
+  "The node goes on, but its state may be the only copy, and it takes no snapshots by itself. Before you stop it, " +
+  "call snapshot() on a RaftServer, or else save a backup";
 
 function placeOf(cause: unknown): StorageError["place"] {
   return cause instanceof StorageError ? cause.place : null;
