@@ -20,7 +20,9 @@ export function nextSteps({ name, others, nonVoters = [] }: DecidedDirectory, { 
   if (returning.length === 0) return `Next: start ${name} as before. ${joinAdvice("any other node", own)}.`;
 
   const names = returning.join(", ");
+  const voters = returning.filter((other) => !nonVoters.includes(other));
   const lines = [
+    ...voters.length < 2 ? [] : [ifMistaken(name)],
     "Next, with these addresses unless they have changed:",
     `1. Stop ${names}. A data directory that is left there may hold the only copy of some writes.`,
     "   Save a store's keys with `balsa disk export DIR > DIR.old.jsonl`, and run `mv DIR DIR.old`.",
@@ -30,12 +32,17 @@ export function nextSteps({ name, others, nonVoters = [] }: DecidedDirectory, { 
     ...returning.map((other) => `     ${add(other, own)}`),
   ];
   if (nonVoters.includes(name)) {
-    const voters = returning.filter((other) => !nonVoters.includes(other)).map(addressOf).join();
+    const servers = voters.map(addressOf).join();
     lines.push(
       `5. ${name} now votes. Make it a non-voter again:`,
-      `     balsa member remove ${name} --servers ${voters}`,
-      `     ${add(name, voters)}`,
+      `     balsa member remove ${name} --servers ${servers}`,
+      `     ${add(name, servers)}`,
     );
   }
   return lines.join("\n");
+}
+
+function ifMistaken(name: string): string {
+  return "If a majority of the former members can still run, they have all writes, so skip the steps below. " +
+    `Run them first: ${name} then waits, and says how to rejoin them.`;
 }

@@ -91,7 +91,8 @@ class World extends KvCluster {
     const platform = { ...machine, clock: { ...machine.clock, ...clock } };
     await restoreBackup(backup, { id: "n1", peers: { n1: this.address("n1") }, dataDir: folder, platform });
     this.kill("n1");
-    await this.start("n1", { ...singleNodeAt(this.address("n1")), dataDir: folder });
+    const onEvent = (event: NodeEvent): void => void this.events.push(event);
+    await this.start("n1", { ...singleNodeAt(this.address("n1")), dataDir: folder, onEvent });
   }
 
   async untilOthersYield(): Promise<void> {
@@ -360,12 +361,14 @@ test("a cluster that has given way because of the clocks remembers a proven succ
   await world.until("n2 and n3 to wait for it", () => others.every((id) => world.waiting(id).includes(reason)));
 });
 
-test("the restored backup of an unrelated cluster stops nobody", async (world, simulation) => {
+test("the restored backup of an unrelated cluster waits, and stops nobody else", async (world, simulation) => {
   const backup = await world.backup();
   await world.grow();
   await world.restore({ ...backup, info: { ...backup.info, clusterId: "unrelated" } });
   await simulation.sleep(5_000);
-  assertEquals(world.ids.map((id) => world.waiting(id)), ["", "", ""]);
+  assertEquals(others.map((id) => world.waiting(id)), ["", ""]);
+  assertMatch(world.waiting("n1"), /has other data.*stop the nodes of cluster.*only copy.*--join/);
+  assertEquals(world.messages("twoClusters").length, 1);
 });
 
 test("a backup that is restored with the defaults waits while the grown cluster works", async (world, simulation) => {
