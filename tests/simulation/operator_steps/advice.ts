@@ -1,0 +1,169 @@
+/**
+ * An operator who does what the nodes' messages say, until all nodes are in one cluster. Beyond the messages, the
+ * operator knows only which cluster serves, which directories have data, and that there is a backup.
+ *
+ * @module
+ */
+import { Violation } from "../violation.ts";
+import { adopt, recover, restore } from "./directory_changes.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Machine } from "./machine.ts";
+
+/** How long the nodes may give no advice, in milliseconds. A damaged node tries to repair itself for 30 s. */
+const maxSilenceMs = 40_000;
+
+/** How long the operator watches after each remedy, in milliseconds. */
+const watchMs = 2_000;
+
+const maxRemedies = 15;
+
+interface Remedy {
+  readonly pattern: RegExp;
+  /** The condition that the message states. */
+  readonly applies?: (machine: Machine) => boolean;
+  /** `words` are the groups of the pattern. */
+  readonly follow: (machine: Machine, words: string[]) => unknown;
+}
+
+export class ObedientOperator {
+  readonly #deployment: Deployment;
+  /** Whether the operator, given the choice, wants the waiting node's data instead of the serving cluster's. */
+  #prefersWaiting: boolean;
+  /** The remedies that were followed, for the report. */
+  readonly #history: string[] = [];
+
+  constructor(deployment: Deployment, prefersWaiting: boolean) {
+    this.#deployment = deployment;
+    this.#prefersWaiting = prefersWaiting;
+  }
+
+  /** Throws if the advice runs out, or goes round in circles. */
+  async run(): Promise<void> {
+    const deployment = this.#deployment;
+    while (this.#history.length < maxRemedies) {
+      await deployment.until(() => deployment.isWhole || this.#next() !== null, maxSilenceMs);
+      if (deployment.isWhole) return;
+      const follow = this.#next();
+      if (follow === null) break;
+      await follow();
+      await deployment.until(() => deployment.isWhole, watchMs);
+    }
+    throw new Violation("advice", `the advice does not lead to one cluster: ${this.#history.join("; ")}`);
+  }
+
+  #next(): (() => Promise<void>) | null {
+    for (const { pattern, applies, follow } of this.#remedies) {
+      for (const machine of this.#deployment.machines) {
+        const [text, ...words] = pattern.exec(machine.message) ?? [];
+        if (text === undefined || applies?.(machine) === false) continue;
+        return async () => {
+          this.#history.push(`${machine.name}: ${text}`);
+          await follow(machine, words);
+        };
+      }
+    }
+    return null;
+  }
+
+  /** The least drastic come first. */
+  readonly #remedies: readonly Remedy[] = [
+    {
+      pattern: /run: balsa member (add|move) (\S+) (\S+) --servers (\S+)/,
+      applies: ({ clusterId, message }) => clusterId === "" || !message.includes("empty directory"),
+      follow: (_, [action, name = "", address = "", servers = ""]) =>
+        this.#deployment.changeMember(action === "add" ? "add" : "move", name, address, servers.split(",")),
+    },
+    { pattern: /start it with: --join (\S+)/, follow: (machine, [contact = ""]) => this.#join(machine, contact) },
+    {
+      pattern: /stop the nodes of cluster (\w+)/,
+      applies: () => this.#prefersWaiting,
+      follow: (machine, [clusterId = ""]) => this.#replaceCluster(clusterId, machine),
+    },
+    {
+      pattern: /`mv [^`]*`\. Start \w+ with an empty directory, and with `--join ([\d.:]+)`/,
+      applies: () => this.#isServed,
+      follow: (machine, [contact = ""]) => this.#rejoin(machine, contact),
+    },
+    {
+      pattern: /If the cluster still has a leader|To join that cluster, .*`--join HOST:PORT`/,
+      applies: () => this.#isServed,
+      follow: (machine) => this.#rejoin(machine, this.#deployment.leader?.address ?? ""),
+    },
+    { pattern: /If it is permanently lost, restart/, follow: (machine) => this.#restart(machine) },
+    {
+      pattern: /stop the nodes of cluster (\w+)/,
+      follow: (machine, [clusterId = ""]) => this.#replaceCluster(clusterId, machine),
+    },
+    {
+      pattern: /If they are permanently lost, stop \w+, run `balsa disk adopt/,
+      follow: async (machine) => {
+        await adopt(machine);
+        machine.start();
+      },
+    },
+    { pattern: /`balsa disk recover \S+ --accept-loss`/, follow: (machine) => this.#recover([machine]) },
+    {
+      pattern: /it is a copy, and .*`--join ([\d.:]+)`/,
+      follow: (machine, [contact = ""]) => this.#rejoin(machine, contact),
+    },
+    {
+      pattern: /If all disks of their cluster are lost/,
+      applies: () => this.#deployment.machines.every(({ program, clusterId }) => program !== null && clusterId === ""),
+      follow: () => this.#recover([]),
+    },
+    {
+      pattern: /run this on a member that still has its data/,
+      // A node that is starting may yet repair itself.
+      applies: () => !this.#isServed && this.#deployment.machines.every((one) => one.program !== null || one.failure),
+      follow: () => this.#recover(this.#deployment.machines.filter(({ clusterId }) => clusterId !== "")),
+    },
+  ];
+
+  get #isServed(): boolean {
+    return this.#deployment.leader !== undefined;
+  }
+
+  #restart(machine: Machine): void {
+    machine.stop();
+    machine.start();
+  }
+
+  #join(machine: Machine, contact: string): void {
+    machine.settings = { id: machine.name, listen: machine.address, join: [contact] };
+    this.#restart(machine);
+  }
+
+  #rejoin(machine: Machine, contact: string): void {
+    machine.moveAside();
+    this.#join(machine, contact);
+  }
+
+  /** Stops a cluster in favour of `chosen`, and lets its nodes join that. */
+  async #replaceCluster(clusterId: string, chosen: Machine): Promise<void> {
+    const deployment = this.#deployment;
+    this.#prefersWaiting = false;
+    const stopped = deployment.machines.filter((machine) => machine.clusterId === clusterId);
+    for (const machine of stopped) machine.stop();
+    await deployment.simulation.sleep(watchMs);
+    for (const machine of stopped) this.#rejoin(machine, chosen.address);
+  }
+
+  /** Recovers the first directory that has data, or else restores the backup. Then follows the printed steps. */
+  async #recover(candidates: readonly Machine[]): Promise<void> {
+    const deployment = this.#deployment;
+    const { machines, leader } = deployment;
+    // "If no other member has the data": another cluster has taken over, so the guide's last step remains.
+    if (leader !== undefined) return candidates.forEach((machine) => this.#rejoin(machine, leader.address));
+    for (const machine of machines) machine.stop();
+    const chosen = await this.#startOver(candidates);
+    chosen.start();
+    for (const machine of machines) if (machine !== chosen) this.#rejoin(machine, chosen.address);
+  }
+
+  async #startOver(candidates: readonly Machine[]): Promise<Machine> {
+    for (const machine of candidates) if (await recover(machine) === "") return machine;
+    const first = this.#deployment.machines[0]!;
+    await restore(this.#deployment, first);
+    return first;
+  }
+}

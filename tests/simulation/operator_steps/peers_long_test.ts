@@ -1,0 +1,4 @@
+/** Every sequence of two changes to three nodes with `--peers`. */
+import { testPairs } from "./pairs.ts";
+
+testPairs("peers");
