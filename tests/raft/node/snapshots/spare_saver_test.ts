@@ -109,6 +109,7 @@ test("a start ignores it, the past stays, and a regular snapshot replaces it", a
     await write(context.cluster.server("n1"), 10);
     await restart(context);
   }
+  assertEquals(sparesOf(context).length, 1);
   assert(!context.cluster.server("n1").calls.includes("restore"));
   await context.cluster.stop("n1");
   const machine = { apply: () => null, restore: () => Promise.resolve() } as never;
