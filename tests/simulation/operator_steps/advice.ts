@@ -75,7 +75,7 @@ export class ObedientOperator {
     },
     { pattern: /start it with: --join (\S+)/, follow: (machine, [contact = ""]) => this.#join(machine, contact) },
     {
-      pattern: /stop the nodes of cluster (\w+)/,
+      pattern: /stop the nodes of cluster ([\w-]+)/,
       applies: () => this.#prefersWaiting,
       follow: (machine, [clusterId = ""]) => this.#replaceCluster(clusterId, machine),
     },
@@ -91,7 +91,7 @@ export class ObedientOperator {
     },
     { pattern: /If it is permanently lost, restart/, follow: (machine) => this.#restart(machine) },
     {
-      pattern: /stop the nodes of cluster (\w+)/,
+      pattern: /stop the nodes of cluster ([\w-]+)/,
       follow: (machine, [clusterId = ""]) => this.#replaceCluster(clusterId, machine),
     },
     {

@@ -75,13 +75,21 @@ class Run {
     const machines = deployment.machines.filter(({ name }) => target === "all" || name === target);
     if (action === "obey") return await this.#obey();
     if (action === "start") return await this.#start(machines);
-    for (const machine of machines) machine.stop(action === "unplug" ? "power" : "process");
+    if (action === "unplug") return this.#unplug(machines);
+    for (const machine of machines) machine.stop();
     if (action === "stop") return;
     for (const machine of machines) {
-      if (action === "unplug") this.#unplugged.add(machine);
-      else await applyChange(deployment, action, machine);
+      await applyChange(deployment, action, machine);
       if (action === "revert") this.#reverted.add(machine);
       if (action === "adopt" && this.#reverted.has(machine)) this.#hasAdoptedOldCopy = true;
+    }
+  }
+
+  #unplug(machines: readonly Machine[]): void {
+    for (const machine of machines) {
+      this.#unplugged.add(machine);
+      // If the majority's copies of a write are lost already, the last one may not have been synced.
+      this.#deployment.writes.excuse(() => machine.stop("power"));
     }
   }
 
