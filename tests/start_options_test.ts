@@ -65,6 +65,18 @@ for (const place of ["start", "call"]) {
   });
 }
 
+Deno.test("options: a directory that begins with ~/ or file: causes one warning", () => {
+  const warnings: string[] = [];
+  using _warn = stub(console, "warn", (line: string) => void warnings.push(line));
+  for (const dataDir of ["./~/notes", "~notes", "files", "/srv/file:1"]) validateNodeOptions({ ...node, dataDir });
+  assertEquals(warnings.length, 0);
+  for (const dataDir of ["~/.notes", "~/.notes", "file:///srv/data"]) validateNodeOptions({ ...node, dataDir });
+  const [home, url, ...others] = warnings;
+  assertMatch(home ?? "", /the data is in "\.\/~\/\.notes".* homedir\(\)/);
+  assertMatch(url ?? "", /fileURLToPath\(\)/);
+  assertEquals(others, []);
+});
+
 Deno.test('options: the directory ":memory:" causes a warning, unless the node is in memory', async () => {
   let log = "";
   using _warn = stub(console, "warn", (line: string) => void (log += line));

@@ -8,7 +8,6 @@ import { Subprocess } from "../support/subprocess.ts";
 const root = new URL("../../", import.meta.url);
 const [nodePort, webPort] = freePorts(2);
 const guide = readFileSync(new URL("docs/embed.md", root), "utf8")
-  .replace("{ dataDir:", `{ listen: "127.0.0.1:${nodePort}", dataDir:`)
   .replace("8000", `${webPort}`);
 const blocks = guide.match(/(?<=```sh\n)[^`]+/g).map((block) => block.trim());
 const [serve, runTests, save, restore, salvage, ...untested] = blocks;
@@ -79,13 +78,18 @@ Deno.test("the guide to a single embedded node", async (test) => {
     });
   });
 
-  await test.step("a restore returns to the backup", async () => {
+  await test.step("the node gets a port, and a restore without one returns to the backup", async () => {
+    const portless = readFileSync(`${cwd}/main.js`, "utf8");
+    const withPort = portless.replace('listen: "none"', `listen: "127.0.0.1:${nodePort}"`);
+    writeFileSync(`${cwd}/main.js`, withPort);
     await withApp(async () => {
       await run(save);
       assertEquals(await visit(), "Guest 5");
     });
     await run(restore);
+    writeFileSync(`${cwd}/main.js`, portless);
     assertEquals(await withApp(visit), "Guest 5");
+    writeFileSync(`${cwd}/main.js`, withPort);
   });
 
   await test.step("a damaged byte costs only the writes from there on", async () => {

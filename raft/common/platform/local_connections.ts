@@ -19,6 +19,13 @@ export interface LocalNetworks {
   readonly clients: Network;
 }
 
+/** The network of a node without a port. It never calls the operating system. */
+export const noNetwork: Network = {
+  listen: (address) => Promise.resolve({ address, close() {} }),
+  connect: (address) =>
+    Promise.reject(new Error(`Cannot connect to ${address}: a node without a port serves only while it is open`)),
+};
+
 /** `advertised` returns the node's address in its cluster, to which other members redirect clients. */
 export function withLocalConnections(network: Network, advertised: () => string): LocalNetworks {
   let port: { readonly address: string; readonly accept: (socket: Socket) => void } | null = null;

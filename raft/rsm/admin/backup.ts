@@ -13,6 +13,7 @@ import { type BackupLayer, layerOf } from "../../backup/layers.ts";
 import { checkIsFirst, createCluster, failureOf, type FirstNode } from "../../backup/new_cluster.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../common/encoding/snapshot_header.ts";
 import { absolutePath } from "../../common/platform/paths.ts";
+import type { Network } from "../../common/ports/network.ts";
 import { networkWith } from "../../common/platform/tls_network.ts";
 import { isError } from "../../common/ports/errors.ts";
 import { realPlatform } from "../../server/open.ts";
@@ -44,12 +45,22 @@ export interface SaveBackupOptions extends Pick<ServiceClientOptions, "clusterNa
  * Works for any replicated state machine. `addresses` are the `HOST:PORT` addresses of nodes of the cluster. The state
  * is read from a follower if there is one. A `RaftServer` provides its newest snapshot, without the later commands.
  */
-export async function saveBackup(
+export function saveBackup(
   path: string,
   addresses: readonly string[],
   options: SaveBackupOptions = {},
 ): Promise<BackupInfo & { readonly node: string }> {
-  const { clock, network } = realPlatform;
+  return saveBackupOver(realPlatform.network, path, addresses, options);
+}
+
+/** Like {@link saveBackup}, but reaches the nodes over `network`. */
+export async function saveBackupOver(
+  network: Network,
+  path: string,
+  addresses: readonly string[],
+  options: SaveBackupOptions,
+): Promise<BackupInfo & { readonly node: string }> {
+  const { clock } = realPlatform;
   const ports = { clock, network: networkWith(options.tls, network) };
   let node = "";
   const info = await saveState(path, async () => {

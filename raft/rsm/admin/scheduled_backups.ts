@@ -9,13 +9,16 @@ import { type BackupSchedule, Scheduler } from "../../backup/scheduler.ts";
 import { realPlatform } from "../../server/open.ts";
 import type { Service } from "../service/server/server.ts";
 import type { ServiceOptions } from "../service/server/serving_node.ts";
-import { BackupError, saveBackup } from "./backup.ts";
+import { BackupError, saveBackupOver } from "./backup.ts";
 
 export { backupsKind, validateSchedule } from "../../server/backup_options.ts";
 export type { BackupSchedule };
 
 /** The part of the server that the scheduler uses. */
-type SavingService = Pick<Service<unknown, unknown, unknown, unknown>, "ownAddresses" | "status" | "tell" | "metrics">;
+type SavingService = Pick<
+  Service<unknown, unknown, unknown, unknown>,
+  "ownAddresses" | "clientNetwork" | "status" | "tell" | "metrics"
+>;
 
 /** Saves backups while a service runs. */
 export class BackupScheduler extends Scheduler {
@@ -42,11 +45,12 @@ async function save(
 ): Promise<void> {
   const { id, peers, clusterName = "balsa", tls, token } = options;
   const cluster = service.status().clusterId;
+  const network = options.isPortless ? service.clientNetwork : realPlatform.network;
   const settings = { clusterName, tls, token, signal, onProgress };
   const own = peers?.[id] ?? "";
   const addresses = /:0*$/.test(own) || own === "" ? service.ownAddresses : [own];
   const saveFrom = async (addresses: readonly string[]): Promise<void> => {
-    const { clusterId, node } = await saveBackup(path, addresses, settings);
+    const { clusterId, node } = await saveBackupOver(network, path, addresses, settings);
     if (clusterId === cluster) return;
     await rm(path, { force: true });
     throw new BackupError(

@@ -65,6 +65,7 @@ async function twoClusters(): Promise<TwoClusters> {
       };
       const node = { ...options, dataDir: "", platform: { ...realPlatform, clock } };
       const scheduler = new BackupScheduler({ directory, keep: 1 }, node, {
+        clientNetwork: server.service.clientNetwork,
         ownAddresses: [address],
         metrics: server.service.metrics,
         status: () => server.service.status(),

@@ -2,6 +2,8 @@
 import { cpSync } from "node:fs";
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
 import {
+  Clerk,
+  ClerkError,
   KvServer,
   MembersClient,
   MemoryPlatform,
@@ -26,7 +28,7 @@ const layers: Record<string, (options: StartOptions) => Promise<number>> = {
   async KvServer(options) {
     await using server = await KvServer.start(options);
     await using clerk = server.clerk();
-    assertEquals(server.address, options.listen ?? "127.0.0.1:7001");
+    assertEquals(server.address, options.listen === "none" ? "127.0.0.1:0" : options.listen ?? "127.0.0.1:7001");
     return await clerk.increment("count");
   },
   async replicate(options) {
@@ -54,6 +56,8 @@ const refusals: readonly (readonly [object, string])[] = [
   [{ join: ["127.0.0.1:1"] }, "without `id` and `listen`;"],
   [{ listen: "7002" }, 'Cannot listen on "7002": it is not HOST:PORT'],
   [{ listen: "0.0.0.0:1", insecure: true }, "a node that other machines can reach needs `id`"],
+  [{ listen: "none", id: "n1", peers: { n1: "127.0.0.1:1" } }, '`listen` is "none", which is for a single node'],
+  [{ listen: "none", advertise: "127.0.0.1:1" }, "nobody can reach the node at `advertise`"],
 ];
 
 for (const [layer, count] of Object.entries(layers)) {
@@ -64,6 +68,17 @@ for (const [layer, count] of Object.entries(layers)) {
     assertEquals(await count(options), 1);
     assertEquals(events.slice(0, 2), ["info n1 founded", "info n1 leaderChanged"]);
     assertEquals(await count({ ...options, listen: "127.0.0.1:7002" }), 2);
+  });
+
+  slow.test(`single node: ${layer} keeps its data when it loses or gets a port, without a warning`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const warnings: string[] = [];
+    const onEvent = ({ level, message }: NodeEvent): void => void (level !== "info" && warnings.push(message));
+    const options = { dataDir: temporaryDirectory(stack), timing: { tickMs: 5 }, onEvent };
+    const counts: number[] = [];
+    for (const listen of ["none", freeAddress(), "none", "none"]) counts.push(await count({ ...options, listen }));
+    assertEquals(counts, [1, 2, 3, 4]);
+    assertEquals(warnings, []);
   });
 
   slow.test(`single node: a copied project with ${layer} starts with one warning`, async () => {
@@ -110,16 +125,37 @@ Deno.test("single node: a busy port names the option", async () => {
   await assertRejects(() => KvServer.start(options), StorageError, "globalThis.store ??=");
 });
 
+slow.test("single node: stores without a port are separate, and their address reaches none of them", async () => {
+  await using stack = new AsyncDisposableStack();
+  const start = () => KvServer.start({ dataDir: temporaryDirectory(stack), listen: "none", timing: { tickMs: 5 } });
+  await using one = await start();
+  await using other = await start();
+  await using first = one.clerk();
+  await using second = other.clerk();
+  await first.put("color", "blue");
+  assertEquals(await second.count(), 0);
+
+  await using outside = new Clerk([one.address], { timeoutMs: 200 });
+  await assertRejects(() => outside.count(), ClerkError, "use server.clerk()");
+  await other.close();
+  await assertRejects(() => second.get("color", { timeoutMs: 200 }), ClerkError);
+});
+
 Deno.test("single node: a path in place of the options leads to the short form", async () => {
   await assertRejects(() => KvServer.start("./data" as never), NodeOptionsError, "as in { dataDir }");
 });
 
-slow.test("single node: it grows to three with its data, and then its directory refuses another address", async () => {
+slow.test("single node: it grows to three with its data, and then its directory refuses another address", () =>
+  growToThree({}));
+
+slow.test("single node: it also grows if it had no port", () => growToThree({ listen: "none" }));
+
+async function growToThree(firstOptions: Partial<StartOptions>): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const root = temporaryDirectory(stack);
   const single = { dataDir: `${root}/n1`, listen: freeAddress() };
   {
-    await using server = await KvServer.start(single);
+    await using server = await KvServer.start({ ...single, ...firstOptions });
     await using clerk = server.clerk();
     await clerk.put("color", "ultramarine");
   }
@@ -144,6 +180,7 @@ slow.test("single node: it grows to three with its data, and then its directory 
     const before = filesIn(single.dataDir);
     const advice = `--id n1 --listen ${peers.n1} --peers n1=${peers.n1},n2=${peers.n2},n3=${peers.n3}`;
     await assertRejects(() => KvServer.start(single), StorageError, advice);
+    await assertRejects(() => KvServer.start({ ...single, listen: "none" }), StorageError, advice);
     assertEquals(filesIn(single.dataDir), before);
   };
   // Opening the directory would delete this file.
@@ -161,7 +198,7 @@ slow.test("single node: it grows to three with its data, and then its directory 
   bytes.set([0], new TextDecoder("latin1").decode(bytes).indexOf("ultramarine"));
   await Deno.writeFile(segment, bytes);
   await assertRefused();
-});
+}
 
 Deno.test("single node: other members are found before the log has its first entry", () => {
   const check = (fields: object, logged = emptyConfiguration): void =>
