@@ -10,8 +10,10 @@ import { CompletionsCommand } from "jsr:@cliffy/command@^1.2.0/completions";
 import { HelpCommand } from "jsr:@cliffy/command@^1.2.0/help";
 import type { Command } from "./common/command.ts";
 import { clientCommands } from "./cli/client.ts";
-import { addCommands, asksForHelp, type CommandLine, explain, findCommand, markValues } from "./repl/parser.ts";
+import { addCommands, explain, markValues } from "./repl/parser.ts";
+import { type CommandLine, hasWord, readCommandLine, textOf } from "./repl/words.ts";
 import { requireFlags } from "./cli/missing_flags.ts";
+import { checkStrayFlags } from "./cli/stray_flags.ts";
 import { exitOk, exitUsage } from "./common/failure.ts";
 import { unknownCommand } from "./common/suggestions.ts";
 import type { Output } from "./common/output.ts";
@@ -32,16 +34,17 @@ export async function runProgram(
   const commands = await loadCommands(words[0]);
   const root = newRoot(output);
   addCommands(root, commands, async (command, flags, args) => {
+    checkStrayFlags(line, (text) => output.note(text));
     for (const warning of missingUnits(flags)) output.note(warning);
     exitCode = await command.run?.(output, flags, args) ?? exitOk;
   });
   root.command("help", new HelpCommand());
   root.command("completions", new CompletionsCommand());
   const places = new Map<string, string>();
+  const line = readCommandLine(root, words);
   try {
-    const line = findCommand(root, words);
     // Report an unknown command here. Otherwise the parser would complain about the command's options instead.
-    const [first = ""] = line.rest;
+    const [first = ""] = line.words.map(textOf);
     if (line.names.length === 0 && /^[^-]/.test(first)) {
       throw unknownCommand(
         first,
@@ -53,7 +56,7 @@ export async function runProgram(
       await root.parse(help);
       return exitCode;
     }
-    const complete = await withSettings(root, words, sources, (text) => output.note(text), places);
+    const complete = await withSettings(root, line, sources, (text) => output.note(text), places);
     const marked = markValues(complete);
     requireFlags(complete, commands);
     await root.parse(marked);
@@ -79,10 +82,10 @@ async function loadCommands(firstWord: string | undefined): Promise<readonly Com
  * flags and settings are left out, because the parser does not accept them together with `--help`.
  */
 function helpWords(root: Parser, line: CommandLine): string[] | null {
-  if (asksForHelp(line) || line.names.length + line.rest.length === 0) return [...line.names, "--help"];
+  if (hasWord(line, "help") || line.names.length + line.words.length === 0) return [...line.names, "--help"];
   if (line.names[0] !== "help") return null;
   // The parser's help command takes only one word, but a command's name may have several.
-  const { names } = findCommand(root, line.rest);
+  const { names } = readCommandLine(root, line.words.map(textOf));
   return names.length > 0 ? [...names, "--help"] : markValues(line);
 }
 

@@ -6,22 +6,23 @@
 import { requiredSettings } from "../../raft/internal.ts";
 import type { Command } from "../common/command.ts";
 import { UsageError } from "../common/failure.ts";
-import type { CommandLine } from "../repl/parser.ts";
+import { type CommandLine, flagOf, flagsIn } from "../repl/words.ts";
 
 /** Throws a UsageError, with one of the command's examples, if `line` lacks required flags. */
 export function requireFlags<Context>(line: CommandLine, commands: readonly Command<Context>[]): void {
   const command = commands.find(({ name }) => name === line.names.join(" "));
   if (command === undefined) return;
   const known = line.command.getOptions(true).flatMap(({ flags }) => flags);
-  const given = line.rest.filter((word) => word.startsWith("-")).map((word) => word.replace(/=.*/s, ""));
+  const given = flagsIn(line).map(({ flag }) => flag);
+  const unknown = line.words.flatMap((word) => word.kind === "unknownFlag" ? [flagOf(word.text)] : []);
   const isServer = known.includes("--join");
-  if (isServer && given.includes("--non-voter")) {
+  if (isServer && unknown.includes("--non-voter")) {
     throw new UsageError(
       `Cannot run ${command.name} with --non-voter: start the node with --join, then run: balsa member add NAME HOST:PORT --non-voter`,
     );
   }
   // An unknown flag may be a misspelling of a required one, for which the parser has a suggestion.
-  if (given.some((flag) => !known.includes(flag))) return;
+  if (unknown.length > 0) return;
 
   const settings = isServer ? requiredSettings((name) => given.includes(`--${name}`)) : [];
   const required = line.command.getOptions(true).filter(({ name, required }) => required || settings.includes(name));

@@ -7,7 +7,8 @@
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { usageOf } from "../commands/help.ts";
 import { promptCommands } from "../commands/table.ts";
-import { addCommands, asksForHelp, explain, findCommand, hideWord, markValues } from "./parser.ts";
+import { addCommands, explain, hideWord, markValues } from "./parser.ts";
+import { hasWord, readCommandLine } from "./words.ts";
 import { eachLine, missingUnits, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
 import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
@@ -91,13 +92,13 @@ export class LineRunner {
     // Accept and drop the `--` in "put -- KEY VALUE". Other CLIs need it before a value that begins with a dash.
     const dashes = typed.length === literalWords + 1 ? typed.indexOf("--") : -1;
     const rest = literalWords === 0 || dashes === -1 ? typed : typed.toSpliced(dashes, 1);
-    const line = findCommand(this.#tree, [name, ...rest.slice(literalWords)]);
-    if (asksForHelp(line)) return await this.#runWords(["help", ...line.names]);
+    const line = readCommandLine(this.#tree, [name, ...rest.slice(literalWords)]);
+    if (hasWord(line, "help")) return await this.#runWords(["help", ...line.names]);
     const [first = "", ...marked] = markValues(line);
     // "put --json a" writes the key "--json". Leading words are flags only if the line would otherwise be too long.
     const isTooLong = marked.some((word) => word === "-" || !word.startsWith("-"));
     if (isTooLong && typed.slice(0, literalWords).some((word) => word.startsWith("--"))) {
-      const all = markValues(findCommand(this.#tree, words));
+      const all = markValues(readCommandLine(this.#tree, words));
       // At the prompt, a dash is a value rather than standard input.
       return void await this.#tree.parse(all.map((word) => word === "-" ? hideWord(word) : word));
     }

@@ -8,6 +8,7 @@ import { Command as Parser, ValidationError } from "jsr:@cliffy/command@^1.2.0";
 import { type Command, Flags, inputWord, type Option } from "../common/command.ts";
 import { keyCommands } from "../commands/table.ts";
 import { describeFailure, exitUsage, type Failure, UsageError } from "../common/failure.ts";
+import { type CommandLine, type FlagWord, textOf, type Word } from "./words.ts";
 
 /** Adds commands to `root`. The parser calls `run` to execute a command. */
 export function addCommands<Context>(
@@ -72,58 +73,6 @@ function withHint([flags, text, more = {}]: Option): Option {
   return [flags, more.default === undefined ? text : `${text} (Default: ${JSON.stringify(more.default)})`, more];
 }
 
-/** A command line, split into the command's name and the remaining words. */
-export interface CommandLine {
-  /** The command to run. */
-  readonly command: Parser;
-  /** The words of the command's name. */
-  readonly names: readonly string[];
-  /** All other words, in their order. */
-  readonly rest: readonly string[];
-}
-
-/** Finds the command that `words` invoke. Options may come before the name or between its words. */
-export function findCommand(root: Parser, words: readonly string[]): CommandLine {
-  let command = root;
-  const places: number[] = [];
-  for (let at = 0; at < words.length; at++) {
-    const word = words[at] ?? "";
-    if (word === "--") break;
-    if (word.startsWith("-")) {
-      if (takesValueBelow(command, word)) at++;
-      continue;
-    }
-    const next = command.getCommand(word, true);
-    if (next === undefined) break;
-    command = next;
-    places.push(at);
-  }
-  return { command, names: places.map((at) => words[at] ?? ""), rest: words.filter((_, at) => !places.includes(at)) };
-}
-
-/** Returns whether a line has `--help` or `-h`. Words after `--` do not count, nor does `-h` as an option's value. */
-export function asksForHelp({ command, rest }: CommandLine): boolean {
-  const end = rest.indexOf("--");
-  return rest.slice(0, end === -1 ? undefined : end)
-    .some((word, at) => word === "--help" || (word === "-h" && !takesValue(command, rest[at - 1] ?? "")));
-}
-
-function isOption(command: Parser, word: string): boolean {
-  return command.getOptions(true).some(({ flags }) => flags.includes(word.replace(/=.*/s, "")));
-}
-
-function takesValue(command: Parser, flag: string): boolean {
-  return Boolean(command.getOptions(true).find(({ flags }) => flags.includes(flag))?.typeDefinition);
-}
-
-/**
- * Returns whether `flag` takes a value in this command or any subcommand. Subcommands matter because a flag may come
- * before the name of its command, as in `balsa --servers HOST:PORT get KEY`.
- */
-function takesValueBelow(command: Parser, flag: string): boolean {
-  return takesValue(command, flag) || command.getCommands(true).some((below) => takesValueBelow(below, flag));
-}
-
 // The parser drops empty words and treats words with a leading dash as options. Values are therefore marked with a NUL
 // prefix before parsing, and the mark is removed afterwards. A real argument cannot be mistaken for a marked one,
 // because no operating system permits NUL in a command line.
@@ -156,38 +105,50 @@ export function revealWords(message: string): string {
  *
  * In commands that operate on keys, arguments that look like options are marked as values with {@link hideWord}. This
  * applies to all words after a lone `--`. It also applies to words such as `-green` or `-17`, which have a single dash
- * but are not short options. Words with two dashes remain options, so that the parser reports a misspelt option.
+ * but are not short options. A word in the form of a flag is not marked, so that the parser reports it if the command
+ * has no space for it; `cli/stray_flags.ts` handles the other case.
  */
-export function markValues({ command, names, rest }: CommandLine): string[] {
-  // The argument of `balsa call` may be a negative number.
-  const isOnKeys = names[0] === "call" ||
-    keyCommands.some(({ name }) => name === (names[0] === "shards" ? names[1] : names[0]));
-  const marked: string[] = [];
-  for (let at = 0; at < rest.length; at++) {
-    const word = rest[at] ?? "";
-    if (word === "--") {
-      // `balsa connect` treats the words after `--` as a program to run.
-      const areArguments = isOnKeys || names[0] === "connect";
-      return [...names, ...marked, ...(areArguments ? rest.slice(at + 1).map(hideWord) : rest.slice(at))];
+export function markValues({ names, words }: CommandLine): string[] {
+  const isOnKeys = operatesOnKeys(names);
+  const takesLiterals = acceptsSeparator(names);
+  const marked = words.flatMap((word, at) => {
+    switch (word.kind) {
+      case "flag":
+        checkValue(word, words[at + 1]);
+        return textOf(word);
+      case "separator":
+        return takesLiterals ? [] : word.text;
+      case "literal":
+        return takesLiterals ? hideWord(word.text) : word.text;
+      case "dashed":
+        return isOnKeys ? hideWord(word.text) : word.text;
+      default:
+        return word.text === "" ? hideWord(word.text) : word.text;
     }
-    const [flag = "", ...value] = word.split("=");
-    if (!takesValue(command, flag)) {
-      const isValue = word === "" || (isOnKeys && (/^-\d$/.test(word) || /^-[^-]./s.test(word)));
-      marked.push(isValue ? hideWord(word) : word);
-      continue;
-    }
-    const given = value.length > 0 ? value.join("=") : rest[++at];
-    if (given === "") {
-      throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
-    }
-    // If the value is missing, the parser would mistake the next option for the value, as in `del --prefix --json`.
-    if (value.length === 0 && given?.startsWith("--") && (given === "--" || isOption(command, given))) {
-      throw new UsageError(`Missing value for option "${flag}": if ${given} is the value, write ${flag}=${given}`);
-    }
-    // Join flag and value, so that a value that begins with a dash is not parsed as an option.
-    marked.push(given === undefined ? flag : `${flag}=${given}`);
-  }
+  });
   return [...names, ...marked];
+}
+
+/** Returns whether a command takes the words after `--` as arguments. For `balsa connect`, they are a program to run. */
+export function acceptsSeparator(names: readonly string[]): boolean {
+  return operatesOnKeys(names) || names[0] === "connect";
+}
+
+function operatesOnKeys([first, second]: readonly string[]): boolean {
+  // The argument of `balsa call` may be a negative number.
+  return first === "call" || keyCommands.some(({ name }) => name === (first === "shards" ? second : first));
+}
+
+function checkValue({ flag, takesValue, value }: FlagWord, next: Word | undefined): void {
+  if (!takesValue) return;
+  if (value === "") {
+    throw new UsageError(`Cannot use ${flag}: its value is empty; leave ${flag} out, or give it a value`);
+  }
+  // If the value is missing, the parser would mistake the next option for the value, as in `del --prefix --json`.
+  if (value === undefined && next !== undefined) {
+    const given = next.kind === "flag" ? next.flag : next.text;
+    throw new UsageError(`Missing value for option "${flag}": if ${given} is the value, write ${flag}=${given}`);
+  }
 }
 
 /** Returns the message and the exit code for any error, including parser errors. */

@@ -6,14 +6,15 @@ import { Command as Parser } from "@cliffy/command";
 import { assertEquals, assertThrows } from "@std/assert";
 import type { Option } from "../../shell/common/command.ts";
 import { clusterCommands } from "../../shell/commands/table.ts";
-import { addCommands, findCommand, hideWord, markValues, revealWord, revealWords } from "../../shell/repl/parser.ts";
+import { addCommands, hideWord, markValues, revealWord, revealWords } from "../../shell/repl/parser.ts";
+import { readCommandLine } from "../../shell/repl/words.ts";
 import { UsageError } from "../../shell/common/failure.ts";
 
 const sharedOptions: readonly Option[] = [["--servers <addresses:string>", ""]];
 const root = new Parser();
 addCommands(root, clusterCommands.map((command) => ({ ...command, sharedOptions })), () => {});
 
-const mark = (words: readonly string[]): string[] => markValues(findCommand(root, words));
+const mark = (words: readonly string[]): string[] => markValues(readCommandLine(root, words));
 const hidden = hideWord;
 
 const cases: readonly (readonly [words: readonly string[], expected: readonly string[]])[] = [
@@ -23,6 +24,7 @@ const cases: readonly (readonly [words: readonly string[], expected: readonly st
   [["put", "t", ""], ["put", "t", hidden("")]],
   [["put", "-h"], ["put", "-h"]],
   [["put", "t", "--misspelt"], ["put", "t", "--misspelt"]],
+  [["put", "t", "--- title"], ["put", "t", hidden("--- title")]],
   [["put", "--servers", "a:1", "--", "--k", "-"], ["put", "--servers=a:1", hidden("--k"), hidden("-")]],
   [["scan", "--prefix", "-x", "--json"], ["scan", "--prefix=-x", "--json"]],
   [["scan", "--prefix", "--x"], ["scan", "--prefix=--x"]],

@@ -1,0 +1,37 @@
+/** Tests words in the form of a flag at a place where the parser would take them for a key or a value. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { KvServer } from "../../../mod.ts";
+import { runProgram } from "../../../shell/program.ts";
+import { slow } from "../../support/slow.ts";
+import { RecordedOutput } from "../fakes.ts";
+
+const cases: readonly (readonly [words: string[], exitCode: number, notes: RegExp, stored: string])[] = [
+  [["put", "config", "--keep-tll"], 2, /Unknown option "--keep-tll"; did you mean "--keep-ttl"\?/, "precious"],
+  [["put", "--tll=5s", "config"], 2, /did you mean "--ttl"\?/, "precious"],
+  [["del", "--prefx=conf"], 2, /did you mean "--prefix"\?/, "precious"],
+  [["put", "config", "--hlep"], 2, /did you mean "--help"\?/, "precious"],
+  [["put", "config", "--json=true"], 2, /"--json"/, "precious"],
+  [["put", "config", "--verbose"], 0, /^balsa: --verbose is not an option.* then --, then the arguments$/, "--verbose"],
+  [["put", "--", "config", "--keep-tll"], 0, /^$/, "--keep-tll"],
+  [["put", "config", "--jsno --verbose"], 0, /^$/, "--jsno --verbose"],
+  [["put", "config", "-----BEGIN KEY-----"], 0, /^$/, "-----BEGIN KEY-----"],
+  [["put", "config", "-17"], 0, /^$/, "-17"],
+  [["scan", "--prefix", "--jsno"], 0, /^$/, "precious"],
+];
+
+slow.test("a misspelt flag changes nothing, and other values with dashes are stored", async () => {
+  await using stack = new AsyncDisposableStack();
+  const dataDir = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+  await using server = await KvServer.start({ dataDir, listen: "127.0.0.1:0" });
+  await using clerk = server.clerk();
+  for (const [words, exitCode, notes, stored] of cases) {
+    await clerk.put("config", "precious");
+    const output = new RecordedOutput();
+    const sources = { variable: () => undefined, readFile: () => "" };
+    const line = words.join(" ");
+    assertEquals(await runProgram(words.toSpliced(1, 0, "--servers", server.address), output, sources), exitCode, line);
+    assertMatch(output.notes.join("\n"), notes);
+    assertEquals(await clerk.get("config"), stored, line);
+    assertEquals(await clerk.count(), 1, line);
+  }
+});
