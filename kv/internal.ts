@@ -28,6 +28,7 @@ export type {
 export { Clerk } from "./client/clerk.ts";
 export { ClerkError } from "./client/errors.ts";
 export { Lock } from "./client/lock.ts";
+export { electionPrefix } from "./operations/locks.ts";
 export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";
 export { maxKeyBytes, maxKeyTtlMs, maxTtlMs, maxValueBytes, minTtlMs } from "./limits.ts";
 export { backupGroup, groupOfCluster } from "./shards/config.ts";

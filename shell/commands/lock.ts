@@ -66,7 +66,9 @@ const defaultLeaseMs = 10_000;
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
   const [name = "", program, ...args] = words;
   if (program === undefined) {
-    throw new UsageError("Missing command: give it after --, as in: lock NAME -- command");
+    throw new UsageError(
+      "Missing command: give it after --, as in: lock NAME -- command. To see a holder: locks show NAME",
+    );
   }
   const leaseMs = flags.amount("lease", milliseconds, 100, Number.MAX_SAFE_INTEGER) ?? defaultLeaseMs;
   const lock = new Lock(context.clerk, name, { leaseMs });

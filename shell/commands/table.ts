@@ -9,6 +9,7 @@ import { singleKeyCommands } from "./keys.ts";
 import { leaseCommand } from "./lease.ts";
 import { localNodeCommands } from "./local_nodes.ts";
 import { lockCommand } from "./lock.ts";
+import { locksCommand } from "./locks.ts";
 import { memberCommands } from "./members.ts";
 import { rangeCommands } from "./ranges.ts";
 import { tokenCommands } from "./tokens.ts";
@@ -28,6 +29,7 @@ export const keyCommands: readonly ShellCommand[] = [
   watchCommand,
   leaseCommand,
   lockCommand,
+  locksCommand,
   ...transferCommands,
 ];
 

@@ -223,6 +223,7 @@ const readVerbs = [
   "add up the sizes",
   "get the lease's TTL",
   "list the leases",
+  "show the lock",
 ] as const;
 
 /** The action of a call, as error messages name it: "put" in "Cannot put …". */
@@ -236,6 +237,7 @@ type Verb =
   | "incr"
   | "txn"
   | "lock"
+  | "release"
   | "import"
   | "lease";
 

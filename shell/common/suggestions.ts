@@ -39,6 +39,7 @@ const equivalents: Readonly<Record<string, readonly string[]>> = {
   "incr KEY -1": ["decr"],
   "ttl": ["pttl"],
   "lock": ["elect"],
+  "locks release": ["unlock"],
   "watch": ["subscribe", "psubscribe", "monitor", "tail"],
   "txn": ["multi", "exec", "begin", "eval", "transaction"],
   "status": ["info", "ping", "endpoint", "health", "role"],

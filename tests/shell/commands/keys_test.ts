@@ -474,8 +474,8 @@ Deno.test("the shell of a sharded store does not offer leases, and explains why"
   assertEquals(await new LineRunner(context).run("help"), 0);
   const help = output.results.join("\n");
   assertEquals([help.includes("watch "), help.includes("lease grant")], [true, false]);
-  assertEquals(complete("l", [], commandsFor(context))[0], ["leader ", "lock ", "ls "]);
-  assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock ", "ls "]);
+  assertEquals(complete("l", [], commandsFor(context))[0], ["leader ", "lock ", "locks ", "ls "]);
+  assertEquals(complete("l", [])[0], ["leader ", "lease ", "lock ", "locks ", "ls "]);
 });
 
 slow.test("import limits the number of large values in flight, because a sharded store sends them all concurrently", async () => {
