@@ -160,7 +160,10 @@ class JsonValues {
   /** The preceding lines of an unfinished value. */
   #pendingLines: string[] = [];
   #firstLine = 0;
-  #depth = 0;
+  /** The brackets that are open in the unfinished value, outermost first. */
+  #brackets: string[] = [];
+  /** The last visible character of the unfinished value. */
+  #previous = "";
   /** The line on which the enclosing array starts; 0 if there is none. */
   #arrayLine = 0;
 
@@ -170,14 +173,14 @@ class JsonValues {
 
   /** True if the next line starts outside any value or array. */
   get isAtTopLevel(): boolean {
-    return this.#depth === 0 && this.#arrayLine === 0;
+    return this.#brackets.length === 0 && this.#arrayLine === 0;
   }
 
   /** Reads the next line, and returns the values that end on that line. */
   read(text: string): RawValue[] {
     this.line++;
     const found: RawValue[] = [];
-    let start = this.#depth > 0 ? 0 : -1;
+    let start = this.#brackets.length > 0 ? 0 : -1;
     for (let at = 0; at < text.length; at++) {
       const character = text.charAt(at);
       if (start === -1) {
@@ -194,11 +197,11 @@ class JsonValues {
         this.#firstLine = this.line;
       }
       if (character === '"') at = this.#endOfString(text, at);
-      else if (character === "{" || character === "[") this.#depth++;
-      else if (character === "}" || character === "]") this.#depth--;
+      else if (character === "{" || character === "[") this.#open(character);
+      else if (character === "}" || character === "]") this.#brackets.pop();
+      if (character > " ") this.#previous = character;
       // The value is not complete yet if a bracket is still open, or if this is the middle of a number or a literal.
-      if (this.#depth > 0 || (/[\w.+-]/.test(character) && /[\w.+-]/.test(text.charAt(at + 1)))) continue;
-      this.#depth = 0;
+      if (this.#brackets.length > 0 || (/[\w.+-]/.test(character) && /[\w.+-]/.test(text.charAt(at + 1)))) continue;
       this.#pendingLines.push(text.slice(start, at + 1));
       found.push({ text: this.#pendingLines.join("\n"), line: this.#firstLine, isInArray: this.#arrayLine > 0 });
       this.#pendingLines = [];
@@ -210,8 +213,21 @@ class JsonValues {
 
   /** Throws if a value or the array is unterminated. */
   end(): void {
-    const line = this.#depth > 0 ? this.#firstLine : this.#arrayLine;
+    const line = this.#brackets.length > 0 ? this.#firstLine : this.#arrayLine;
     if (line > 0) throw lineError(line, "the value that starts there never ends; the file may be truncated");
+  }
+
+  /** Throws if no value can start here. After a lost brace, the rest of the file would be collected as one value. */
+  #open(bracket: string): void {
+    const enclosing = this.#brackets.at(-1);
+    const isExpected = enclosing === "{" ? this.#previous === ":" : "[,".includes(this.#previous);
+    if (this.line > this.#firstLine && !isExpected) {
+      throw lineError(
+        this.#firstLine,
+        `the value that starts there never ends; check for a missing brace or comma up to line ${this.line}`,
+      );
+    }
+    this.#brackets.push(bracket);
   }
 
   #endOfString(text: string, from: number): number {
