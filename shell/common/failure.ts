@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { UsageError } from "../../raft/internal.ts";
+import { flagOfOption, UsageError } from "../../raft/internal.ts";
 
 export { UsageError };
 
@@ -45,10 +45,14 @@ export interface Failure {
 /** Names of errors that mean a bug in Balsa. */
 const bugs = new Set(["TypeError", "ReferenceError", "RangeError", "SyntaxError", "AssertionError", "InvariantError"]);
 
-/** Returns the command-line flag for a library option. The library's error messages name options in backticks. */
+/** Options that only some commands have, as flags of the same name. */
+const commandOptions = ["api", "group", "controllers", "token"];
+
+/** Returns the flag for an option that a message of the library names in backticks. Other words stay as they are. */
 function flagOf(option: string): string {
   if (option === "tls") return "--tls-cert with --tls-key and --tls-ca";
-  return option === "dataDir" ? "--data" : `--${option}`;
+  if (commandOptions.includes(option)) return `--${option}`;
+  return flagOfOption(option) ?? `\`${option}\``;
 }
 
 /** Returns the message and the exit code for a thrown value. */

@@ -151,6 +151,11 @@ export function flagsOfferedBy(commands: OfferedBy): readonly SettingFlag<never>
   return rows.flatMap(([, { offeredBy, flags }]) => offeredBy === commands ? flags : []);
 }
 
+/** Returns the main flag of an option, in camel case; undefined if the option is not an optional setting. */
+export function optionalFlagName(option: string): string | undefined {
+  return rows.find(([name]) => name === option)?.[1].flags[0]?.name;
+}
+
 /** Reads all optional settings. */
 export function readOptionalSettings(flags: Flags): OptionalSettings {
   return Object.fromEntries(rows.map(([name, setting]) => [name, setting.read(flags)]));

@@ -4,8 +4,14 @@
  * @module
  */
 import { readAddress, readPeers, readServers } from "./addresses.ts";
-import type { Flags } from "./flags.ts";
-import { optionalFlags, optionalFlagValues, type OptionalSettings, readOptionalSettings } from "./optional_settings.ts";
+import { dashed, type Flags } from "./flags.ts";
+import {
+  optionalFlagName,
+  optionalFlags,
+  optionalFlagValues,
+  type OptionalSettings,
+  readOptionalSettings,
+} from "./optional_settings.ts";
 import { UsageError } from "./usage_error.ts";
 import type { TlsOptions } from "../../common/platform/tls_files.ts";
 import { defaultAddress, singleNodeAt } from "../../server/single_node.ts";
@@ -61,6 +67,19 @@ export const switchNames: readonly string[] = [
   "insecure",
   ...optionalFlags.filter(({ placeholder }) => placeholder === null).map(({ name }) => name),
 ];
+
+/** The basic options whose main flag has another name. */
+const renamedOptions: ReadonlyMap<string, string> = new Map([
+  ["dataDir", "data"],
+  ["clusterName", "cluster"],
+  ["tls", "tlsCert"],
+]);
+
+/** Returns the flag for a node's option, such as `--quota` for `quotaBytes`; undefined if the tables have none. */
+export function flagOfOption(option: string): string | undefined {
+  const name = renamedOptions.get(option) ?? optionalFlagName(option) ?? option;
+  return settingNames.includes(name) || switchNames.includes(name) ? `--${dashed(name)}` : undefined;
+}
 
 /** A node without any of these settings is a cluster of one. */
 const memberSettings = ["id", "peers", "join"];
