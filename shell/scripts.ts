@@ -4,6 +4,8 @@
  *
  * @module
  */
+import { normalize } from "node:path";
+import { CommandFailed } from "./common/failure.ts";
 
 const scripts = {
   node_process: new URL("./node_process.ts", import.meta.url),
@@ -21,6 +23,25 @@ const isBundled = !new URL(import.meta.url).pathname.endsWith("/scripts.ts");
 export const threadSources: readonly URL[] = isBundled
   ? [new URL(import.meta.url)]
   : ["../mapreduce/", "../raft/"].map((path) => new URL(path, import.meta.url));
+
+/** Returns the program that runs scripts. Throws in a program from `deno compile`, which can run only itself. */
+export function denoPath(): string {
+  if (!Deno.build.standalone) return Deno.execPath();
+  throw new CommandFailed(
+    "Cannot start other processes from a compiled program: this command needs Deno. Run it with `deno run -A " +
+      "balsa.js` or `npx balsa`, or start each node yourself with `balsa node`",
+  );
+}
+
+/** Throws if Deno would refuse one of these paths to a script that has permission only for them. */
+export function checkGrantable(paths: readonly string[]): void {
+  const path = paths.find((path) => /^\/dev\/shm(?:\/|$)/.test(normalize(path)));
+  if (path === undefined) return;
+  throw new CommandFailed(
+    `Cannot give a process access to ${path}: Deno opens /dev/shm only to programs with all permissions, and this ` +
+      "command starts processes with few. Use another directory, such as a tmpfs that is mounted outside /dev",
+  );
+}
 
 /** Returns the URL of a script, for `deno run`. */
 export function scriptAt(name: ScriptName): URL {

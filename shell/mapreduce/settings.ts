@@ -9,7 +9,7 @@ import { fileURLToPath } from "node:url";
 import { JobError } from "../../mapreduce/mod.ts";
 import type { TlsOptions } from "../../mod.ts";
 import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
-import { runScript, threadSources } from "../scripts.ts";
+import { checkGrantable, runScript, threadSources } from "../scripts.ts";
 
 /**
  * The default cluster name. It differs from the key/value store's default, so that the two kinds of cluster refuse each
@@ -123,6 +123,7 @@ function readPermission({ read, write }: WorkerAccess, others: readonly string[]
 
 /** Joins paths into a permission list. Throws {@link JobError} if a path contains a comma, which Deno cannot escape. */
 function listed(paths: readonly string[]): string {
+  checkGrantable(paths);
   const path = paths.find((path) => path.includes(","));
   if (path === undefined) return [...new Set(paths)].join(",");
   throw new JobError(

@@ -6,6 +6,7 @@
 import { dirname, normalize } from "node:path";
 import { parseArgs } from "node:util";
 import {
+  defaultAddress,
   flagsOfferedBy,
   flagValuesOf,
   milliseconds,
@@ -24,7 +25,7 @@ import {
 } from "../../raft/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import { dashed, Flags, type Option } from "../common/command.ts";
-import { runScript } from "../scripts.ts";
+import { checkGrantable, runScript } from "../scripts.ts";
 
 /** The settings of a node. */
 export interface NodeSettings extends ServerSettings {
@@ -91,8 +92,23 @@ export const apiOptionRows: readonly Option[] = apiSetting.flags.map(optionOf);
 /** The options of nodes that hold keys. */
 export const storeOptionRows: readonly Option[] = flagsOfferedBy("stores").map(optionOf);
 
-/** The options of a store without shards. */
-export const plainStoreOptionRows: readonly Option[] = flagsOfferedBy("plainStore").map(optionOf);
+/** The options of a node of a store without shards. */
+export const nodeOptionRows: readonly Option[] = [
+  ["--id <id:string>", "This node's name; must be listed in --peers. Omit both for a cluster of one, called n1"],
+  ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${defaultAddress} by default`],
+  ["--peers <list:string>", "All nodes of a new cluster, including this one: n1=HOST:PORT,n2=HOST:PORT,…"],
+  ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
+  ["--data <directory:string>", "Data directory; created if missing", { required: true }],
+  ["--cluster <name:string>", "The cluster's name", { default: defaultClusterName }],
+  ...serverOptionRows,
+  ...apiOptionRows,
+  [
+    "--insecure",
+    "Allow --listen and --api beyond loopback without authentication: anyone who reaches the port can read and write",
+  ],
+  ...flagsOfferedBy("plainStore").map(optionOf),
+  ...storeOptionRows,
+];
 
 /** Completion values for these options. */
 export const serverChoices: Readonly<Record<string, readonly string[]>> = Object.fromEntries(
@@ -174,13 +190,16 @@ export function readFlags(args: readonly string[]): Readonly<Record<string, unkn
     return { cluster: defaultClusterName, ...Object.fromEntries(given.filter(([, value]) => value !== undefined)) };
   } catch (error) {
     const problem = error instanceof Error ? error.message : error;
-    throw new UsageError(`Cannot start a node: ${problem}\n\`balsa node --help\` and docs/flags.md list the flags`);
+    throw new UsageError(
+      `Cannot start a node: ${problem}\n--help, \`balsa node --help\` and docs/flags.md list the flags`,
+    );
   }
 }
 
 /** Returns the command line of a node's process, which gets only the permissions that it needs. */
 export function nodeCommandLine(settings: NodeSettings): string[] {
   const { read, written } = pathsOf(settings);
+  checkGrantable(read);
   const permissions = [
     netPermission(settings),
     `--allow-read=${pathList(read)}`,

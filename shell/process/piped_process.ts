@@ -6,6 +6,7 @@
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 import { pipeReadsHoldThreads } from "../../raft/internal.ts";
+import { denoPath } from "../scripts.ts";
 
 /** A running process. */
 export interface PipedProcess {
@@ -32,7 +33,7 @@ export function spawnDeno(args: readonly string[]): PipedProcess {
 /** Uses `Deno.Command`, which needs no permission to read the environment. */
 export function spawnWithDenoApi(args: readonly string[]): PipedProcess {
   const pipes = { stdin: "piped", stdout: "piped", stderr: "piped" } as const;
-  const child = new Deno.Command(Deno.execPath(), { args: [...args], env, ...pipes }).spawn();
+  const child = new Deno.Command(denoPath(), { args: [...args], env, ...pipes }).spawn();
   return {
     pid: child.pid,
     stdout: child.stdout,
@@ -51,7 +52,7 @@ export function spawnWithDenoApi(args: readonly string[]): PipedProcess {
 
 /** Uses `node:child_process`, whose pipes need no threads on Windows (Deno 2.9). */
 export function spawnWithNodeApi(args: readonly string[]): PipedProcess {
-  const child = spawn(Deno.execPath(), args, { env: { ...Deno.env.toObject(), ...env } });
+  const child = spawn(denoPath(), args, { env: { ...Deno.env.toObject(), ...env } });
   // Closing the input of a process that has exited may fail.
   child.stdin.on("error", () => {});
   return {

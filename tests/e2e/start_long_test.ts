@@ -59,7 +59,7 @@ Deno.test("a node has permissions only for loopback and its data directory, as t
   const guide = await Deno.readTextFile(new URL("docs/deploy.md", root));
   assertMatch(
     guide,
-    /`--allow-sys=statfs`[^]*deno run --allow-net=\S+ --allow-read=\S+ --allow-write=\S+ \\\n {2}--v8-flags=\S+ \\\n {2}shell\/node_process\.ts/,
+    /`--allow-sys=statfs`[^]*deno run --allow-net=\S+ --allow-read=\S+ --allow-write=\S+ \\\n {2}--v8-flags=\S+ \\\n {2}shell\/node\.ts/,
   );
 });
 

@@ -146,7 +146,7 @@ async function run(args: readonly string[]): Promise<string> {
 
 async function namesOfModules(): Promise<string[]> {
   const manifest: { exports: Record<string, string> } = JSON.parse(await Deno.readTextFile(new URL("deno.json", root)));
-  const modules = Object.entries(manifest.exports).filter(([name]) => name !== "./shell");
+  const modules = Object.entries(manifest.exports).filter(([name]) => !["./shell", "./node"].includes(name));
   const { nodes }: Documentation = JSON.parse(await run(["doc", "--json", ...modules.map(([, path]) => path)]));
   const symbols = Object.values(nodes).flatMap((module) => module.symbols);
   const members = new Members(symbols);

@@ -196,7 +196,7 @@ export async function readModules(modules: Readonly<Record<string, URL>>): Promi
 /** Returns the API of all entry points of a checkout. The shell is a program; `names.ts` covers its commands. */
 export async function readCheckout(checkout: string): Promise<Api> {
   const manifest: { exports: Record<string, string> } = JSON.parse(await Deno.readTextFile(`${checkout}/deno.json`));
-  const modules = Object.entries(manifest.exports).filter(([name]) => name !== "./shell")
+  const modules = Object.entries(manifest.exports).filter(([name]) => !["./shell", "./node"].includes(name))
     .map(([name, path]) => [`@balsa/balsa${name.slice(1)}`, pathToFileURL(`${checkout}/${path}`)]);
   return readModules(Object.fromEntries(modules));
 }
