@@ -13,31 +13,41 @@ const dayMs = 24 * 3_600_000;
 const today = 15;
 const nameOf = (day: number): string => `balsa-c-2030-01-${day}T00-00-00Z`;
 
-function clockAt(wallMs: number, onTimer: (delayMs: number) => void = () => {}): Clock {
-  return {
-    wallMs: () => wallMs,
-    monotonicMs: () => 0,
-    after(delayMs) {
-      onTimer(delayMs);
+function clockAt(wallMs: number): Clock {
+  return { wallMs: () => wallMs, monotonicMs: () => 0, after: () => ({ cancel(): void {} }) };
+}
+
+/** Lets a daily schedule check its directory once on each of the days. Returns the days on which it saved. */
+async function checkOn(days: readonly number[], directory: string, keep: number): Promise<number[]> {
+  const checked = Promise.withResolvers<void>();
+  const left = [...days];
+  const saved: number[] = [];
+  const clock: Clock = {
+    ...clockAt(0),
+    wallMs: () => Date.UTC(2030, 0, left[0]),
+    after(delayMs, check) {
+      // The timers during a check are shorter than the pause after it.
+      if (delayMs > 60_000) {
+        left.shift();
+        queueMicrotask(left.length > 0 ? check : checked.resolve);
+      }
       return { cancel(): void {} };
     },
   };
-}
-
-/** Lets a daily schedule check its directory once. */
-async function checkOnce(directory: string, keep: number): Promise<void> {
-  const checked = Promise.withResolvers<void>();
   const scheduler = new Scheduler({ directory, everyMs: dayMs, keep }, {
     name: "n1",
-    // The timers during a check are shorter than the pause after it.
-    clock: clockAt(Date.UTC(2030, 0, today), (delayMs) => delayMs > 60_000 && checked.resolve()),
+    clock,
     random: realRandom,
     tell: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
     metrics: undefined,
     clusterId: () => "c",
-    save: (path) => saveFile(path, () => Promise.resolve(emptyState("c")), {}),
+    save(path) {
+      saved.push(...left.slice(0, 1));
+      return saveFile(path, () => Promise.resolve(emptyState("c")), {});
+    },
   });
   await checked.promise.finally(() => scheduler.close());
+  return saved;
 }
 
 /** The numbers are the days of the backups. */
@@ -56,10 +66,19 @@ for (const { name, keep, intact, damaged, left } of cases) {
     const pathOf = (day: number): string => `${folder.path}/${nameOf(day)}`;
     for (const day of [...intact, ...damaged]) await saveFile(pathOf(day), () => Promise.resolve(emptyState("c")), {});
     for (const day of damaged) await Deno.truncate(pathOf(day), (await Deno.stat(pathOf(day))).size - 1);
-    await checkOnce(folder.path, keep);
+    await checkOn([today], folder.path, keep);
     assertEquals(folder.names(), left.map(nameOf));
   });
 }
+
+Deno.test("backup schedule: a file from the future does not replace the backup of its day", async () => {
+  using folder = new TemporaryFolder();
+  for (const day of [17, 18]) {
+    await saveFile(`${folder.path}/${nameOf(day)}`, () => Promise.resolve(emptyState("c")), {});
+  }
+  assertEquals(await checkOn([15, 16, 17, 17, 18], folder.path, 2), [15, 16, 17, 18]);
+  assertEquals(folder.names(), [17, 18].map(nameOf));
+});
 
 Deno.test("backup names: each restore sorts last, also if the same backup is restored twice", () => {
   const random = new SeededRandom(1);
