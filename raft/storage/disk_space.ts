@@ -23,7 +23,7 @@ export function writeFailure(directory: string, error: unknown): unknown {
   return new DiskFullError(`Cannot write to data directory ${directory}: ${messageOf(error)}. Free some space`, error);
 }
 
-/** Creates a file and passes it to `initialize`. Removes the file if `initialize` fails because the disk is full. */
+/** Creates a temporary file and passes it to `initialize`. Removes it if `initialize` fails because the disk is full. */
 export async function createFile<T>(
   fileSystem: FileSystem,
   name: string,
@@ -31,7 +31,7 @@ export async function createFile<T>(
 ): Promise<T> {
   let file: StorageFile;
   try {
-    file = await fileSystem.open(name, { create: true });
+    file = await openNew(fileSystem, name);
   } catch (error) {
     throw writeFailure(fileSystem.directory, error);
   }
@@ -41,5 +41,16 @@ export async function createFile<T>(
     file.close();
     if (error instanceof DiskFullError) await fileSystem.remove(name);
     throw error;
+  }
+}
+
+/** Replaces the file that an earlier attempt could not remove, as when the directory was moved for a while. */
+async function openNew(fileSystem: FileSystem, name: string): Promise<StorageFile> {
+  try {
+    return await fileSystem.open(name, { create: true });
+  } catch (error) {
+    if (!(await fileSystem.list()).includes(name)) throw error;
+    await fileSystem.remove(name);
+    return await fileSystem.open(name, { create: true });
   }
 }

@@ -42,7 +42,6 @@ interface WriteBack {
 
 /** Gives the content of an open file its name again, atomically and durably. A full disk changes nothing. */
 export async function writeBack(fileSystem: FileSystem, { source, bytes, temporary, name }: WriteBack): Promise<void> {
-  await removeIfPresent(fileSystem, temporary);
   await createFile(fileSystem, temporary, async (file) => {
     const syncs = new SteppedSync(file, realClock);
     try {

@@ -9,7 +9,7 @@
  * - A closing node saves it at once if the state is small, or if it is not large and this run has written much of it. A
  *   tiny state need not reach the quarter. The node takes the view in the step in which it stops, so the spare holds
  *   every acknowledged write. After three seconds, it gives up.
- * - A spare is optional: a full disk or a failing `snapshot()` causes only a warning.
+ * - A spare is optional: a failure to write its file, or of `snapshot()`, causes only a warning.
  *
  * @module
  */
@@ -17,7 +17,7 @@ import type { LogIndex } from "../../core/types.ts";
 import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import { sleep } from "../../common/ports/clock.ts";
 import { messageOf, StorageError } from "../../common/ports/file_system.ts";
-import { DiskFullError, type Exposure, type SpareStorage } from "../../storage/storage.ts";
+import { DiskFullError, type Exposure, type SpareStorage, SpareWriteError } from "../../storage/storage.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { SpareSource } from "../contracts/options.ts";
 import { stateShare } from "./snapshot_threshold.ts";
@@ -158,8 +158,8 @@ export class SpareSaver {
       `Cannot save a spare snapshot, so the latest writes are only in the log: ${messageOf(error)}`,
     );
     if (error instanceof StorageError) fail(error);
-    // Space may be freed, but a state machine that fails would fail again.
-    if (!(error instanceof DiskFullError)) this.#ports = null;
+    // The disk may recover, but a state machine that fails would fail again.
+    if (!(error instanceof DiskFullError || error instanceof SpareWriteError)) this.#ports = null;
   }
 }
 

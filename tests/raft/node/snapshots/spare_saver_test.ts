@@ -202,6 +202,16 @@ test("a full disk postpones it, and leaves no file", async (context) => {
   await context.cluster.until("the spare", () => sparesOf(context).length === 1, 3 * minuteMs);
 });
 
+test("a disk error postpones it, and the node goes on", async (context) => {
+  const warnings = await restart(context);
+  await write(context.cluster.server("n1"), 10);
+  diskOf(context).inject({ operation: "write", effect: "error", name: /^snapshot-saving/ });
+  await context.cluster.until("the warning", () => warnings.length > 0, 3 * minuteMs);
+  await context.cluster.server("n1").add("still running");
+  await context.cluster.until("the spare", () => sparesOf(context).length === 1, 3 * minuteMs);
+  assertMatch(warnings.join("\n"), /^Cannot save a spare snapshot.*Input\/output error.*$/);
+});
+
 test("close() gives up a stalled one after three seconds, and only then reports the stop", async (context) => {
   const calls: string[] = [];
   const stalled = { chunks: () => ({ [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => {}) }) }) };
