@@ -77,7 +77,8 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   notUnderstood: "not all members support the command; upgrade all members to the newest version",
   slotLost: "this node lost leadership, and another entry took the command's place; submit it again",
   tooLarge: "the command is larger than maxCommandBytes",
-  diskFull: "the leader's disk is full; free some space, or try again when another node leads",
+  diskFull:
+    "the leader's disk is full, or its data directory is gone; see its log, or try again when another node leads",
   notCaughtUp: "this node is not a member, or has not heard from a leader since it started; ask another node",
   stopped: "this node has stopped",
   aborted: "the signal was aborted before the command was proposed",

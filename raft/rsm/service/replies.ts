@@ -131,7 +131,7 @@ export function refusalOf(reason: NotDoneReason, leader: NodeId | null, members:
     case "overloaded":
       return { kind: "overloaded", message: "too many commands are waiting to be committed" };
     case "diskFull":
-      return { kind: "diskFull", message: "the leader's disk is full" };
+      return { kind: "diskFull", message: "the leader's disk is full, or its data directory is gone" };
     case "tooLarge":
       return { kind: "badRequest", message: "the command is too large" };
     case "transferringLeadership":

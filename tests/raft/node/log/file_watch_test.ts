@@ -1,7 +1,7 @@
 /** Other programs delete, replace and move the files of a running single node, on a real disk. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { cpSync } from "node:fs";
-import { RaftServer, ReplicatedStateMachine } from "../../../../mod.ts";
+import { KvServer, RaftServer, ReplicatedStateMachine } from "../../../../mod.ts";
 import { RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
 import { inspectDataDirectory, type NodeEvent, type Platform } from "../../../../raft/mod.ts";
 import { MemoryPlatform } from "../../../../raft/server/platform.ts";
@@ -176,6 +176,28 @@ test("file watch: a node leaves another's directory alone, serves reads, and res
   assertEquals(await node.read(), ["before", "waits", "after"]);
 });
 
+test("file watch: a snapshot that a move of the directory has interrupted is repeated when it is back", async () => {
+  using folder = new TemporaryFolder();
+  const dataDir = `${folder.path}/data`;
+  let hasMoved = false;
+  class MovingFileSystem extends RealFileSystem {
+    override async open(...[name, options]: Parameters<RealFileSystem["open"]>) {
+      const file = await super.open(name, options);
+      if (name === "snapshot-saving.tmp" && !hasMoved) {
+        hasMoved = true;
+        Deno.renameSync(dataDir, `${folder.path}/moved`);
+      }
+      return file;
+    }
+  }
+  await using node = await start(dataDir, { fileSystem: (path) => new MovingFileSystem(path), maxRaftState: 1_000 });
+  await node.add("x".repeat(1_000));
+  await until("the failure", () => node.warnings.join().includes("Cannot save a snapshot"));
+  Deno.renameSync(`${folder.path}/moved`, dataDir);
+  await until("a snapshot", () => [...Deno.readDirSync(dataDir)].some(({ name }) => name.endsWith(".snap")));
+  await until("a write", () => node.add("after").then(() => true, () => false));
+});
+
 test("file watch: a node whose directory was deleted stops acknowledging, and does not create it again", async () => {
   using folder = new TemporaryFolder();
   {
@@ -186,6 +208,20 @@ test("file watch: a node whose directory was deleted stops acknowledging, and do
     assertEquals((await node.read())[0], "before");
   }
   assertEquals(folder.names(), []);
+});
+
+test("file watch: the status of a node without its directory names that, and no full disk", async () => {
+  using folder = new TemporaryFolder();
+  const { clock, random, network } = new MemoryPlatform();
+  const platform = { clock, random, network, fileSystem: (path: string) => new RealFileSystem(path) };
+  await using server = await KvServer.start({ dataDir: `${folder.path}/data`, platform, onEvent: () => {} });
+  await using clerk = server.clerk();
+  await clerk.put("key", "before");
+  Deno.removeSync(`${folder.path}/data`, { recursive: true });
+  const put = () => clerk.put("key", "lost", { timeoutMs: 500 }).then(() => "", ({ message }) => message);
+  await until("a refusal", async () => (await put()).includes("data directory is gone"));
+  await until("the reason", () => /deleted, moved or replaced/.test(server.status().notReady ?? ""));
+  assertEquals(server.status().isDiskFull, false);
 });
 
 test("file watch: the node's own segments and snapshots, which come and go, cause no report", async () => {

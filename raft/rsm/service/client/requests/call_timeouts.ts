@@ -40,7 +40,9 @@ export class CallTimeouts {
 
   /** Handles a call whose deadline has passed. */
   timeOut(call: Call, nowMs: number): void {
-    if (call.shortage === "diskFull") return call.fail("diskFull", "the leader's disk is full");
+    if (call.shortage === "diskFull") {
+      return call.fail("diskFull", "the leader's disk is full, or its data directory is gone");
+    }
     const { batch } = call;
     if (this.#isLateFromOverload(call, nowMs)) return this.shed(call, nowMs);
     if (call.search !== null) {
