@@ -38,7 +38,8 @@ export const requests = {
 
 export type Cell = readonly [
   host: "deno serve" | "Deno.serve" | "node:http",
-  signal: "SIGTERM" | "SIGINT",
+  /** After an edit, `--watch` imitates SIGTERM. */
+  signal: "SIGTERM" | "SIGINT" | "an edit",
   listener: keyof typeof listeners,
   request: keyof typeof requests,
   more?: {
@@ -98,6 +99,11 @@ export const cells: readonly Cell[] = [
   ["node:http", "SIGINT", "drains and closes, once", "writes after 13 s"],
   ["deno serve", "SIGTERM", "none", "streams for 13 s", { timeoutMs: Infinity }],
   ["deno serve", "SIGINT", "none", "streams for 13 s"],
+  ["Deno.serve", "an edit", "none", "idle", { flags: "-A" }],
+  ["Deno.serve", "an edit", "none", "idle"],
+  ["Deno.serve", "an edit", "drains and closes", "idle"],
+  ["deno serve", "an edit", "none", "idle"],
+  ["node:http", "an edit", "none", "idle"],
   ...(["SIGTERM", "SIGINT"] as const).flatMap((signal): Cell[] => [
     ["deno serve", signal, "none", "writes after 13 s"],
     ["deno serve", signal, "none", "streams, and writes after 4 s"],

@@ -46,7 +46,7 @@ function sourceOf([host, signal, listener, request, more]: Cell, hasNode: boolea
   return `
     import process from "node:process";
     const port = ${port};
-    const signal = "${signal}";
+    const signal = "${signal === "an edit" ? "SIGTERM" : signal}";
     const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
     ${hasNode ? withNode(more?.timeoutMs) : withoutNode}
     const write = async (ms) => { await sleep(ms); await node.call.visit(); };
@@ -73,21 +73,32 @@ function sourceOf([host, signal, listener, request, more]: Cell, hasNode: boolea
 }
 
 async function start(stack: AsyncDisposableStack, dir: string, runtime: Runtime, cell: Cell, hasNode: boolean) {
-  const [host, , , , more] = cell;
+  const [host, signal, , , more] = cell;
   const [port = 0] = freePorts(1);
   const cwd = await Deno.makeTempDir({ dir });
   const isDeno = runtime.version.startsWith("deno");
   await Deno.writeTextFile(`${cwd}/main.mjs`, sourceOf(cell, hasNode, port, isDeno));
   const subcommand = host === "deno serve" ? ["serve", "--host=127.0.0.1", `--port=${port}`] : ["run"];
-  const words = isDeno ? [...subcommand, more?.flags ?? "-RWNE"] : [];
+  const watch = signal === "an edit" ? ["--watch"] : [];
+  const words = isDeno ? [...subcommand, ...watch, more?.flags ?? "-RWNE"] : [];
   const app = stack.use(new Program([runtime.path, ...words, "main.mjs"], cwd, { PORT: `${port}` }));
   await app.prints("ready for the signal");
   await app.listens();
-  return app;
+  return { app, file: `${cwd}/main.mjs` };
+}
+
+/** Edits the program, and describes what becomes of the watcher. */
+async function observeEdit(app: Program, file: string): Promise<string> {
+  await Deno.writeTextFile(file, `\nconsole.log("edited");`, { append: true });
+  await app.until("a reload", () => app.output.includes("edited") || !app.isRunning);
+  const outcome = app.isRunning ? "reloaded" : `exit ${await app.exit()}`;
+  app.signal("SIGKILL");
+  return outcome;
 }
 
 /** Sends the signal, and describes what becomes of the request and of the process. */
-async function observe(app: Program, [, signal, , request]: Cell): Promise<string> {
+async function observe({ app, file }: { app: Program; file: string }, [, signal, , request]: Cell): Promise<string> {
+  if (signal === "an edit") return await observeEdit(app, file);
   const response = request === "idle" ? null : app.fetch("/").then(({ text }) => text.trim(), () => "cut");
   if (response !== null) await app.prints("in flight");
   app.signal(signal);
@@ -115,13 +126,15 @@ Deno.test("a web app reacts to signals as it would without a node", async (test)
   for (const path of Deno.env.get("SIGNAL_RUNTIMES")?.split(",") ?? [Deno.execPath()]) {
     const version = (await new Program([path, "--version"], dir).succeeds()).replace(/ \(.*|\n/s, "");
     const runtime = { path, version };
-    for (const cell of cells.filter(([host]) => host === "node:http" || version.startsWith("deno"))) {
-      const [app, reference] = await Promise.all([
+    const isPortable = ([host, signal]: Cell): boolean => host === "node:http" && signal !== "an edit";
+    for (const cell of version.startsWith("deno") ? cells : cells.filter(isPortable)) {
+      const [started, reference] = await Promise.all([
         start(stack, dir, runtime, cell, true),
         start(stack, dir, runtime, cell, false),
       ]);
+      const { app } = started;
       const difference = differenceOf(cell, runtime);
-      const check = Promise.all([observe(app, cell), observe(reference, cell)]).then(([found, wanted]) => {
+      const check = Promise.all([observe(started, cell), observe(reference, cell)]).then(([found, wanted]) => {
         assertEquals(found === wanted ? undefined : `${found} instead of ${wanted}`, difference, app.printed);
         const hasTimedOut = found.includes("exit 143") && !wanted.includes("exit 143");
         if (hasTimedOut) assertMatch(app.printed, /s after SIGTERM.*shutdownTimeoutMs/);
