@@ -12,16 +12,30 @@ const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const port = 8000 + Number(id.slice(1));
 
+// On SIGTERM, unregister and resign before the node closes, so that the others need not wait for the leases to expire.
+const stop = new AbortController();
+Deno.addSignalListener("SIGTERM", () => stop.abort());
+
 // Each instance embeds a node of the store. With a separate cluster, use `new Clerk(addresses)` instead.
-const server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: `./data/registry/${id}` });
-const clerk = server.clerk();
+await using server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: `./data/registry/${id}` });
+await using clerk = server.clerk();
 const election = clerk.election("registry", { leaseMs: 3_000 });
 
-/** Keeps this instance registered. Returns when the lease has expired or cannot be renewed. */
+/** Keeps this instance registered until it stops. Registers again if the lease is lost, as in an outage. */
 async function register(): Promise<void> {
-  await using lease = await clerk.lease({ ttlMs: 3_000 });
-  await clerk.put(`instances/${id}`, `http://127.0.0.1:${port}`, { lease: lease.id });
-  if (!lease.signal.aborted) await new Promise((resolve) => lease.signal.addEventListener("abort", resolve));
+  while (!stop.signal.aborted) {
+    try {
+      await using lease = await clerk.lease({ ttlMs: 3_000, signal: stop.signal });
+      await clerk.put(`instances/${id}`, `http://127.0.0.1:${port}`, { lease: lease.id, signal: stop.signal });
+      const ended = AbortSignal.any([lease.signal, stop.signal]);
+      if (!ended.aborted) await new Promise((resolve) => ended.addEventListener("abort", resolve));
+    } catch (error) {
+      if (!(error instanceof ClerkError)) throw error;
+      if (stop.signal.aborted) return;
+      console.error(`${id}: ${error.message}`);
+      await new Promise((resolve) => setTimeout(resolve, 500));
+    }
+  }
 }
 
 /** The leader's work: assigns the partitions again whenever an instance appears or disappears. */
@@ -45,26 +59,10 @@ async function instances(): Promise<Record<string, string>> {
   return Object.fromEntries(entries.map(({ key, value }) => [key.slice("instances/".length), String(value)]));
 }
 
-/** Runs `task` again whenever it ends, for example because the cluster had no majority for a while. */
-async function repeat(task: () => Promise<void>): Promise<never> {
-  while (true) {
-    try {
-      await task();
-    } catch (error) {
-      if (!(error instanceof ClerkError)) throw error;
-      console.error(`${id}: ${error.message}`);
-      await new Promise((resolve) => setTimeout(resolve, 500));
-    }
-  }
-}
-
-// Closing hands over the leadership, so the other nodes need not wait for an election.
-Deno.addSignalListener("SIGTERM", () => server.close().then(() => Deno.exit()));
-
-Deno.serve({ hostname: "127.0.0.1", port }, async () =>
+await using _web = Deno.serve({ hostname: "127.0.0.1", port }, async () =>
   Response.json({
     leader: (await election.leader())?.value ?? null,
     instances: await instances(),
     partitions: await clerk.getJson("partitions"),
   }));
-await Promise.all([repeat(register), repeat(() => election.lead(assign, { value: id }))]);
+await Promise.all([register(), election.run(assign, { value: id, signal: stop.signal })]);

@@ -4,20 +4,21 @@
  *
  * An election consists of a lock and a key. The holder of the lock is the leader. In the key, the leader proclaims
  * (publishes) a value, such as its address. The key also holds the leader's fencing token, so that a delayed write from
- * a former leader can be recognized.
+ * a former leader can be recognized. After each renewal of its lock, the leader restores the key if it was deleted.
  *
  * @module
  */
 import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
-import { ClerkError } from "./errors.ts";
+import { ClerkError, type ClerkErrorCode } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
-import { poll } from "./shared_time.ts";
+import { pause, poll } from "./shared_time.ts";
 import { electionPrefix } from "../operations/locks.ts";
 import { key as keyLimits } from "../operations/operation.ts";
 import { LockExpiry } from "./legacy_lock_expiry.ts";
 import { describeType, textProblem } from "../../raft/common/encoding/fields.ts";
+import { yieldToEvents } from "../../raft/common/ports/clock.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Returns the name of an election's lock, which is also its key. */
@@ -53,10 +54,25 @@ export interface LeadOptions extends CallOptions {
 
 const electionCheck = checkOf<LockOptions>({ leaseMs: "number" }, { tolerates: isLifetimeOption });
 const leadCheck = checkOf<LeadOptions>({ value: "unchecked", ...callKinds });
+const runCheck = checkOf<Pick<LeadOptions, "value" | "signal">>({ value: "unchecked", signal: "signal" });
+
+/** The pause between two campaigns of {@link Election.run}, in milliseconds. */
+const campaignPauseMs = 250;
+
+/** The errors after which {@link Election.run} campaigns again. */
+const temporaryCodes = new Set<ClerkErrorCode>([
+  "timeout",
+  "unknown",
+  "overloaded",
+  "diskFull",
+  "storeFull",
+  "lockLost",
+  "leaseLost",
+]);
 
 /**
- * A named election. Its key and its lock are called `election/NAME`. Most programs need only {@link lead}; use
- * {@link campaign} to proclaim more than one value, or to stay leader beyond a single function call.
+ * A named election. Its key and its lock are called `election/NAME`. A service calls {@link run}, and a single task
+ * {@link lead}. Use {@link campaign} to proclaim more than one value, or to stay leader beyond a single function call.
  *
  * @example One of several programs leads, and the others know where to find it
  * ```ts
@@ -105,8 +121,36 @@ export class Election {
   async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
     leadCheck.assert("lead()", options, { work: [work, "function"] });
     const { value = "", ...limits } = options;
+    // A loop that ignores the error "closed" would otherwise starve the event loop, and with it the program's shutdown.
+    if (this.#clerk.lifetime?.hasEnded) await new Promise<void>((resolve) => yieldToEvents(this.#clerk.clock, resolve));
     await using leadership = await this.campaign(value, limits);
     return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
+  }
+
+  /**
+   * Takes part in the election for as long as a service runs: calls {@link lead} again whenever `work` has ended or
+   * leadership was lost. Resolves once `signal` is aborted or the Clerk is closed, and `work` has ended.
+   *
+   * After an abort it resigns first, so the next candidate takes over at once. A closed Clerk cannot resign, so the next
+   * candidate then waits for the lease to expire.
+   *
+   * A `ClerkError` that an outage or overload can cause is logged, and followed by another campaign. Once the signal
+   * passed to `work` is aborted, `work` may end by throwing the abort. Any other error rejects the call.
+   */
+  async run(work: (lead: Lead) => unknown, options: Pick<LeadOptions, "value" | "signal"> = {}): Promise<void> {
+    runCheck.assert("run()", options, { work: [work, "function"] });
+    const isStopped = (): boolean => options.signal?.aborted === true || this.#clerk.lifetime?.hasEnded === true;
+    while (!isStopped()) {
+      try {
+        await this.lead((lead) => untilAborted(work, lead), options);
+      } catch (error) {
+        if (!(error instanceof ClerkError)) throw error;
+        if (isStopped()) return;
+        if (!temporaryCodes.has(error.code)) throw error;
+        console.warn(`Balsa: campaigning again in election ${quote(this.name)}. ${error.message}`);
+      }
+      await pause(this.#clerk, campaignPauseMs, options.signal);
+    }
   }
 
   /**
@@ -181,6 +225,8 @@ export class Leadership implements AsyncDisposable {
   readonly #name: string;
   readonly #held: HeldLock;
   #value = "";
+  /** A failure is harmless, because the next renewal tries again. */
+  readonly #onRenewal = (): void => void this.#restoreKey().catch(() => {});
 
   /** Created by {@link Election}. */
   constructor(clerk: ElectionClerk, name: string, held: HeldLock) {
@@ -234,6 +280,7 @@ export class Leadership implements AsyncDisposable {
       }
       if (kind !== "ok") continue;
       this.#value = value;
+      this.#held.renewalListeners.add(this.#onRenewal);
       return;
     }
   }
@@ -251,11 +298,32 @@ export class Leadership implements AsyncDisposable {
     return this.#held[Symbol.asyncDispose]();
   }
 
+  /** Writes the key again, unless this or a later leader has written it. A concurrent `proclaim` wins. */
+  async #restoreKey(): Promise<void> {
+    const key = electionKey(this.#name);
+    const limits = { timeoutMs: this.#held.remainingMs };
+    const { value, version } = await this.#clerk.getValue(key, limits);
+    if ((parse(value)?.token ?? 0) >= this.token || !this.#held.isHeld) return;
+    await this.#clerk.putIfVersion(key, proclamation({ token: this.token, value: this.#value }), version, limits);
+  }
+
   #lost(): ClerkError {
     return new ClerkError(
       "lockLost",
       `Cannot proclaim in election ${quote(this.#name)}: this client no longer leads`,
     );
+  }
+}
+
+/** Runs `work`, and ignores the error with which a call that was given its signal reports the abort. */
+async function untilAborted(work: (lead: Lead) => unknown, lead: Lead): Promise<void> {
+  try {
+    await work(lead);
+  } catch (error) {
+    const { aborted, reason } = lead.signal;
+    const isAbort = error === reason || (error instanceof Error && error.cause === reason);
+    const isAbortedCall = error instanceof ClerkError && error.code === "aborted";
+    if (!aborted || !(isAbort || isAbortedCall)) throw error;
   }
 }
 

@@ -8,6 +8,7 @@ import { ClerkError, needsNewerCluster } from "./errors.ts";
 import { follow } from "./follow.ts";
 import { hasKey, withoutKey } from "./idempotency.ts";
 import { fromJson, toJson } from "./json.ts";
+import { Lifetime } from "./lifetime.ts";
 import { LockQueue } from "./lock_queue.ts";
 import { Mirror, type MirrorOptions } from "./mirror.ts";
 import {
@@ -80,6 +81,13 @@ export abstract class KeyCalls {
   protected abstract readonly defaultTimeoutMs: number;
   readonly #txnFallback = new TxnFallback();
   readonly #updateTurns = new Turns();
+
+  /**
+   * Ends when this client is closed.
+   *
+   * @internal
+   */
+  readonly lifetime: Lifetime = new Lifetime();
 
   /**
    * Lets a `Lock` wait in the lock's queue.

@@ -18,6 +18,7 @@ import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { withoutKey } from "./idempotency.ts";
 import type { KeyCalls } from "./key_calls.ts";
+import { closedError } from "./lifetime.ts";
 import type { AcquireResult, CallOptions } from "./options.ts";
 import { RenewedLease } from "./renewed_lease.ts";
 import { poll } from "./shared_time.ts";
@@ -30,7 +31,7 @@ import { type Kinds } from "../../raft/common/arguments.ts";
 /** The part of a `Clerk` or `ShardClerk` that a lock uses. Without `lockQueue`, the lock waits by polling. */
 export type LockClerk =
   & Pick<KeyCalls, "clock" | "acquireLock" | "renewLock" | "releaseLock" | "lockState">
-  & Partial<Pick<KeyCalls, "lockQueue">>
+  & Partial<Pick<KeyCalls, "lockQueue" | "lifetime">>
   & { readonly random: Random };
 
 /** Settings of a {@link Lock}. */
@@ -129,6 +130,7 @@ export class Lock {
     const { clock } = this.#clerk;
     const { signal, ...limits } = options;
     this.#throwIfAborted(signal);
+    if (this.#clerk.lifetime?.hasEnded) throw closedError(`acquire lock ${quote(this.name)}`);
     const sentAtMs = clock.monotonicMs();
     // Do not pass the signal to `acquireLock`. The cluster may still grant the lock after an abort, and this client
     // then needs the token from the answer to release the lock.
@@ -201,6 +203,7 @@ export class HeldLock extends RenewedLease {
   constructor(clerk: LockClerk, name: string, token: number, leaseMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
       clock: clerk.clock,
+      lifetime: clerk.lifetime,
       durationMs: leaseMs,
       sentAtMs,
       scope,

@@ -4,12 +4,14 @@
  * The holder measures the lease with its own clock, starting from when it sent the last successful renewal. The lease
  * therefore expires for the holder before it expires in the cluster, as long as the clocks run at about the same rate.
  *
- * A lease is *lost* if it ends before the holder releases it: it has expired or was revoked, or a renewal has failed.
+ * A lease is *lost* if it ends before the holder releases it: it has expired or was revoked, a renewal has failed,
+ * or its client was closed. Closing releases nothing, because the work that needs the lease may still be running.
  *
  * @module
  */
 import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
+import type { Lifetime } from "./lifetime.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import type { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
@@ -26,8 +28,13 @@ const retryMs = 20;
  */
 const marginMs = 2;
 
+/** Why a lease is lost when its client closes. */
+export const closedReason = "its client was closed";
+
 interface RenewedLeaseOptions {
   readonly clock: Clock;
+  /** The lifetime of the client that renews the lease. */
+  readonly lifetime: Lifetime | undefined;
   /** The duration of the lease, in milliseconds. Each renewal restarts it. */
   readonly durationMs: number;
   /** When the request for the lease was sent, in monotonic milliseconds. */
@@ -50,6 +57,13 @@ export abstract class RenewedLease implements AsyncDisposable {
   #expiresAtMs: number;
   #timer: Timer | null = null;
   #isReleased = false;
+  #leaveClient = (): void => {};
+  /**
+   * Functions to call after each renewal.
+   *
+   * @internal
+   */
+  readonly renewalListeners: Set<() => void> = new Set();
 
   /**
    * Starts renewing the lease.
@@ -60,11 +74,12 @@ export abstract class RenewedLease implements AsyncDisposable {
     this.#options = options;
     this.#expiresAtMs = options.sentAtMs + options.durationMs;
     this.#scheduleRenewal();
+    if (options.lifetime !== undefined) this.#leaveClient = options.lifetime.onEnd(() => this.#lose(closedReason));
   }
 
   /** Whether the lease is still held, according to this client's clock. */
   get isHeld(): boolean {
-    return !this.#isReleased && !this.#lost.signal.aborted && this.remainingMs > marginMs;
+    return !this.#hasEnded && this.remainingMs > marginMs;
   }
 
   /**
@@ -77,8 +92,8 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   /**
-   * Aborted if the lease is lost before {@link release} is called. Any work that relies on the lease must then stop.
-   * The cluster deletes any keys that are attached to the lease.
+   * Aborted if the lease is lost before {@link release} is called, which includes closing its client. Any work that
+   * relies on the lease must then stop. The cluster deletes any attached keys when the lease expires.
    */
   get signal(): AbortSignal {
     return this.#lost.signal;
@@ -90,7 +105,7 @@ export abstract class RenewedLease implements AsyncDisposable {
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checks.call.assert("release()", options);
-    if (this.#isReleased || this.#lost.signal.aborted) return false;
+    if (this.#hasEnded) return false;
     this.stopRenewing();
     const timeoutMs = this.remainingMs;
     const { end, scope } = this.#options;
@@ -109,8 +124,7 @@ export abstract class RenewedLease implements AsyncDisposable {
    */
   stopRenewing(): void {
     this.#isReleased = true;
-    this.#timer?.cancel();
-    this.#timer = null;
+    this.#stop();
   }
 
   /** Releases the lease. If the cluster does not answer, the lease is left to expire and no error is thrown. */
@@ -120,6 +134,10 @@ export abstract class RenewedLease implements AsyncDisposable {
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
     }
+  }
+
+  get #hasEnded(): boolean {
+    return this.#isReleased || this.#lost.signal.aborted;
   }
 
   #scheduleRenewal(): void {
@@ -135,18 +153,19 @@ export abstract class RenewedLease implements AsyncDisposable {
     if (timeoutMs <= 0) return this.#lose("the lease has expired");
     try {
       const isHeld = await renew({ timeoutMs, scope });
-      if (this.#isReleased) return;
+      if (this.#hasEnded) return;
       if (!isHeld) {
         this.#expiresAtMs = -Infinity;
         return this.#lose("the lease expired before it could be renewed");
       }
       this.#expiresAtMs = sentAtMs + durationMs;
       this.#scheduleRenewal();
+      for (const listener of this.renewalListeners) listener();
     } catch (error) {
       // If the cluster has been replaced by a different one at the same addresses, treat the lease as expired. The new
       // cluster does not know the lease, and may already have granted the lock to another client.
       if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
-      if (this.#isReleased) return;
+      if (this.#hasEnded) return;
       // The Clerk's session can expire, for example when the servers' clocks jump forward. The renewal then fails
       // early, with the code "unknown". The lease may still be alive, so retry while there is time left.
       if (error instanceof ClerkError && error.code === "unknown" && this.remainingMs > retryMs) {
@@ -156,9 +175,14 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   #lose(reason: string): void {
+    this.#stop();
+    this.#lost.abort(this.#options.lost(reason));
+  }
+
+  #stop(): void {
     this.#timer?.cancel();
     this.#timer = null;
-    this.#lost.abort(this.#options.lost(reason));
+    this.#leaveClient();
   }
 }
 
@@ -170,6 +194,8 @@ export interface LeaseClerk {
   keepLeaseAlive(lease: number, options?: CallOptions): Promise<void>;
   /** See `Clerk.revokeLease`. */
   revokeLease(lease: number, options?: CallOptions): Promise<number>;
+  /** @internal */
+  readonly lifetime?: Lifetime;
 }
 
 /**
@@ -186,6 +212,7 @@ export class HeldLease extends RenewedLease {
   constructor(clerk: LeaseClerk, id: number, ttlMs: number, sentAtMs: number, scope?: ClusterScope) {
     super({
       clock: clerk.clock,
+      lifetime: clerk.lifetime,
       durationMs: ttlMs,
       sentAtMs,
       scope,

@@ -5,8 +5,15 @@
  */
 import { ClerkError } from "./errors.ts";
 import { withoutKey } from "./idempotency.ts";
-import { type CallOptions, checkedTimeout } from "./options.ts";
+import { closedError, type Lifetime } from "./lifetime.ts";
+import { anyOf, type CallOptions, checkedTimeout } from "./options.ts";
 import { Backoff, type Clock, type Random, sleep } from "../../raft/common/ports/clock.ts";
+
+/** The part of a client that a waiting call uses. */
+export interface WaitingClient {
+  readonly clock: Clock;
+  readonly lifetime?: Lifetime;
+}
 
 /** Options of calls that share one timeout. */
 export type SharedDeadline<Options extends CallOptions> =
@@ -42,12 +49,13 @@ export interface PollOptions extends CallOptions {
   readonly nextMs?: () => number;
 }
 
-/** Calls `check` with exponential backoff until it returns a value. Rejects with "timeout" or "aborted". */
+/** Calls `check` with exponential backoff until it returns a value. Rejects with "timeout", "aborted" or "closed". */
 export async function poll<Found>(
-  { clock, random }: { readonly clock: Clock; readonly random: Random },
+  client: WaitingClient & { readonly random: Random },
   { attempt, timeoutReason, nextMs = () => Infinity, ...options }: PollOptions,
   check: (limits: SharedDeadline<CallOptions>) => Promise<Found | undefined>,
 ): Promise<Found> {
+  const { clock, random } = client;
   // The attempts are different requests, so they must not share an idempotency key.
   const limits = sharedDeadline(withoutKey(options), clock);
   const { signal, sinceMs, timeoutMs } = limits;
@@ -59,11 +67,20 @@ export async function poll<Found>(
     if (clock.monotonicMs() >= sinceMs + timeoutMs) {
       throw new ClerkError("timeout", `Cannot ${attempt}: ${timeoutReason}`);
     }
+    if (client.lifetime?.hasEnded) throw closedError(attempt);
     const found = await check(limits);
     if (found !== undefined) return found;
     const nowMs = clock.monotonicMs();
     const untilMs = Math.min(nowMs + pauses.next(), sinceMs + timeoutMs, nextMs());
-    // An abort interrupts the sleep, and the next iteration throws.
-    await sleep(clock, Math.max(0, untilMs - nowMs), signal).catch(() => {});
+    // After an abort or a close, the next iteration throws.
+    await pause(client, Math.max(0, untilMs - nowMs), signal);
   }
+}
+
+/** Waits for `delayMs`, or until `signal` is aborted or the client is closed. Never rejects. */
+export async function pause({ clock, lifetime }: WaitingClient, delayMs: number, signal?: AbortSignal): Promise<void> {
+  const closed = new AbortController();
+  const stopListening = lifetime?.onEnd(() => closed.abort());
+  await sleep(clock, delayMs, anyOf(closed.signal, signal)).catch(() => {});
+  stopListening?.();
 }

@@ -93,7 +93,7 @@ export class ShardsLease implements AsyncDisposable {
       this.#leases.set(shard, lease);
       lease.signal.addEventListener("abort", () => {
         const { reason } = lease.signal;
-        this.lose(`The lease is lost at shard ${shard}: ${reason instanceof Error ? reason.message : reason}`, reason);
+        this.#lose(`The lease is lost at shard ${shard}: ${reason instanceof Error ? reason.message : reason}`, reason);
       }, { once: true });
       return lease.id;
     }
@@ -103,11 +103,18 @@ export class ShardsLease implements AsyncDisposable {
   }
 
   /**
-   * Reports the lease as lost, and releases it at all shards.
+   * Reports the lease as lost, and leaves it to expire at all shards.
    *
    * @internal
    */
-  lose(message: string, cause?: unknown): void {
+  abandon(message: string): void {
+    this.#end();
+    for (const lease of this.#leases.values()) lease.stopRenewing();
+    this.#lost.abort(new ClerkError("leaseLost", message));
+  }
+
+  /** Reports the lease as lost, and releases it at all shards. */
+  #lose(message: string, cause: unknown): void {
     if (this.#hasEnded) return;
     this.#lost.abort(new ClerkError("leaseLost", message, { cause }));
     void this[Symbol.asyncDispose]();

@@ -8,6 +8,7 @@
  */
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
+import type { Lifetime } from "../../client/lifetime.ts";
 import { poll } from "../../client/shared_time.ts";
 import { Connections, expectCluster } from "../connections.ts";
 import type { ConfigurationReader } from "../controller/configuration_reader.ts";
@@ -32,6 +33,7 @@ interface ShardRouterOptions {
   /** The addresses of the node that the client lives in. */
   readonly ownAddresses?: readonly string[] | undefined;
   readonly settings: ClientSettings;
+  readonly lifetime: Lifetime;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
   /**
@@ -111,8 +113,8 @@ export class ShardRouter {
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out which groups own the shards";
     const reason = "the controller has no configuration yet; add a group with: balsa shards join GROUP ADDRESSES";
-    const { settings: { clock }, onEmpty } = this.#options;
-    return await poll(this.settings, { ...options, attempt, timeoutReason: reason }, async (limits) => {
+    const { settings: { clock, random }, lifetime, onEmpty } = this.#options;
+    return await poll({ clock, random, lifetime }, { ...options, attempt, timeoutReason: reason }, async (limits) => {
       // The caller's scope must not become tied to the controller's cluster.
       const found = await this.#read({ ...limits, scope: undefined });
       if (found !== null) return found;

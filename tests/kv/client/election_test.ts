@@ -1,5 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Election, type ElectionLeader, type Lead, Leadership } from "../../../kv/client/election.ts";
+import { Clerk, ClerkError, MemoryPlatform } from "../../../mod.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { assertCode } from "../assert_code.ts";
 import { operationsIn, withClerks } from "../fake_cluster.ts";
 
@@ -173,4 +175,81 @@ Deno.test("Election: the signal for the work is aborted when the lock is lost, a
     const aborted = new Election(second, "e").lead(work, { signal: AbortSignal.abort() });
     await assertCode(aborted, "aborted");
   });
+});
+
+Deno.test("Election: a leader whose key was deleted is visible again after its next renewal", async () => {
+  await withClerks(async (cluster, first, second) => {
+    await using leadership = await new Election(first, "e", { leaseMs: 3_000 }).campaign("a");
+    await leadership.proclaim("b");
+    const election = new Election(second, "e");
+    await second.delete("election/e");
+    assertEquals(await election.leader(), null);
+    await cluster.clock.advance(1_100);
+    assertEquals(await election.leader(), { value: "b", token: leadership.token });
+    const { version } = await second.getValue("election/e");
+    await cluster.clock.advance(10_000);
+    assertEquals((await second.getValue("election/e")).version, version, "an intact key is not written again");
+  });
+});
+
+/** Work that throws the reason of its signal, as `fetch` does, and notes each of its terms. */
+function workFor(terms: string[]): (lead: Lead) => Promise<never> {
+  return ({ signal }) => {
+    terms.push("leads");
+    return new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+  };
+}
+
+Deno.test("Election: run() campaigns again after it has lost leadership, and ends when its Clerk closes", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const terms: string[] = [];
+    const running = new Election(first, "e", { leaseMs: 3_000 }).run(workFor(terms), { value: "a" });
+    await cluster.clock.advance(100);
+    const election = new Election(second, "e");
+    const { token } = (await election.leader())!;
+    await second.releaseLock("election/e", token);
+    await cluster.clock.advance(2_000);
+    assertEquals(terms, ["leads", "leads"]);
+    assert((await election.leader())!.token > token);
+    await first.close();
+    await running;
+  });
+});
+
+Deno.test("Election: run() resigns after an abort, but only once its work has ended", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const stop = new AbortController();
+    const work = Promise.withResolvers<void>();
+    const running = new Election(first, "e").run(() => work.promise, { value: "a", signal: stop.signal });
+    await cluster.clock.advance(100);
+    const election = new Election(second, "e");
+    stop.abort();
+    await cluster.clock.advance(30_000);
+    assertEquals((await election.leader())?.value, "a");
+    work.resolve();
+    await running;
+    assertEquals(await election.leader(), null);
+  });
+});
+
+Deno.test("Election: run() logs a temporary error and goes on, but resigns and rejects after any other", async () => {
+  using warnings = captureWarnings();
+  await withClerks(async (cluster, first) => {
+    const errors = [new ClerkError("timeout", "no majority"), new TypeError("a bug")];
+    const election = new Election(first, "e");
+    await assertRejects(() => cluster.after(1_000, election.run(() => Promise.reject(errors.shift()))), TypeError);
+    assertEquals(warnings.lines, ['Balsa: campaigning again in election "e". no majority']);
+    assertEquals(await election.leader(), null);
+  });
+});
+
+Deno.test("Election: a loop around lead() on a closed Clerk lets timers run", async () => {
+  const clerk = new Clerk(["n1:7001"], { network: new MemoryPlatform().network });
+  await clerk.close();
+  let hasFired = false;
+  setTimeout(() => hasFired = true);
+  for (let calls = 0; !hasFired; calls++) {
+    assert(calls < 10_000, "the event loop is starved");
+    await assertCode(clerk.election("e").lead(() => {}), "closed");
+  }
 });

@@ -198,6 +198,11 @@ export function election(client: Client): Promise<void> {
       await election.lead((lead) => lead.token > token),
     ];
     expectSame(found, [true, null, true], "the list of results of resign, leader and lead", "mutual-exclusion");
+    const stop = new AbortController();
+    await election.run((lead) => {
+      expectSame(lead.token > token, true, "whether run has a later token", "mutual-exclusion");
+      stop.abort();
+    }, { signal: stop.signal });
   });
 }
 

@@ -51,7 +51,7 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
   HeldLease: { release: heldLease, "Symbol.asyncDispose": heldLease },
   Lock: { acquire: lock, tryAcquire: lock },
   HeldLock: { release: lock, "Symbol.asyncDispose": lock },
-  Election: { lead: election, campaign: election, leader: election, observe: election },
+  Election: { lead: election, run: election, campaign: election, leader: election, observe: election },
   Leadership: { proclaim: election, resign: election, "Symbol.asyncDispose": election },
   Barrier: { enter: barrier, leave: barrier, clear: barrier },
   TokensClient: { add: tokens, remove: tokens, list: tokens, "Symbol.asyncDispose": tokens },

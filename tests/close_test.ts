@@ -1,0 +1,168 @@
+/** Closing a client ends everything that it started. One table covers each client and each handle that it gives out. */
+import { assert, assertEquals } from "@std/assert";
+import { Barrier, type Clerk, Lock, ShardClerk, ShardController } from "../mod.ts";
+import type { Clock, Timer } from "../raft/common/ports/clock.ts";
+import { Simulation } from "../raft/testing/mod.ts";
+import { inWorld } from "./kv/shards/in_world.ts";
+import { Diaries } from "./raft/rsm/replicate/jobs/diaries.ts";
+import { KvCluster } from "./support/simulated_cluster.ts";
+import { slow } from "./support/slow.ts";
+
+/** Starts something. The promise settles when that has ended, as a call does or with the abort of a handle's signal. */
+type Start<Client> = (client: Client, key: string) => Promise<unknown>;
+
+/** How it must end when the client closes, and how it must end on a closed client. The default is "closed". */
+type Row<Client> = readonly [start: Start<Client>, whenClosing?: string, afterwards?: string];
+
+const hourMs = 3_600_000;
+
+function aborted({ signal }: { readonly signal: AbortSignal }): Promise<never> {
+  return new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+}
+
+/** Other clients hold the lock and lead the election of this name. */
+const taken = "taken";
+
+const clerkRows: Record<string, Row<Clerk | ShardClerk>> = {
+  "a lock": [(clerk, key) => clerk.lock(key, { leaseMs: hourMs }).then(aborted), "lockLost"],
+  "a lock from tryAcquire": [
+    (clerk, key) => new Lock(clerk, key).tryAcquire().then((held) => aborted(held!)),
+    "lockLost",
+  ],
+  "a waiter for a lock": [(clerk) => clerk.lock(taken, { timeoutMs: hourMs })],
+  "a lease without keys": [(clerk) => clerk.lease({ ttlMs: hourMs }).then(aborted), "leaseLost"],
+  "a lease with a key": [async (clerk, key) => {
+    await using lease = await clerk.lease({ ttlMs: hourMs });
+    await clerk.put(`leased/${key}`, "", { lease: lease.id });
+    await aborted(lease);
+  }, "leaseLost"],
+  "a leadership": [(clerk, key) => clerk.election(key).campaign("").then(aborted), "lockLost"],
+  "the work of lead()": [(clerk, key) => clerk.election(key).lead(aborted), "lockLost"],
+  "a leader in run()": [(clerk, key) => clerk.election(key).run(aborted), "done", "done"],
+  "a candidate in run()": [(clerk) => clerk.election(taken).run(aborted), "done", "done"],
+  "an observer": [(clerk) => Array.fromAsync(clerk.election(taken).observe())],
+  "a watch of a key": [(clerk, key) => Array.fromAsync(clerk.watch({ key }))],
+  "a watch of a prefix": [(clerk, prefix) => Array.fromAsync(clerk.watch({ prefix }))],
+  "follow()": [(clerk, key) => Array.fromAsync(clerk.follow(key))],
+  "a mirror": [(clerk, prefix) => clerk.mirror({ prefix }).then(aborted)],
+};
+
+/** A clock that knows the timers which would keep a process alive. */
+class CountingClock implements Clock {
+  readonly isRunning = true;
+  readonly timers = new Set<Timer>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  monotonicMs(): number {
+    return this.#clock.monotonicMs();
+  }
+
+  wallMs(): number {
+    return this.#clock.wallMs();
+  }
+
+  after(delayMs: number, callback: () => void): Timer {
+    const unref = (): void => void this.timers.delete(timer);
+    const timer = this.#clock.after(delayMs, () => (unref(), callback()));
+    this.timers.add(timer);
+    return { cancel: () => (unref(), timer.cancel()), unref };
+  }
+}
+
+/** Checks each row on a client of its own. No virtual time passes between the end of `close()` and the checks. */
+async function check<Client extends AsyncDisposable>(
+  simulation: Simulation,
+  rows: Record<string, Row<Client>>,
+  open: (clock: Clock, machine: string) => Client | Promise<Client>,
+): Promise<void> {
+  const found: Record<string, string> = {};
+  const wanted: Record<string, string> = {};
+  for (const [name, [start, whenClosing = "closed", afterwards = "closed"]] of Object.entries(rows)) {
+    const clock = new CountingClock(simulation.clock);
+    const client = await open(clock, name);
+    const track = (): { outcome: string } => {
+      const state = { outcome: "running" };
+      start(client, name).then(() => "done", (error) => error.code ?? error.reason ?? error.message)
+        .then((outcome) => state.outcome = outcome);
+      return state;
+    };
+    const first = track();
+    await simulation.sleep(700);
+    assertEquals(first.outcome, "running", name);
+    await client[Symbol.asyncDispose]();
+    await simulation.sleep(0);
+    const atClose = `${first.outcome}, ${clock.timers.size} timers`;
+    const second = track();
+    await simulation.sleep(1);
+    found[name] = `${atClose}; then ${second.outcome}, ${clock.timers.size} timers`;
+    wanted[name] = `${whenClosing}, 0 timers; then ${afterwards}, 0 timers`;
+  }
+  assertEquals(found, wanted);
+}
+
+async function checkClerk(
+  simulation: Simulation,
+  other: Clerk | ShardClerk,
+  open: (clock: Clock, machine: string) => Clerk | ShardClerk,
+): Promise<void> {
+  await other.lock(taken, { leaseMs: hourMs });
+  await other.election(taken, { leaseMs: hourMs }).campaign("");
+  await check(simulation, clerkRows, open);
+  assert((await other.lockState("a lock")).token > 0, "closing releases no lock");
+  assertEquals(await other.count({ prefix: "leased/" }), 1, "closing revokes no lease");
+}
+
+slow.test("close: a Clerk", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { size: 1 });
+    await cluster.startAll();
+    const open = (clock: Clock, machine: string): Clerk => cluster.client(machine, { clock });
+    await checkClerk(simulation, cluster.client(), open);
+    await check(simulation, {
+      "a barrier": [(clerk, key) => new Barrier(clerk, key, 2).enter(), "unknown", "unknown"],
+    }, open);
+  });
+});
+
+function portsOf(simulation: Simulation, machine: string, clock: Clock) {
+  const { network, random } = simulation.process(machine).start();
+  return { network, random, clock };
+}
+
+slow.test("close: a ShardClerk and a ShardController", () =>
+  inWorld({ groups: [1], servers: 1 }, async (world, simulation) => {
+    const openClerk = (clock: Clock, machine: string): ShardClerk =>
+      new ShardClerk(world.controllers, portsOf(simulation, machine, clock));
+    await check(simulation, { "a call before the first group": [(clerk) => clerk.get("k")] }, openClerk);
+    await world.controller().join(world.groups(1));
+    await checkClerk(simulation, world.clerk(), openClerk);
+    await check<ShardController>(simulation, {
+      "settled()": [(controller) => controller.settled(100)],
+      "join() of a silent group": [(controller) => controller.join({ 2: ["absent:7001"] }, { timeoutMs: hourMs })],
+    }, (clock, machine) => new ShardController(world.controllers, portsOf(simulation, machine, clock)));
+  }));
+
+type App = ReturnType<Diaries["client"]>;
+
+Deno.test("close: a client of connect()", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new Diaries(simulation, { size: 1 });
+    await cluster.startAll();
+    const open = (clock: Clock, machine: string): App => cluster.client(machine, { clock });
+    await check(simulation, {
+      "follow()": [(app) => Array.fromAsync(app.follow(({ notes }) => notes)), "done", "done"],
+    }, open);
+    await cluster.stopAll();
+    await check(simulation, {
+      "a call": [(app) => app.call.note("")],
+      "a read": [(app) => app.read(({ notes }) => notes)],
+      "a list of jobs": [(app) => Array.fromAsync(app.jobs.list())],
+    }, open);
+  });
+});
