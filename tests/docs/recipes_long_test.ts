@@ -6,12 +6,7 @@ import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
 import { configFlags } from "../support/deno_config.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
-
-/** Returns the first code block after the mention of a file. */
-function blockOf(page: string, file: string): string {
-  const text = Deno.readTextFileSync(new URL(`../../docs/${page}.md`, import.meta.url));
-  return /^```\w.*\n([^]*?)^```/m.exec(text.slice(text.indexOf(`\`${file}\``)))![1]!;
-}
+import { blockOf } from "./guide_blocks.ts";
 
 /** Turns a program into a function of its Clerk and its console, which returns `result`. */
 async function programOf(page: string, file: string, result = "") {
