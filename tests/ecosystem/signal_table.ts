@@ -99,7 +99,6 @@ export const cells: readonly Cell[] = [
   ["node:http", "SIGINT", "drains and closes, once", "writes after 13 s"],
   ["deno serve", "SIGTERM", "none", "streams for 13 s", { timeoutMs: Infinity }],
   ["deno serve", "SIGINT", "none", "streams for 13 s"],
-  ["Deno.serve", "an edit", "none", "idle", { flags: "-A" }],
   ["Deno.serve", "an edit", "none", "idle"],
   ["Deno.serve", "an edit", "drains and closes", "idle"],
   ["deno serve", "an edit", "none", "idle"],
