@@ -4,6 +4,7 @@
  * @module
  */
 import { pauseMs, Window, windowThresholds } from "../window.ts";
+import { Saturation } from "./saturation.ts";
 
 /** The window aims at twice the latency of an idle node, plus this many milliseconds. */
 const toleranceMs = 200;
@@ -20,6 +21,8 @@ const pauseTargetShare = 1 / 3;
 const maxPauseTargetMs = 1_000;
 /** After a pause, an answer is late only beyond this fraction of the timeout. */
 const pauseLateShare = 9 / 10;
+/** The backlog of saturated disks, in milliseconds. A renewal waits behind it, and must take under half of its lease. */
+const saturatedBacklogMs = 1_500;
 
 /** A request in progress, and the window when it started. */
 export interface Start {
@@ -36,6 +39,7 @@ export interface Start {
 /** The requests in progress in one lane, and their limit. Times are in monotonic milliseconds. */
 export class LaneWindow {
   readonly #window = new Window();
+  readonly #saturation = new Saturation();
   readonly #linksClearForMs: () => number;
   #idleLatencyMs = 0;
   /** The request that started last. */
@@ -56,7 +60,8 @@ export class LaneWindow {
 
   /** Whether another request may start. */
   get isOpen(): boolean {
-    return this.#window.isOpen;
+    const maxCost = Math.max(this.#saturation.rate * saturatedBacklogMs, windowThresholds.initial / 2);
+    return this.#window.isOpen && this.#window.inFlight < maxCost;
   }
 
   /** When a request last started. */
@@ -72,6 +77,11 @@ export class LaneWindow {
   /** The latency that the window aims at, in milliseconds. {@link #targetMsOf} adapts it to one request. */
   get targetMs(): number {
     return 2 * this.#idleLatencyMs + toleranceMs;
+  }
+
+  /** How long a request that starts in a full window is expected to take, in milliseconds. */
+  get expectedMs(): number {
+    return Math.max(this.targetMs, this.#saturation.rate < Infinity ? saturatedBacklogMs : 0);
   }
 
   /** A load below this is light. */
@@ -103,6 +113,7 @@ export class LaneWindow {
     const tookMs = nowMs - start.startedMs;
     this.#idleLatencyMs = Math.min(tookMs, Math.max(this.#idleLatencyMs, this.#gapMs(start, nowMs)));
     this.#noticePause(nowMs);
+    this.#saturation.answered(start.cost, nowMs - Math.max(this.#busySinceMs, this.#endedAtMs));
     this.#endedAtMs = nowMs;
     this.#resize(start, tookMs);
   }
@@ -111,7 +122,9 @@ export class LaneWindow {
   end({ cost }: Start, hasQueue: boolean): void {
     this.#endedCount++;
     this.#window.remove(cost);
-    if (this.#window.inFlight === 0 && !hasQueue) this.#throughput = Infinity;
+    if (this.#window.inFlight > 0 || hasQueue) return;
+    this.#throughput = Infinity;
+    this.#saturation.idle();
   }
 
   /** Widens the window if the lane is in a pause, so that waiting requests share the next fsync. Returns whether it is. */

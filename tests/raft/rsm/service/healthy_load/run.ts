@@ -49,7 +49,11 @@ export async function run(cell: Cell): Promise<Result> {
   }, { timeoutMs: 120_000 });
 }
 
-function applyConditions(cluster: KvCluster, { seed, disks, sparesLeader, peerLink }: Cell): void {
+/** Slows the disks and the links down. */
+export function applyConditions(
+  cluster: KvCluster,
+  { seed, disks, sparesLeader, peerLink }: Pick<Cell, "seed" | "disks" | "sparesLeader" | "peerLink">,
+): void {
   const { simulation, ids } = cluster;
   for (const id of ids) {
     for (const to of ids) simulation.network.setLinkBandwidth(id, to, peerLink);

@@ -22,10 +22,12 @@ class Node {
   readonly clock = new ManualClock();
   /** By default the links have a queue, so there is no pause. */
   areLinksClear = false;
+  isLeader = false;
   readonly admission = new Admission({
     clock: this.clock,
     onRefused() {},
     linksClearForMs: () => this.areLinksClear ? Infinity : 0,
+    isLeader: () => this.isLeader,
   });
   readonly started: string[] = [];
   /** The reply code of each refused request. */
@@ -62,6 +64,8 @@ Deno.test("admission: connections take turns, other lanes do not wait, and a clo
   gone.isOpen = false;
   for (let round = 0; round < 3; round++) await node.endAll();
   assertEquals(node.started, ["a1", "renewal", "read", "a2", "b", "a3"]);
+  assertEquals(node.clock.pendingTimers, 3, "only the notices of the three lanes");
+  node.admission.close();
   assertEquals(node.clock.pendingTimers, 0);
 });
 
@@ -81,7 +85,7 @@ Deno.test("admission: a request waits until shortly before its own timeout, or u
   assertEquals([node.refused.patient, node.started], [undefined, ["running"]]);
   client.isOpen = false;
   node.clock.advanceNow(20);
-  assertEquals([node.refused.patient, node.clock.pendingTimers], [unavailable, 0]);
+  assertEquals([node.refused.patient, node.clock.pendingTimers], [unavailable, 1]); // The timer is for "running".
 });
 
 Deno.test("admission: a waiting client gets progress notices, but a node that is stuck sends it elsewhere", () => {
@@ -263,4 +267,20 @@ Deno.test("admission: one stall does not excuse a backlog that takes most of the
   node.clock.advanceNow(800);
   await node.endAll();
   assertEquals(startAll(), 10);
+});
+
+Deno.test("admission: only a leader sends notices for requests in progress, and only for slow ones", async () => {
+  const node = new Node();
+  const [slow, recent] = [new Client(), new Client()];
+  node.request("slow", slow, { cost: 1 });
+  node.request("slow too", slow, { cost: 1 });
+  node.clock.advanceNow(900);
+  assertEquals(slow.notices, 0);
+  node.isLeader = true;
+  node.request("recent", recent, { cost: 1 });
+  node.clock.advanceNow(100);
+  assertEquals([slow.notices, recent.notices], [1, 0]);
+  await node.endAll();
+  node.clock.advanceNow(500);
+  assertEquals([slow.notices, node.clock.pendingTimers], [1, 0]);
 });

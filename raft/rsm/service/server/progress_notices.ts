@@ -1,0 +1,68 @@
+/**
+ * Tells clients that a leader is still working on their slow requests.
+ *
+ * A client leaves a silent server, and sends its requests again. If they were only waiting for disks, each copy would
+ * start at the end of the backlog, and might be given up in turn. No other server could answer sooner than the leader.
+ *
+ * @module
+ */
+import type { Clock, Timer } from "../../../common/ports/clock.ts";
+import type { RpcServerConnection } from "../../../wire/rpc_server.ts";
+
+/** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
+export const noticeMs = 500;
+
+/** A request in progress. */
+export interface Noticed {
+  readonly client: Pick<RpcServerConnection, "notifyProgress">;
+  /** In monotonic milliseconds. */
+  readonly startedMs: number;
+}
+
+/** The notices for the requests in progress in one lane. */
+export class ProgressNotices {
+  readonly #clock: Clock;
+  readonly #isLeader: () => boolean;
+  readonly #requests = new Set<Noticed>();
+  /** It outlasts the last request, because a timer for each quick one would be costly. */
+  #timer: Timer | null = null;
+  #isClosed = false;
+
+  constructor(clock: Clock, isLeader: () => boolean) {
+    this.#clock = clock;
+    this.#isLeader = isLeader;
+  }
+
+  /** Records that a request is in progress. */
+  add(request: Noticed): void {
+    this.#requests.add(request);
+    this.#schedule();
+  }
+
+  /** Records that a request has ended. */
+  delete(request: Noticed): void {
+    this.#requests.delete(request);
+  }
+
+  /** Cancels the timer, because the node is stopping. */
+  close(): void {
+    this.#isClosed = true;
+    this.#timer?.cancel();
+  }
+
+  #schedule(): void {
+    if (this.#isClosed) return;
+    this.#timer ??= this.#clock.after(noticeMs, () => {
+      this.#timer = null;
+      if (this.#requests.size === 0) return;
+      if (this.#isLeader()) this.#notify();
+      this.#schedule();
+    });
+  }
+
+  #notify(): void {
+    const nowMs = this.#clock.monotonicMs();
+    const slow = [...this.#requests].filter(({ startedMs }) => nowMs - startedMs >= noticeMs);
+    for (const client of new Set(slow.map(({ client }) => client))) client.notifyProgress?.();
+  }
+}

@@ -1,0 +1,54 @@
+/** Clients whose calls wait for seconds behind the disks. All use the default timeout. */
+import { assert, assertEquals, assertLess } from "@std/assert";
+import { Simulation } from "../../../../../raft/testing/mod.ts";
+import { KvCluster } from "../../../../support/simulated_cluster.ts";
+import type { Disks } from "./cells.ts";
+import { applyConditions } from "./run.ts";
+
+async function onDisks(disks: Disks, test: (cluster: KvCluster) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed: 1, network: { framing: false, fragmentProbability: 0 } });
+  simulation.trace.mixBytes = () => {}; // Nothing compares traces, and hashing every byte is slow.
+  const cluster = new KvCluster(simulation, { onEvent() {} });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await cluster.client().put("key", "");
+    applyConditions(cluster, { seed: "1", disks, sparesLeader: false, peerLink: Infinity });
+    await test(cluster);
+  }, { timeoutMs: 120_000 });
+}
+
+Deno.test("backlog: a new client's first write succeeds although each commit outlasts its patience", async () => {
+  await onDisks({ kind: "steady", ms: 2_300 }, async (cluster) => {
+    for (let number = 0; number < 4; number++) {
+      const earlier = cluster.client("earlier").put("key", "");
+      await cluster.simulation.sleep(400);
+      await Promise.all([earlier, cluster.client().put("key", "")]);
+    }
+  });
+});
+
+for (const bytesPerMs of [400, 2_000]) {
+  Deno.test(`backlog: disks of ${bytesPerMs} kB/s keep their throughput and a lock at three times that load`, async () => {
+    await onDisks({ kind: "throttled", ms: 10, bytesPerMs }, async (cluster) => {
+      const { simulation } = cluster;
+      const clerks = Array.from({ length: 8 }, () => cluster.client());
+      await Promise.all(clerks.map((clerk) => clerk.put("key", "")));
+      const lock = await cluster.client("holder").lock("lock");
+      const value = new Uint8Array(40_000);
+      const durationMs = 30_000;
+      const endMs = simulation.nowMs + durationMs;
+      let writtenBytes = 0;
+      let unknownCount = 0;
+      for (let number = 0; simulation.nowMs < endMs; number++) {
+        clerks[number % clerks.length]!.put("key", value).then(
+          () => writtenBytes += value.length,
+          ({ code }) => unknownCount += code === "unknown" ? 1 : 0,
+        );
+        await simulation.sleep(value.length / (3 * bytesPerMs));
+      }
+      assert(lock.isHeld, "the lock was lost");
+      assertLess(0.85, writtenBytes / (bytesPerMs * durationMs));
+      assertEquals(unknownCount, 0);
+    });
+  });
+}
