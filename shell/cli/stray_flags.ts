@@ -9,8 +9,8 @@ import { acceptsSeparator } from "../repl/parser.ts";
 import { type CommandLine, flagOf, flagsIn } from "../repl/words.ts";
 
 /**
- * Checks a line that the parser has accepted. Throws if an argument resembles one of the command's flags. Any other
- * argument in the form of a flag may be a script's value, and only causes a warning.
+ * Checks a line that the parser has accepted. Throws if an argument differs from one of the command's flags by one typo,
+ * or by case. Any other argument in the form of a flag may be a script's value, and only causes a warning.
  */
 export function checkStrayFlags(line: CommandLine, warn: (text: string) => void): void {
   const advice = acceptsSeparator(line.names)
@@ -23,9 +23,10 @@ export function checkStrayFlags(line: CommandLine, warn: (text: string) => void)
   const strays = line.words.flatMap((word) => word.kind === "unknownFlag" ? [flagOf(word.text)] : [])
     .filter((flag) => flag.startsWith("--"));
   // In `balsa lock NAME curl --output FILE`, the flags are meant for the program.
-  const runsProgram = line.names.at(-1) === "lock";
+  const runsProgram = ["lock", "connect"].includes(line.names.at(-1) ?? "");
   for (const flag of runsProgram ? [] : strays) {
-    const hint = didYouMean(flag, known, flag.length - "--".length);
+    // A second edit would reach real words, as from `--release` to `--lease`.
+    const hint = didYouMean(flag.toLowerCase(), known, 1);
     if (hint !== "") throw new UsageError(`Unknown option "${flag}";${hint}${advice}`);
   }
   const [first] = strays;

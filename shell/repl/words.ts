@@ -23,7 +23,7 @@ export interface FlagWord {
 interface PlainWord {
   /**
    * - "help": `--help` or `-h`.
-   * - "unknownFlag": has the form of a flag, as in `--colour`, `--colour=red` or `-x`, but the command has no such flag.
+   * - "unknownFlag": has the form of a flag, as in `--colour`, `---colour=red` or `-x`, but the command lacks it.
    * - "dashed": begins with a dash, but does not have that form, as in `-green`, `-17` or `--- title`.
    * - "separator": the first lone `--`.
    * - "literal": follows the separator.
@@ -111,7 +111,7 @@ export function flagOf(text: string): string {
 function kindOf(text: string): PlainWord["kind"] {
   if (isHelp(text)) return "help";
   if (text === "-" || !text.startsWith("-")) return "argument";
-  return /^(?:--\w[\w-]*(?:=|$)|-\D$)/.test(text) ? "unknownFlag" : "dashed";
+  return /^(?:---?\w[\w-]*(?:=|$)|-\D$)/.test(text) ? "unknownFlag" : "dashed";
 }
 
 function isHelp(text: string): boolean {

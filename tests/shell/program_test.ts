@@ -40,6 +40,7 @@ const usageErrors: readonly (readonly [words: readonly string[], ...messages: st
   [[...nodeWords, "--join=a:1"], "Cannot run node without --id and --listen."],
   [["shards", "node"], "without --group, --controllers, --id, --listen, --data, and --peers or --join"],
   [[...nodeWords, "--check", "--quota", "4GiB"], "set --quota to a whole number"],
+  [[...nodeWords, "--non-voter"], "then run: balsa member add NAME HOST:PORT --non-voter"],
   [["node", "--lisen", "a:1"], 'Unknown option "--lisen"'],
   [
     [...nodeWords, "--id", "n9", "--listen", "127.0.0.1:1", "--peers", "n1=a:1,n2=b:2"],

@@ -5,13 +5,19 @@ import { runProgram } from "../../../shell/program.ts";
 import { slow } from "../../support/slow.ts";
 import { RecordedOutput } from "../fakes.ts";
 
+const sources = { variable: () => undefined, readFile: () => "" };
+
 const cases: readonly (readonly [words: string[], exitCode: number, notes: RegExp, stored: string])[] = [
   [["put", "config", "--keep-tll"], 2, /Unknown option "--keep-tll"; did you mean "--keep-ttl"\?/, "precious"],
   [["put", "--tll=5s", "config"], 2, /did you mean "--ttl"\?/, "precious"],
   [["del", "--prefx=conf"], 2, /did you mean "--prefix"\?/, "precious"],
   [["put", "config", "--hlep"], 2, /did you mean "--help"\?/, "precious"],
+  [["put", "config", "--keepTTL"], 2, /did you mean "--keep-ttl"\?/, "precious"],
+  [["put", "config", "---json"], 2, /"-+json"/, "precious"],
   [["put", "config", "--json=true"], 2, /"--json"/, "precious"],
   [["put", "config", "--verbose"], 0, /^balsa: --verbose is not an option.* then --, then the arguments$/, "--verbose"],
+  [["put", "config", "--release"], 0, /^balsa: --release is not an option/, "--release"],
+  [["put", "config", "--timeout-ms=5"], 0, /^balsa: --timeout-ms is not an option/, "--timeout-ms=5"],
   [["put", "--", "config", "--keep-tll"], 0, /^$/, "--keep-tll"],
   [["put", "config", "--jsno --verbose"], 0, /^$/, "--jsno --verbose"],
   [["put", "config", "-----BEGIN KEY-----"], 0, /^$/, "-----BEGIN KEY-----"],
@@ -27,11 +33,23 @@ slow.test("a misspelt flag changes nothing, and other values with dashes are sto
   for (const [words, exitCode, notes, stored] of cases) {
     await clerk.put("config", "precious");
     const output = new RecordedOutput();
-    const sources = { variable: () => undefined, readFile: () => "" };
     const line = words.join(" ");
     assertEquals(await runProgram(words.toSpliced(1, 0, "--servers", server.address), output, sources), exitCode, line);
     assertMatch(output.notes.join("\n"), notes);
     assertEquals(await clerk.get("config"), stored, line);
     assertEquals(await clerk.count(), 1, line);
+  }
+});
+
+slow.test("the flags of a program that lock or connect runs may resemble the command's own", async () => {
+  await using stack = new AsyncDisposableStack();
+  const dataDir = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+  await using server = await KvServer.start({ dataDir, listen: "127.0.0.1:0" });
+  const script = `${dataDir}/program.js`;
+  Deno.writeTextFileSync(script, 'Deno.exit(Deno.args.join() === "--server" ? 7 : 1);');
+  for (const command of [["lock", "report"], ["connect", "--listen", "127.0.0.1:0"]]) {
+    const output = new RecordedOutput();
+    const words = [...command, "--servers", server.address, Deno.execPath(), "run", script, "--server"];
+    assertEquals(await runProgram(words, output, sources), 7, output.notes.join("\n"));
   }
 });
