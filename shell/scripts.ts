@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { normalize } from "node:path";
+import { resolve } from "node:path";
 import { CommandFailed } from "./common/failure.ts";
 
 const scripts = {
@@ -35,7 +35,7 @@ export function denoPath(): string {
 
 /** Throws if Deno would refuse one of these paths to a script that has permission only for them. */
 export function checkGrantable(paths: readonly string[]): void {
-  const path = paths.find((path) => /^\/dev\/shm(?:\/|$)/.test(normalize(path)));
+  const path = paths.find((path) => /^\/dev\/shm(?:\/|$)/.test(resolve(path)));
   if (path === undefined) return;
   throw new CommandFailed(
     `Cannot give a process access to ${path}: Deno opens /dev/shm only to programs with all permissions, and this ` +

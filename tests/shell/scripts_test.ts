@@ -1,5 +1,6 @@
 /** Tests the cases in which the shell cannot start its child processes, and the entry point of a node. */
 import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+import { relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { CommandFailed } from "../../shell/common/failure.ts";
 import { checkCommandLine } from "../../shell/mapreduce/settings.ts";
@@ -14,6 +15,7 @@ testNeeding("a POSIX system")("a process with few permissions is not started on 
   const node = (directory: string) => nodeCommandLine(fromArguments(["--data", directory]));
   for (const commandLine of [job, node]) {
     assertThrows(() => commandLine("/dev/shm/out"), CommandFailed, "a tmpfs that is mounted outside /dev");
+    assertThrows(() => commandLine(relative(".", "/dev/shm/out")), CommandFailed);
     commandLine("/srv/dev/shm/out");
   }
 });
