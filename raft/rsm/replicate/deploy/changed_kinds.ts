@@ -1,10 +1,13 @@
 /**
  * Warns about the fields whose stored kind differs from `state()`, and which no migration will convert.
  *
+ * Only a node that finds an unusable field at its start is unready. A later change reaches all nodes at once, and would
+ * make a load balancer drop them all.
+ *
  * @module
  */
 import { sleep } from "../../../common/ports/clock.ts";
-import { describeChange } from "../program/field_kinds.ts";
+import { describeChange, isUnusable } from "../program/field_kinds.ts";
 import { versionCounter } from "../program/program.ts";
 import type { DeployedMachine, ObjectService } from "./contracts.ts";
 
@@ -19,6 +22,7 @@ export async function warnOfChangedKinds<State extends object>(
 ): Promise<void> {
   const { program } = machine;
   await service.caughtUp({ timeoutMs: Infinity, signal });
+  machine.rollout.hasPassedKindCheck = !program.changedKinds(machine).some(isUnusable);
   if (!machine.isInitialized) return;
   while (service.node.state === "running" && machine.system.number(versionCounter) < program.version) {
     await sleep(service.clock, pollMs, signal);

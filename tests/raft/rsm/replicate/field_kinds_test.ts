@@ -20,6 +20,9 @@ const commands = {
   convert(state: Shop) {
     state.orders = new ReplicatedMap();
   },
+  reset(state: Shop) {
+    state.orders = {};
+  },
 };
 
 const empty = { object: () => ({}), array: () => [], map: () => new Map() };
@@ -97,6 +100,13 @@ test("a node is ready again once a command has converted the field", empty.objec
   await cluster.deploy("n1", { state: grown });
   await cluster.server("n1").call.convert();
   await cluster.until("readiness", () => cluster.server("n1").status().notReady === "");
+});
+
+test("a command that changes a field's kind makes no running node unready", () => grown().orders, async (cluster) => {
+  await cluster.simulation.sleep(1_500);
+  await cluster.server("n1").call.reset();
+  await cluster.simulation.sleep(1_500);
+  assertEquals(cluster.ids.map((id) => cluster.server(id).status().notReady), ["", "", ""]);
 });
 
 test("migrate() may leave the conversion to a timer", empty.object, async (cluster) => {
