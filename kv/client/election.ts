@@ -129,7 +129,8 @@ export class Election {
 
   /**
    * Takes part in the election for as long as a service runs: calls {@link lead} again whenever `work` has ended or
-   * leadership was lost. Resolves once `signal` is aborted or the Clerk is closed, and `work` has ended.
+   * leadership was lost. Resolves once `signal` is aborted or the Clerk is closed, and `work` has ended. The signal
+   * passed to `work` is also aborted when `work` ends, so `work` must last for as long as it wants to lead.
    *
    * After an abort it resigns first, so the next candidate takes over at once. A closed Clerk cannot resign, so the next
    * candidate then waits for the lease to expire.
@@ -142,7 +143,7 @@ export class Election {
     const isStopped = (): boolean => options.signal?.aborted === true || this.#clerk.lifetime?.hasEnded === true;
     while (!isStopped()) {
       try {
-        await this.lead((lead) => untilAborted(work, lead), options);
+        await this.lead((lead) => runTerm(work, lead), options);
       } catch (error) {
         if (!(error instanceof ClerkError)) throw error;
         if (isStopped()) return;
@@ -315,15 +316,22 @@ export class Leadership implements AsyncDisposable {
   }
 }
 
-/** Runs `work`, and ignores the error with which a call that was given its signal reports the abort. */
-async function untilAborted(work: (lead: Lead) => unknown, lead: Lead): Promise<void> {
+/**
+ * Runs `work`, and ignores the error with which a call that was given its signal reports the abort. Aborts that signal
+ * at the end, so that nothing that `work` has started runs on under the next leader.
+ */
+async function runTerm(work: (lead: Lead) => unknown, lead: Lead): Promise<void> {
+  const ended = new AbortController();
+  const signal = anyOf(ended.signal, lead.signal);
   try {
-    await work(lead);
+    await work({ ...lead, signal });
   } catch (error) {
-    const { aborted, reason } = lead.signal;
+    const { aborted, reason } = signal;
     const isAbort = error === reason || (error instanceof Error && error.cause === reason);
     const isAbortedCall = error instanceof ClerkError && error.code === "aborted";
     if (!aborted || !(isAbort || isAbortedCall)) throw error;
+  } finally {
+    ended.abort();
   }
 }
 

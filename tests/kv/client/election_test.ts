@@ -1,6 +1,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Election, type ElectionLeader, type Lead, Leadership } from "../../../kv/client/election.ts";
 import { Clerk, ClerkError, MemoryPlatform } from "../../../mod.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 import { assertCode } from "../assert_code.ts";
 import { operationsIn, withClerks } from "../fake_cluster.ts";
@@ -252,4 +253,33 @@ Deno.test("Election: a loop around lead() on a closed Clerk lets timers run", as
     assert(calls < 10_000, "the event loop is starved");
     await assertCode(clerk.election("e").lead(() => {}), "closed");
   }
+});
+
+Deno.test("Election: run() aborts the signal of work that has ended, before another candidate can lead", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const steps: string[] = [];
+    const running = new Election(first, "e").run(async ({ signal }) => {
+      signal.addEventListener("abort", () => steps.push("the rest of the work stops"));
+      void new Election(second, "e").lead(() => steps.push("the other leads"));
+      await sleep(cluster.clock, 100);
+      throw new TypeError("a part of the work fails");
+    });
+    await cluster.after(1_000, assertRejects(() => running, TypeError));
+    assertEquals(steps, ["the rest of the work stops", "the other leads"]);
+  });
+});
+
+Deno.test("Election: run() does not start its work twice if that outlasts its leadership", async () => {
+  await withClerks(async (cluster, first, second) => {
+    const work = Promise.withResolvers<void>();
+    let terms = 0;
+    const running = new Election(first, "e", { leaseMs: 3_000 }).run(() => (terms++, work.promise));
+    await cluster.clock.advance(100);
+    await second.releaseLock("election/e", (await second.lockState("election/e")).token);
+    await cluster.clock.advance(10_000);
+    assertEquals(terms, 1);
+    await first.close();
+    work.resolve();
+    await running;
+  });
 });
