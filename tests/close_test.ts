@@ -1,8 +1,9 @@
 /** Closing a client ends everything that it started. One table covers each client and each handle that it gives out. */
 import { assert, assertEquals } from "@std/assert";
-import { Barrier, type Clerk, Lock, ShardClerk, ShardController } from "../mod.ts";
+import { Barrier, type Clerk, Lock, ShardClerk, ShardController, TokensClient } from "../mod.ts";
 import type { Clock, Timer } from "../raft/common/ports/clock.ts";
 import { Simulation } from "../raft/testing/mod.ts";
+import { assertCode } from "./kv/assert_code.ts";
 import { inWorld } from "./kv/shards/in_world.ts";
 import { Diaries } from "./raft/rsm/replicate/jobs/diaries.ts";
 import { KvCluster } from "./support/simulated_cluster.ts";
@@ -114,6 +115,39 @@ async function checkClerk(
   await check(simulation, clerkRows, open);
   assert((await other.lockState("a lock")).token > 0, "closing releases no lock");
   assertEquals(await other.count({ prefix: "leased/" }), 1, "closing revokes no lease");
+  await checkLaterCalls(simulation, other, open(simulation.clock, "later calls"));
+}
+
+/** A waiter keeps the connections open until it has left its queue. No other call may use them meanwhile. */
+async function checkLaterCalls(
+  simulation: Simulation,
+  other: Clerk | ShardClerk,
+  clerk: Clerk | ShardClerk,
+): Promise<void> {
+  const handles = [await clerk.lock("held"), await clerk.lease()];
+  const leadership = await clerk.election("led").campaign("");
+  await using _disposedLock = await clerk.lock("disposed");
+  await using _disposedLease = await clerk.lease();
+  const blocker = await other.lock("queue");
+  const waiting = assertCode(clerk.lock("queue"), "closed");
+  await simulation.sleep(700);
+  const closing = clerk.close();
+  assertEquals([...handles.map(({ isHeld }) => isHeld), leadership.isLeader], [false, false, false]);
+  const calls = [
+    clerk.put("late", "x"),
+    clerk.put("late", "x", { idempotencyKey: "late" }),
+    clerk.get("late"),
+    clerk.count({ prefix: "" }),
+    leadership.resign(),
+    ...handles.map((handle) => handle.release()),
+  ];
+  const outcomes = await Promise.all(calls.map((call) => call.then(() => "done", (error) => error.code)));
+  assertEquals(outcomes, calls.map(() => "closed"));
+  await Promise.all([closing, waiting]);
+  for (const handle of handles) assertEquals(await handle.release(), false, "a second release");
+  assertEquals(await other.get("late"), "");
+  await blocker.release();
+  assertEquals((await other.lockState("queue")).token, 0, "the waiter has left");
 }
 
 slow.test("close: a Clerk", async () => {
@@ -126,6 +160,16 @@ slow.test("close: a Clerk", async () => {
     await check(simulation, {
       "a barrier": [(clerk, key) => new Barrier(clerk, key, 2).enter(), "unknown", "unknown"],
     }, open);
+    await cluster.stopAll();
+    await check(simulation, {
+      "updates in line": [(clerk, key) => Promise.all([1, 2, 3].map(() => clerk.update(key, () => "x")))],
+      "a scan": [(clerk, prefix) => Array.fromAsync(clerk.scan({ prefix }))],
+    }, open);
+    await check<TokensClient>(
+      simulation,
+      { "a list of tokens": [(tokens) => tokens.list()] },
+      (clock, machine) => new TokensClient(["absent:7001"], portsOf(simulation, machine, clock)),
+    );
   });
 });
 

@@ -11,7 +11,7 @@
  */
 import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
-import type { Lifetime } from "./lifetime.ts";
+import { closedError, type Lifetime } from "./lifetime.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import type { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
@@ -57,6 +57,7 @@ export abstract class RenewedLease implements AsyncDisposable {
   #expiresAtMs: number;
   #timer: Timer | null = null;
   #isReleased = false;
+  #wasHeldAtClose = false;
   #leaveClient = (): void => {};
   /**
    * Functions to call after each renewal.
@@ -74,7 +75,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     this.#options = options;
     this.#expiresAtMs = options.sentAtMs + options.durationMs;
     this.#scheduleRenewal();
-    if (options.lifetime !== undefined) this.#leaveClient = options.lifetime.onEnd(() => this.#lose(closedReason));
+    if (options.lifetime !== undefined) this.#leaveClient = options.lifetime.onEnd(() => this.#onClose());
   }
 
   /** Whether the lease is still held, according to this client's clock. */
@@ -101,10 +102,14 @@ export abstract class RenewedLease implements AsyncDisposable {
 
   /**
    * Releases the lease. Returns false if it was already lost or released. Rejects if the cluster does not answer in
-   * time.
+   * time, and with "closed" if the client was closed while it held the lease.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checks.call.assert("release()", options);
+    if (this.#wasHeldAtClose && !this.#isReleased) {
+      this.#isReleased = true;
+      throw closedError("release the lock or lease");
+    }
     if (this.#hasEnded) return false;
     this.stopRenewing();
     const timeoutMs = this.remainingMs;
@@ -172,6 +177,11 @@ export abstract class RenewedLease implements AsyncDisposable {
         this.#timer = clock.after(retryMs, () => void this.#renew());
       } else this.#lose(error instanceof Error ? error.message : String(error));
     }
+  }
+
+  #onClose(): void {
+    this.#wasHeldAtClose = true;
+    this.#lose(closedReason);
   }
 
   #lose(reason: string): void {

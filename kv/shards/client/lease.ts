@@ -5,8 +5,9 @@
  */
 import { checks } from "../../client/checks.ts";
 import { ClerkError } from "../../client/errors.ts";
+import { closedError } from "../../client/lifetime.ts";
 import type { CallOptions, LeaseOptions } from "../../client/options.ts";
-import type { HeldLease } from "../../client/renewed_lease.ts";
+import { closedReason, type HeldLease } from "../../client/renewed_lease.ts";
 import { type Operation, stepsOf, unwrapped } from "../../operations/mod.ts";
 import type { Step } from "../../operations/steps.ts";
 
@@ -42,6 +43,7 @@ export class ShardsLease implements AsyncDisposable {
   readonly #leases = new Map<number, HeldLease>();
   readonly #lost = new AbortController();
   #hasEnded = false;
+  #wasHeldAtClose = false;
 
   /** Called by `ShardClerk.lease`. */
   constructor(options: ShardsLeaseOptions) {
@@ -62,10 +64,14 @@ export class ShardsLease implements AsyncDisposable {
 
   /**
    * Revokes the lease and deletes its keys. Returns false if it was already lost. Rejects if a shard does not respond
-   * in time.
+   * in time, and with "closed" if the client was closed while it held the lease.
    */
   async release(options: CallOptions = {}): Promise<boolean> {
     checks.call.assert("release()", options);
+    if (this.#wasHeldAtClose) {
+      this.#wasHeldAtClose = false;
+      throw closedError("release the lease");
+    }
     const { isHeld } = this;
     this.#end();
     const results = await Promise.all([...this.#leases.values()].map((lease) => lease.release(options)));
@@ -107,10 +113,11 @@ export class ShardsLease implements AsyncDisposable {
    *
    * @internal
    */
-  abandon(message: string): void {
+  abandon(reason: string): void {
+    this.#wasHeldAtClose = reason === closedReason;
     this.#end();
     for (const lease of this.#leases.values()) lease.stopRenewing();
-    this.#lost.abort(new ClerkError("leaseLost", message));
+    this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${reason}`));
   }
 
   /** Reports the lease as lost, and releases it at all shards. */
