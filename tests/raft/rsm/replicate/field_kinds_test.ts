@@ -96,6 +96,11 @@ test("a stored Map causes a warning, and halts nothing", empty.map, async (clust
   assertEquals(cluster.warnings.length, 3);
 });
 
+test("a stored value that is no collection causes no warning", () => null as never, async (cluster) => {
+  assertEquals(await cluster.deploy("n1", { state: grown }), "");
+  assertEquals(cluster.warnings, []);
+});
+
 test("a node is ready again once a command has converted the field", empty.object, async (cluster) => {
   await cluster.deploy("n1", { state: grown });
   await cluster.server("n1").call.convert();
