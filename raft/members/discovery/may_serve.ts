@@ -7,7 +7,7 @@
  * | successor | in a cluster | at a member's address, an active cluster that descends from its own | `disk adopt` |
  * | laterRelative | active | at a member's address, a relative with a leader that is later by the clocks | restart |
  * | original | a separated copy | a caller that wants its very member id | restart |
- * | untilRestart | in a cluster | that one of the rows above has applied | restart |
+ * | untilRestart | in a cluster | that one of the two rows above has applied | restart |
  * | recorded | in a cluster | the id of a successor in its directory | `disk adopt` |
  * | expected | new | a cluster that expects it | `--join` |
  * | stillExpected | new, and knows nobody | that a cluster has expected it, and has not moved that member | restart |
@@ -110,7 +110,7 @@ function original(own: OwnNode, { callers }: Findings): Verdict | undefined {
 
 /** Otherwise the node would accept writes during each restart of the other cluster. */
 function untilRestart(_own: OwnNode, _findings: Findings, previous: Verdict | null): Verdict | undefined {
-  return previous !== null && ["successor", "laterRelative", "original"].includes(previous.row) ? previous : undefined;
+  return previous !== null && ["laterRelative", "original"].includes(previous.row) ? previous : undefined;
 }
 
 function recorded({ successorId }: OwnNode): Verdict | undefined {

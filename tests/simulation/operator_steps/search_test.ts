@@ -28,6 +28,11 @@ for (const [text, check] of Object.entries(faults)) {
   });
 }
 
+slow.test("operator steps: former members say what to do once their successor is lost", async () => {
+  const sequence = parseSequence("peers machine: recover n1, stop all, start n1, start all, lose n1");
+  assertEquals((await runSequence(sequence))?.message, undefined);
+});
+
 slow.test("operator steps: a fault shrinks to the steps that it needs", async () => {
   const release = await loadRelease();
   const options = { libraryOf: () => release };
