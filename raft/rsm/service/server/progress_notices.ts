@@ -12,6 +12,9 @@ import type { RpcServerConnection } from "../../../wire/rpc_server.ts";
 /** Minimum interval between progress notices, in milliseconds. By default, a client disconnects after 2 s of silence. */
 export const noticeMs = 500;
 
+/** The age of a request at its first notice, in milliseconds. Needless notices slow a node that lacks processor time. */
+const minAgeMs = 1_000;
+
 /** A request in progress. */
 export interface Noticed {
   readonly client: Pick<RpcServerConnection, "notifyProgress">;
@@ -33,8 +36,9 @@ export class ProgressNotices {
     this.#isLeader = isLeader;
   }
 
-  /** Records that a request is in progress. */
-  add(request: Noticed): void {
+  /** Records that a request is in progress. Its client waits for at most `timeoutMs`. */
+  add(request: Noticed, timeoutMs: number): void {
+    if (timeoutMs <= minAgeMs) return;
     this.#requests.add(request);
     this.#schedule();
   }
@@ -62,7 +66,7 @@ export class ProgressNotices {
 
   #notify(): void {
     const nowMs = this.#clock.monotonicMs();
-    const slow = [...this.#requests].filter(({ startedMs }) => nowMs - startedMs >= noticeMs);
+    const slow = [...this.#requests].filter(({ startedMs }) => nowMs - startedMs >= minAgeMs);
     for (const client of new Set(slow.map(({ client }) => client))) client.notifyProgress?.();
   }
 }
