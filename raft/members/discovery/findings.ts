@@ -79,7 +79,7 @@ export interface Findings {
  * the addresses of the missing members may well belong to another deployment.
  */
 export const recentMs = 24 * 3_600_000;
-const finishedVoters = 3;
+export const finishedVoters = 3;
 
 /** Whether the node's cluster was restored, imported or recovered, and has not served yet. */
 export function isInactive({ origin }: Lineage): boolean {

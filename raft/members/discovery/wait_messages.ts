@@ -88,7 +88,10 @@ function blockedText(own: Advised, other: ForeignNode): string {
     `${nameOf(other.nodeId)} at ${address} is a member of that cluster`,
     stopAdvice(own, clusterId),
   ];
-  if (!isInactive(own)) sentences.push("To run both, give this node another address in `listen` (--listen)");
+  // Moving does not help if this node's own members are at the other cluster's addresses.
+  if (!isInactive(own) && !other.isAtMembersAddress) {
+    sentences.push("To run both, give this node another address in `listen` (--listen)");
+  }
   // Advise joining only a cluster that certainly has a working majority.
   if (isConfirmed) {
     // A leader has all that its own cluster has committed, but may lack what any other cluster has.

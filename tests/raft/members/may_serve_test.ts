@@ -149,6 +149,50 @@ test(
   },
 );
 
+test("a recovery does not claim an address that its cluster had given up", async (world, simulation) => {
+  await new MembersClient(world.addresses, world.platform()).remove("n1");
+  await world.append("n2", "b");
+  await world.abandon();
+  await world.recover("n2");
+  await world.start("n2", { join: [world.address("n3")] });
+  await simulation.sleep(contactMs);
+  assertEquals(world.waiting("single"), "");
+  assertEquals([await world.append("single", "!"), await world.append("n2", "c")], ["mine!", "abc"]);
+});
+
+test("a repeated recovery keeps the addresses that the first has dropped", async (world, simulation) => {
+  await world.abandon();
+  for (let count = 0; count < 2; count++) {
+    await world.recover("n2");
+    await world.start("n2", { join: [world.address("n3")] });
+    await world.append("n2", "b");
+  }
+  world.kill("single");
+  await world.startSingle();
+  await simulation.sleep(contactMs);
+  assertStringIncludes(world.waiting("single"), "stop the nodes of cluster");
+});
+
+test("a recovered leader does not say that it waits while a new member replays the old log", async (world) => {
+  await using clerk = world.server("n1").clerk();
+  for (let count = 0; count < 15; count++) await clerk.put(`key ${count}`, "x".repeat(200_000));
+  await world.start("n4", { join: [world.address("n1")] });
+  await new MembersClient(world.addresses, world.platform()).add("n4", world.address("n4"));
+  for (const id of world.ids) world.kill(id);
+  await world.recover("n4");
+  await world.start("n4", { join: [world.address("n1")] });
+  await world.append("n4", "b");
+
+  world.simulation.network.setLinkBandwidth("n4", "empty", 2e6);
+  await world.start("empty", { id: "n2", listen: world.address("n2"), join: [world.address("n4")] });
+  const adding = new MembersClient([world.address("n4")], world.platform()).add("n2", world.address("n2"));
+  await world.until("n2 to catch up", () => {
+    assert(!world.waiting("n4").includes("waits"), world.waiting("n4"));
+    return world.server("empty").status().keys === 16;
+  });
+  await adding;
+});
+
 test("two single nodes that do not expect each other stop asking", async (world, simulation) => {
   await world.abandon();
   const listen = world.address("other");
@@ -207,6 +251,8 @@ test("a restore at a new address waits for the cluster that runs at its peers", 
   for (const id of world.ids) await world.start(id);
   await simulation.sleep(contactMs);
   assertStringIncludes(world.waiting("new"), "stop the nodes of cluster");
+  // It has another address already, so that advice would not help.
+  assertEquals(world.waiting("new").includes("--listen"), false);
   // It asks before it serves again.
   world.kill("new");
   await world.start("new", { id: "n1", peers: { ...world.peers, n1: world.address("new") } });
