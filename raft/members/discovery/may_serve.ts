@@ -183,7 +183,7 @@ function behind(own: OwnNode, { nodes, missing }: Findings): Verdict | undefined
 /**
  * A cluster that was seen to work counts as stopped once each of its voters refuses connections, or has another
  * directory. If it had only one voter, a closed port may also be that voter's restart. A sole voter can give way again, so
- * it does not wait long for an absent stranger.
+ * it does not wait long for an unrelated cluster that is absent.
  */
 function restarting(own: OwnNode, { nodes, missing, seen }: Findings): Verdict | undefined {
   if (seen === null || !(isInactive(own) || isSoleVoter(own))) return undefined;
@@ -217,7 +217,7 @@ function silence(own: OwnNode, { silentContacts: contacts }: Findings): Verdict 
   return isInactive(own) && contacts.length > 0 ? { row: "silence", contacts } : undefined;
 }
 
-/** The node cannot serve anyway. This row tells its operator why. */
+/** The node cannot serve anyway. This row gives its operator the reason. */
 function stranded(own: OwnNode, { nodes }: Findings): Verdict | undefined {
   const { configuration } = own;
   if (isInactive(own) || own.hasLeader || configuration.voters.length === 0) return undefined;

@@ -1,5 +1,5 @@
 /**
- * What a node tells its operator for each row of `may_serve.ts`: why it waits, and what to do.
+ * The message for each row of `may_serve.ts`: why the node waits, and what its operator can do.
  *
  * @module
  */

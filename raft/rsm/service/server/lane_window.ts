@@ -118,7 +118,7 @@ export class LaneWindow {
     this.#resize(start, tookMs);
   }
 
-  /** Records that a request has ended. `hasQueue` tells whether others wait to start. */
+  /** Records that a request has ended. `hasQueue` is true if others wait to start. */
   end({ cost }: Start, hasQueue: boolean): void {
     this.#endedCount++;
     this.#window.remove(cost);

@@ -1,5 +1,5 @@
 /**
- * Tells clients that a leader is still working on their slow requests.
+ * Notifies clients that a leader is still working on their slow requests.
  *
  * A client leaves a silent server, and sends its requests again. If they were only waiting for disks, each copy would
  * start at the end of the backlog, and might be given up in turn. No other server could answer sooner than the leader.

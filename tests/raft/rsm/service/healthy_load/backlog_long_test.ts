@@ -17,7 +17,7 @@ async function onDisks(disks: Disks, test: (cluster: KvCluster) => Promise<void>
   }, { timeoutMs: 120_000 });
 }
 
-Deno.test("backlog: a new client's first write succeeds although each commit outlasts its patience", async () => {
+Deno.test("backlog: a new client's first write succeeds although each commit outlasts its attempt timeout", async () => {
   await onDisks({ kind: "steady", ms: 2_300 }, async (cluster) => {
     for (let number = 0; number < 4; number++) {
       const earlier = cluster.client("earlier").put("key", "");
