@@ -74,8 +74,8 @@ export const scenarioNames = [
   "replicate",
   "deploys",
   "crossings",
-  "steady",
   "syncs",
+  "steady",
 ] as const;
 
 /** The name of a scenario. */
