@@ -105,7 +105,7 @@ Deno.test("examples: a failing example is detected", async () => {
   assertEquals((await check(["export {};", "const text: string = 1; console.log(text)"])).code, 1);
 });
 
-/** Guides whose programs are type-checked here. `e2e/guides_long_test.ts` runs them. */
+/** Guides whose programs are type-checked here. `e2e/guides/guides_long_test.ts` runs them. */
 const guides = ["docs/start.md", "docs/store.md", "docs/locks.md", "docs/state_machine.md", "docs/raft.md"];
 
 Deno.test("examples: all of them type-check", async () => {

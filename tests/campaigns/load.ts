@@ -7,7 +7,7 @@
  */
 import { Clerk, ClerkError } from "../../kv/mod.ts";
 import { checkLinearizability, HistoryRecorder, SeededRandom } from "../../raft/testing/mod.ts";
-import { Ledger } from "../simulation/ledger.ts";
+import { Ledger } from "../simulation/checks/ledger.ts";
 
 /** The number of calls in flight. */
 const loops = 12;

@@ -25,8 +25,8 @@ const defaultTests = [
   "tests/releases",
   "tests/shell",
   "tests/simulation",
-  "tests/e2e/backup_long_test.ts",
-  "tests/e2e/shards_backup_long_test.ts",
+  "tests/e2e/operator/backup_long_test.ts",
+  "tests/e2e/shards/shards_backup_long_test.ts",
 ];
 
 const root = fileURLToPath(new URL("../../", import.meta.url)).replaceAll("\\", "/");

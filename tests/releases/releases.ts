@@ -26,7 +26,7 @@
  * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
  * deno task test:ordinary --record --checkout CHECKOUT
  *
- * # Nodes and clients, for `tests/e2e/rolling_upgrade.ts` and `tests/e2e/mixed_cluster_long_test.ts`: bundle.js.gz
+ * # Nodes and clients, for `tests/e2e/upgrades/rolling_upgrade.ts` and `tests/e2e/upgrades/mixed_cluster_long_test.ts`: bundle.js.gz
  * echo 'export * from "CHECKOUT/mod.ts";' > DIRECTORY/entry.ts
  * deno bundle --minify --no-config DIRECTORY/entry.ts | gzip -9n > tests/releases/VERSION/bundle.js.gz
  * ```

@@ -1,7 +1,7 @@
 /**
  * Upgrades every node, rolls every node back, upgrades again and switches the cluster version, while clients of both
  * releases count and shards move. No call may fail, be lost or take effect twice. The releases run in the simulator,
- * where every other restart is a power failure; `tests/e2e/rolling_upgrade.ts` upgrades real processes.
+ * where every other restart is a power failure; `tests/e2e/upgrades/rolling_upgrade.ts` upgrades real processes.
  */
 import { assert, assertEquals } from "@std/assert";
 import * as current from "../../mod.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { CommandLine, UsageError } from "../support/command_line.ts";
-import { type FocusName, focusNames } from "./focused_plans.ts";
+import { type FocusName, focusNames } from "./plans/focused_plans.ts";
 import { shardFocusNames } from "./shards/shard_focuses.ts";
 import type { SwarmSettings } from "./swarm_runner.ts";
 

@@ -6,7 +6,7 @@
  */
 import { runProgram, UsageError } from "../support/command_line.ts";
 import { parseArguments, usage } from "./arguments.ts";
-import type { SeedReport } from "./seed_report.ts";
+import type { SeedReport } from "./reports/seed_report.ts";
 import { runOf, runOptions, swarm } from "./swarm_runner.ts";
 
 /** Prints the report of one seed, and returns the exit code. */
@@ -25,7 +25,7 @@ async function main(): Promise<number> {
   const options = { ...runOptions(given), record: given.trace };
   if (given.replayFile !== null) {
     // Imported on demand, because this module needs the bundler.
-    const { replaySeed } = await import("./trace_replay.ts");
+    const { replaySeed } = await import("./reports/trace_replay.ts");
     try {
       await Deno.writeTextFile(given.replayFile, "");
     } catch (error) {

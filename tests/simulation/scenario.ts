@@ -5,10 +5,10 @@
  * @module
  */
 import type { Simulation } from "../../raft/testing/mod.ts";
-import type { Counters } from "./counters.ts";
-import type { RunOptions, SeedReport } from "./seed_report.ts";
-import { type Violation, violationOf } from "./violation.ts";
-import { withForeignFiles } from "./foreign_files.ts";
+import type { Counters } from "./reports/counters.ts";
+import type { RunOptions, SeedReport } from "./reports/seed_report.ts";
+import { type Violation, violationOf } from "./checks/violation.ts";
+import { withForeignFiles } from "./checks/foreign_files.ts";
 
 /** The state and behaviour of a scenario for one seed. */
 export interface Scenario {

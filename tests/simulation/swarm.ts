@@ -4,7 +4,7 @@
  * @module
  */
 import { shortRunFlags } from "../support/v8_flags.ts";
-import type { SeedReport } from "./seed_report.ts";
+import type { SeedReport } from "./reports/seed_report.ts";
 
 /** What a worker process is asked to do. */
 export interface SeedTask {

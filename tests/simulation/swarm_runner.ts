@@ -7,12 +7,12 @@
  *
  * @module
  */
-import type { FocusName } from "./focused_plans.ts";
+import type { FocusName } from "./plans/focused_plans.ts";
 import { runSeed } from "./run_seed.ts";
-import type { RunOptions } from "./seed_report.ts";
+import type { RunOptions } from "./reports/seed_report.ts";
 import { runShardSeed } from "./shards/run_shard_seed.ts";
 import { shardCounted } from "./shards/shard_nemesis.ts";
-import { type FailedSeed, SwarmSummary } from "./summary.ts";
+import { type FailedSeed, SwarmSummary } from "./reports/summary.ts";
 import { linesOf, runSwarm, type SeedAnswer, type SeedTask, timedOut } from "./swarm.ts";
 
 /** Settings of a swarm. */

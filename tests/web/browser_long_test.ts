@@ -1,6 +1,6 @@
 /**
  * Tests the built site in Chromium. There, the stand-ins in `tools/browser.ts` replace Node's modules. The live page of
- * a real node is tested in `e2e/monitoring_long_test.ts`.
+ * a real node is tested in `e2e/http/monitoring_long_test.ts`.
  *
  * @module
  */
@@ -11,7 +11,7 @@ import { run } from "../../tools/run.ts";
 import { rootPath } from "../../tools/targets.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
-import { replaySeed } from "../simulation/trace_replay.ts";
+import { replaySeed } from "../simulation/reports/trace_replay.ts";
 import { until } from "../support/until.ts";
 
 const contentTypes: Readonly<Record<string, string>> = {

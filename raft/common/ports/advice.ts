@@ -5,7 +5,7 @@
  * - A directory is moved aside, never deleted.
  * - An empty node starts with `--join`. With `--peers`, empty nodes could bootstrap a cluster without keys or tokens.
  *
- * Commands stand in backticks, and `tests/e2e/advice_long_test.ts` runs them.
+ * Commands stand in backticks, and `tests/e2e/operator/advice_long_test.ts` runs them.
  *
  * @module
  */

@@ -7,7 +7,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { HttpApi, type HttpApiOptions } from "../../../kv/http/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import type { ShardedWorld } from "../../simulation/shards/sharded_world.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
 import { inWorld } from "../shards/in_world.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 

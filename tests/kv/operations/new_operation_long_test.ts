@@ -1,7 +1,7 @@
-/** An operation that the next release adds needs no code for shards. `tests/e2e/next_release.ts` defines it. */
+/** An operation that the next release adds needs no code for shards. `tests/e2e/upgrades/next_release.ts` defines it. */
 import { assertEquals } from "@std/assert";
 import type * as Kv from "../../../kv/mod.ts";
-import { NextRelease } from "../../e2e/next_release.ts";
+import { NextRelease } from "../../e2e/upgrades/next_release.ts";
 
 const node = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
 

@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk, ShardClerk } from "../../../kv/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { ShardedWorld } from "../../simulation/shards/sharded_world.ts";
+import { ShardedWorld } from "../../support/sharded_world.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 

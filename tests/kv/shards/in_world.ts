@@ -5,7 +5,7 @@
  */
 import type { ShardChange } from "../../../kv/shards/config.ts";
 import { type NetworkProfile, Simulation } from "../../../raft/testing/mod.ts";
-import { ShardedWorld, type ShardedWorldOptions } from "../../simulation/shards/sharded_world.ts";
+import { ShardedWorld, type ShardedWorldOptions } from "../../support/sharded_world.ts";
 
 /** Starts all servers, and runs a test. */
 export async function inWorld(

@@ -13,7 +13,7 @@ import { Raft } from "../../../raft/core/raft.ts";
 import type { EntryLoad, PersistBatch, ReadState, Ready } from "../../../raft/core/ready.ts";
 import type { InitialState } from "../../../raft/core/state.ts";
 import type { Configuration, Entry, HardState, NodeId, SnapshotMeta } from "../../../raft/core/types.ts";
-import { capture, checkBasic, checkDelta } from "../../simulation/core_invariants.ts";
+import { capture, checkBasic, checkDelta } from "../../simulation/invariants/core_invariants.ts";
 
 /**
  * Returns settings that make elections predictable. In a {@link TestCluster}, the node at position k (counting from 0)

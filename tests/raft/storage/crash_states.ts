@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { ClusterCrashTally } from "../members/cluster_crashes.ts";
+import type { ClusterCrashTally } from "../members/repair/cluster_crashes.ts";
 import { runCrashStates } from "./crash_run.ts";
 import { printTable } from "./print_table.ts";
 

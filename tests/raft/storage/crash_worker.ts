@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type ClusterCrashTally, runClusterCrashes } from "../members/cluster_crashes.ts";
+import { type ClusterCrashTally, runClusterCrashes } from "../members/repair/cluster_crashes.ts";
 
 /** The part of a worker's global scope that is used here. */
 interface WorkerScope {

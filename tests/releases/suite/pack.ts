@@ -21,7 +21,7 @@ import { archiveOf } from "../releases.ts";
 
 /** Tests of the product. The others test the repository, the test tools, or internals through a harness. */
 const productTests =
-  /^tests\/(?:kv|mapreduce|raft\/(?:server|members|rsm\/(?:machine|replicate|service)|testing))\/|^tests\/e2e\/(?:one_to|smoke)|^tests\/arguments_/;
+  /^tests\/(?:kv|mapreduce|raft\/(?:server|members|rsm\/(?:machine|replicate|service)|testing))\/|^tests\/e2e\/(?:guides\/one_to|smoke)|^tests\/arguments_/;
 /** The long tests for which there is time. */
 const longTests = /\/(?:smoke|watch|watch_cluster|watch_failover|lease|connect|closed_leader)_long_test/;
 /** A test may also import these names, because it does not test them. */

@@ -15,10 +15,10 @@
  */
 import { clerkWatchWaitMs } from "../../../kv/limits.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
+import type { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { Violation } from "../violation.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { Violation } from "../checks/violation.ts";
 import { continueFrom, copyDirectories } from "./disasters.ts";
 import { useHandle } from "./handles.ts";
 import { NonVoters } from "./non_voters.ts";

@@ -7,7 +7,7 @@
 import { adoptDataDirectory, recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import type { DirectoryImage, SeededRandom } from "../../../raft/testing/mod.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Store } from "./store.ts";
 
 /** A copy of a node's data directory. */

@@ -7,7 +7,7 @@
 import { ClerkError, type ClerkErrorCode } from "../../../kv/client/errors.ts";
 import type { WatchOptions, WatchTarget } from "../../../kv/client/watch.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { lateCodes, tolerating } from "./calls.ts";
 import type { AnyClerk, Store } from "./store.ts";
 import { busyPrefix } from "./writers.ts";

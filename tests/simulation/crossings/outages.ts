@@ -7,7 +7,7 @@
 import { nameOf } from "../../../raft/core/types.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
-import { settlesWithin } from "../healing_context.ts";
+import { settlesWithin } from "../checks/healing_context.ts";
 import { acrossRecovery } from "./calls.ts";
 import { type AnyClerk, controllerNode, keyIn, keysInAllShards, preferredNode, type Store } from "./store.ts";
 

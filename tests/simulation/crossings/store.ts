@@ -16,11 +16,11 @@ import { MembersClient, type NodeOptions } from "../../../raft/mod.ts";
 import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { SimulatedCluster } from "../../support/simulated_cluster.ts";
-import { Counters } from "../counters.ts";
-import { settlesWithin } from "../healing_context.ts";
+import { Counters } from "../reports/counters.ts";
+import { settlesWithin } from "../checks/healing_context.ts";
 import { addToken } from "../operations/administration.ts";
 import type { Connection } from "../operations/client.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { CrossingsPlan } from "./plan.ts";
 
 export type AnyClerk = Clerk | ShardClerk;

@@ -6,8 +6,8 @@
  */
 import type { ClerkErrorCode } from "../../../kv/client/errors.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
-import { Ledger, type WriteOutcome } from "../ledger.ts";
-import { Violation } from "../violation.ts";
+import { Ledger, type WriteOutcome } from "../checks/ledger.ts";
+import { Violation } from "../checks/violation.ts";
 import { lateCodes, tolerating } from "./calls.ts";
 import { type AnyClerk, keysInAllShards, type Store } from "./store.ts";
 

@@ -9,10 +9,10 @@ import { maxRoundTripMs } from "../../../raft/wire/limits.ts";
 import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
 import { NonVoterWorld } from "../../support/non_voter_world.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { Violation } from "../violation.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { Violation } from "../checks/violation.ts";
 
 function expect(what: string, found: unknown, expected: unknown): void {
   if (found !== expected) throw new Violation("liveness", `${what}: found ${found}, expected ${expected}`);

@@ -6,7 +6,7 @@
  */
 import { KvServer } from "../../../kv/mod.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Resolution of the measured times, in milliseconds. */
 const pollMs = 5;

@@ -14,9 +14,9 @@ import {
   type Simulation,
   type Specification,
 } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
-import type { OperationListener } from "../monitor.ts";
-import type { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import type { OperationListener } from "../checks/monitor.ts";
+import type { Violation } from "../checks/violation.ts";
 
 /** The dependencies of a feature workload. */
 export interface FeatureContext {

@@ -9,16 +9,16 @@ import { ClerkError } from "../../../kv/client/errors.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
+import type { Counters } from "../reports/counters.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
 import { LeasesWorkload } from "./leases.ts";
 import { LocksWorkload } from "./locks.ts";
 import { StoreCallsWorkload } from "./store_calls.ts";
 import { VersionsWorkload } from "./versions.ts";
 import { WatchesWorkload } from "./watches.ts";
-import type { Monitor } from "../monitor.ts";
-import type { FeatureName, SwarmPlan } from "../swarm_plan.ts";
-import { Violation } from "../violation.ts";
+import type { Monitor } from "../checks/monitor.ts";
+import type { FeatureName, SwarmPlan } from "../plans/swarm_plan.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Number of clients per feature. */
 const clientsOfEach = 3;

@@ -8,7 +8,7 @@ import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { KvMachine } from "../../../kv/machine/machine.ts";
-import type { Operated } from "../monitor.ts";
+import type { Operated } from "../checks/monitor.ts";
 
 interface TrueLease {
   readonly ttlMs: number;

@@ -12,7 +12,7 @@
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
 import { LeaseTruth } from "./lease_truth.ts";
 

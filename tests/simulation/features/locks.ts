@@ -15,7 +15,7 @@ import { type HeldLock, Lock } from "../../../kv/client/lock.ts";
 import type { AcquireResult, CallOptions, ClerkOptions } from "../../../kv/client/options.ts";
 import { lockSpecification } from "../../../raft/testing/mod.ts";
 import { type FeatureClient, type FeatureContext, FeatureHistory, type FeatureWorkload } from "./feature_context.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** The lock names. There are only a few, so that clients contend for them. */
 const names = ["l1", "l2"];

@@ -11,7 +11,7 @@ import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
 import { WatchChecker } from "./watch_checker.ts";
 import { WatchTruth } from "./watch_truth.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 const prefix = "watch/";
 const keys = ["a", "ab", "b", "c"].map((name) => prefix + name);

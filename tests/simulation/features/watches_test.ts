@@ -8,7 +8,7 @@ import { assert, assertEquals } from "@std/assert";
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
-import { CalmWorld } from "../calm_world.ts";
+import { CalmWorld } from "../world/calm_world.ts";
 import type { FeatureClient } from "./feature_context.ts";
 import { WatchesWorkload } from "./watches.ts";
 

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import type { CommittedLog } from "../committed_log.ts";
-import type { NodeView } from "../node_view.ts";
+import type { CommittedLog } from "../checks/committed_log.ts";
+import type { NodeView } from "../checks/node_view.ts";
 import { commitAgreement } from "./commit_agreement.ts";
 import { commitRule } from "./commit_rule.ts";
 import { candidateIsVoter, configurationMatchesLog } from "./configurations.ts";

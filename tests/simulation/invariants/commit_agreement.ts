@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { CommittedLog } from "../committed_log.ts";
+import type { CommittedLog } from "../checks/committed_log.ts";
 import type { Invariant } from "./invariant.ts";
 
 export function commitAgreement(committed: CommittedLog): Invariant {

@@ -5,7 +5,7 @@
  * @module
  */
 import type { EntryId } from "../../../raft/core/types.ts";
-import type { NodeView } from "../node_view.ts";
+import type { NodeView } from "../checks/node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
 export function durableLog(): Invariant {

@@ -7,9 +7,9 @@
 import type { Message } from "../../../raft/core/message.ts";
 import type { Entry, EntryId } from "../../../raft/core/types.ts";
 import type { ApplyContext } from "../../../raft/rsm/machine/state_machine.ts";
-import type { StateCapture } from "../core_invariants.ts";
-import type { NodeView } from "../node_view.ts";
-import type { KvCommand, KvResult } from "../observation.ts";
+import type { StateCapture } from "./core_invariants.ts";
+import type { NodeView } from "../checks/node_view.ts";
+import type { KvCommand, KvResult } from "../checks/observation.ts";
 
 /** A command that a replica has just executed. */
 export interface Execution {

@@ -5,8 +5,8 @@
  *
  * @module
  */
-import type { CommittedLog } from "../committed_log.ts";
-import type { NodeView } from "../node_view.ts";
+import type { CommittedLog } from "../checks/committed_log.ts";
+import type { NodeView } from "../checks/node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
 /** The invariant's dependencies. */

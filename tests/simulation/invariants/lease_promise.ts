@@ -8,7 +8,7 @@
  *
  * @module
  */
-import type { NodeView } from "../node_view.ts";
+import type { NodeView } from "../checks/node_view.ts";
 import type { Invariant } from "./invariant.ts";
 
 export function leasePromise(viewOf: (id: string) => NodeView | undefined): Invariant {

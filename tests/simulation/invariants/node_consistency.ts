@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { checkBasic, checkDelta } from "../core_invariants.ts";
+import { checkBasic, checkDelta } from "./core_invariants.ts";
 import type { Invariant } from "./invariant.ts";
 
 /** Every state is internally consistent. */

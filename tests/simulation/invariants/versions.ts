@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isNewest, releases } from "../upgrades.ts";
+import { isNewest, releases } from "../faults/upgrades.ts";
 import type { Invariant } from "./invariant.ts";
 
 /**

@@ -4,10 +4,10 @@
  * @module
  */
 import type { CrashPolicy } from "../../../raft/testing/mod.ts";
-import { crashAtIo, crashAtSegment, slowDisk } from "../disk_damage.ts";
-import { crashPolicies } from "../nemesis_context.ts";
-import { flapLinks, inflictPartition } from "../partitions.ts";
-import type { Recovery } from "../recovery.ts";
+import { crashAtIo, crashAtSegment, slowDisk } from "../faults/disk_damage.ts";
+import { crashPolicies } from "../faults/nemesis_context.ts";
+import { flapLinks, inflictPartition } from "../faults/partitions.ts";
+import type { Recovery } from "../faults/recovery.ts";
 import type { Callers } from "./callers.ts";
 import type { LayersCluster } from "./cluster.ts";
 import type { LayersContext } from "./machine.ts";

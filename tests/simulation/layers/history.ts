@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** A machine's whole state: the number of its commands, a hash of them all, and the last one's log position. */
 export interface State {

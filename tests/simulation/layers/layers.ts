@@ -10,10 +10,10 @@
 import { MembersClient, MembersError } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { Violation } from "../violation.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { Violation } from "../checks/violation.ts";
 import { Callers } from "./callers.ts";
 import { LayersCluster } from "./cluster.ts";
 import { LayersFaults } from "./faults.ts";

@@ -6,7 +6,7 @@
 import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { type Clock, sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
+import type { Counters } from "../reports/counters.ts";
 import { emptyState, type History, type State } from "./history.ts";
 import type { LayersPlan } from "./plan.ts";
 import { emptyFile, type StateFile } from "./state_file.ts";

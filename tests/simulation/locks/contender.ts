@@ -7,7 +7,7 @@ import { Clerk, ClerkError, type HeldLock, Lock, type LockClerk } from "../../..
 import type { CallOptions } from "../../../kv/client/options.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** The lock that all programs contend for. */
 export const lockName = "job";

@@ -7,9 +7,9 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
-import type { Counters } from "../counters.ts";
-import type { Operated } from "../monitor.ts";
-import { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import type { Operated } from "../checks/monitor.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Observes one lock on all replicas, until the checker is disposed of. */
 export class GrantChecker implements Disposable {

@@ -12,11 +12,11 @@ import { lockQueuesSince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { RecoveryHosts } from "../recoveries/machines.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { Violation, violationOf } from "../violation.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { Violation, violationOf } from "../checks/violation.ts";
 import { Contender, type Contest, lockName } from "./contender.ts";
 import { GrantChecker } from "./grant_checker.ts";
 

@@ -3,9 +3,9 @@
  *
  * @module
  */
-import { CommittedLog } from "../committed_log.ts";
+import { CommittedLog } from "../checks/committed_log.ts";
 import { allInvariants } from "../invariants/all.ts";
-import type { EndCheckName } from "../violation.ts";
+import type { EndCheckName } from "../checks/violation.ts";
 
 /**
  * The checks other than the invariants. The value is null if the check must catch at least one mutant, and otherwise

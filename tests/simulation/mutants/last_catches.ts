@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { type FocusName, focusNames } from "../focused_plans.ts";
+import { type FocusName, focusNames } from "../plans/focused_plans.ts";
 import { shardFocusNames } from "../shards/shard_focuses.ts";
 
 /** A run that caught a mutant. */

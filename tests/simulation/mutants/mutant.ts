@@ -5,7 +5,7 @@
  * @module
  */
 
-import type { FocusName } from "../focused_plans.ts";
+import type { FocusName } from "../plans/focused_plans.ts";
 
 /** One replacement in one file. */
 export interface Edit {

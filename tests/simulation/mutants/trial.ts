@@ -5,7 +5,7 @@
  *
  * @module
  */
-import type { FocusName } from "../focused_plans.ts";
+import type { FocusName } from "../plans/focused_plans.ts";
 import type { Catch } from "./last_catches.ts";
 import { editsOf, type Mutant } from "./mutant.ts";
 import type { ScratchCopy } from "./scratch_copy.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
-import type { RunOptions } from "../seed_report.ts";
+import type { RunOptions } from "../reports/seed_report.ts";
 
 /** The fraction of the main fault-injection runs that have non-voters. */
 const defaultShare = 0.2;

@@ -6,7 +6,7 @@
 import { type Configuration, nameOf, type NodeId } from "../../../raft/core/types.ts";
 import { nonVotersSince } from "../../../raft/core/version.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Returns the names of the non-voters. */
 export function markedNames({ nonVoters = [] }: Configuration): string[] {

@@ -8,7 +8,7 @@
 import { type Member, type MembersClient, MembersError } from "../../../raft/members/client.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { until } from "../../support/until.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** What the operator counts. */
 export const nonVoterEvents = [

@@ -7,7 +7,7 @@
  */
 import { MembersClient } from "../../../raft/members/client.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import type { ShardedWorld } from "../shards/sharded_world.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
 import { watchMarks } from "./marks.ts";
 import { type NonVoterEvent, NonVoterOperator } from "./operator.ts";
 

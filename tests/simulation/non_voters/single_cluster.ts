@@ -8,11 +8,11 @@
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { whyNotReady } from "../../../raft/server/health.ts";
 import { MembersClient } from "../../../raft/members/client.ts";
-import { believedConfigurations } from "../believed_configurations.ts";
-import type { OperatorContext } from "../clumsy_operator.ts";
-import { describe, type HealingContext, probe, settlesWithin } from "../healing_context.ts";
-import type { SwarmPlan } from "../swarm_plan.ts";
-import { Violation } from "../violation.ts";
+import { believedConfigurations } from "../faults/believed_configurations.ts";
+import type { OperatorContext } from "../faults/clumsy_operator.ts";
+import { describe, type HealingContext, probe, settlesWithin } from "../checks/healing_context.ts";
+import type { SwarmPlan } from "../plans/swarm_plan.ts";
+import { Violation } from "../checks/violation.ts";
 import { unmarkedNames } from "./marks.ts";
 import { NonVoterOperator } from "./operator.ts";
 

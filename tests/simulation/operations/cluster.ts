@@ -8,8 +8,8 @@
 import { KvServer } from "../../../kv/kv_server.ts";
 import { decodeCbor, maxItems } from "../../../raft/common/encoding/cbor.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
-import { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import { Violation } from "../checks/violation.ts";
 
 export class OperationsCluster {
   readonly names: readonly string[];

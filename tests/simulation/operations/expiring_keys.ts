@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { leadersOnly } from "./administration.ts";
 import type { Client } from "./client.ts";
 import { dayMs, expectSame } from "./model.ts";

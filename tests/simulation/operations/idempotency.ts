@@ -5,7 +5,7 @@
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { leadersOnly } from "./administration.ts";
 import type { Client, KeyedRequest, Send } from "./client.ts";
 import { codeOf } from "./error_code.ts";

@@ -8,7 +8,7 @@ import { Clerk } from "../../../kv/client/clerk.ts";
 import type { CallOptions } from "../../../kv/client/options.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { codeOf } from "./error_code.ts";
 
 /** The prefix that the impatient client's access token covers. */

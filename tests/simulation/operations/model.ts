@@ -13,7 +13,7 @@ import type { Comparison } from "../../../kv/operations/transaction.ts";
 import type { StepResult } from "../../../kv/state/results.ts";
 import type { Value } from "../../../kv/values.ts";
 import { truncate } from "../../../raft/common/encoding/truncate.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** The TTLs of the model's keys are multiples of this. */
 export const dayMs = 86_400_000;

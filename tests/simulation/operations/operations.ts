@@ -15,11 +15,11 @@
  * @module
  */
 import { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { Violation, violationOf } from "../violation.ts";
+import { Violation, violationOf } from "../checks/violation.ts";
 import { addToken } from "./administration.ts";
 import { prefixes } from "./arguments.ts";
 import { Client, type Generator, type World } from "./client.ts";

@@ -6,7 +6,7 @@
  */
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** The maximum age of a watch position that a replica must be able to resume from, in milliseconds of cluster time. */
 const failoverMs = 30_000;

@@ -10,7 +10,7 @@ import type { Watch } from "../../../kv/client/watch.ts";
 import { maxPageBytes, maxTransactionOperations } from "../../../kv/limits.ts";
 import type { WatchPosition, WatchSelection } from "../../../kv/state/watches.ts";
 import type { Value } from "../../../kv/values.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Client } from "./client.ts";
 import { codeOf } from "./error_code.ts";
 import { type Change, expectSame } from "./model.ts";

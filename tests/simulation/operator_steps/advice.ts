@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { adopt, recover, restore } from "./directory_changes.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Machine } from "./machine.ts";

@@ -11,7 +11,7 @@ import type { Backup } from "../../../raft/rsm/admin/backup.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import { singleNodeAt } from "../../../raft/server/single_node.ts";
 import type { DirectoryImage, Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Library } from "./layers.ts";
 import { Machine, type Settings } from "./machine.ts";
 import type { Beginning, Sequence } from "./sequences.ts";

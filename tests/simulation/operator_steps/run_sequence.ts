@@ -15,7 +15,7 @@
  */
 import * as current from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation, violationOf } from "../violation.ts";
+import { Violation, violationOf } from "../checks/violation.ts";
 import { ObedientOperator } from "./advice.ts";
 import { applyChange } from "./directory_changes.ts";
 import { Deployment } from "./deployment.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import * as current from "../../../mod.ts";
-import type { Violation } from "../violation.ts";
+import type { Violation } from "../checks/violation.ts";
 import type { Library } from "./layers.ts";
 import { type RunOptions, runSequence } from "./run_sequence.ts";
 import { formatSequence, type Sequence } from "./sequences.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Machine } from "./machine.ts";
 
 /** Pause between two writes to a leader, in milliseconds. */

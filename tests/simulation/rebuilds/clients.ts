@@ -8,7 +8,7 @@ import { Clerk, ClerkError, type HeldLease, type HeldLock, Lock } from "../../..
 import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /**
  * Lease duration in milliseconds. It is longer than the time needed to replace the cluster. A lease is renewed after a

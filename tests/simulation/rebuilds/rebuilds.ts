@@ -15,11 +15,11 @@ import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../recoveries/machines.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { leaseMs, Program } from "./clients.ts";
 
 /**

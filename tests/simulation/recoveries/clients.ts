@@ -13,8 +13,8 @@ import { membersRequest, statusRequest } from "../../../raft/server/status.ts";
 import { type SeededRandom, type Simulation } from "../../../raft/testing/mod.ts";
 import type { BodyReader } from "../../../raft/wire/rpc.ts";
 import { RpcClient, type RpcOutcome } from "../../../raft/wire/rpc_client.ts";
-import { Violation } from "../violation.ts";
-import { discardedResultError } from "../workload.ts";
+import { Violation } from "../checks/violation.ts";
+import { discardedResultError } from "../world/workload.ts";
 import type { Clusters } from "./clusters.ts";
 
 /** Timeout of a call, in milliseconds. */

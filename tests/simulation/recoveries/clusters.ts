@@ -9,7 +9,7 @@
  * @module
  */
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** How long a former cluster may keep serving after its successor has elected a leader, in milliseconds. */
 const maxOverlapMs = 3_000;

@@ -14,8 +14,8 @@ import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { fetchView } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import type { NodeFlags } from "../outsiders.ts";
-import { Violation } from "../violation.ts";
+import type { NodeFlags } from "../faults/outsiders.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** The path of the data directory on each node's disk. */
 export const dataDir = "data";

@@ -10,9 +10,9 @@
  * @module
  */
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { Clients } from "./clients.ts";
 import { Clusters } from "./clusters.ts";
 import { RecoveryHosts } from "./machines.ts";

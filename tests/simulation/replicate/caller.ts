@@ -12,8 +12,8 @@ import { CallError, CommandError } from "../../../raft/rsm/replicate/replicate.t
 import { NotDoneError } from "../../../raft/node/pending/errors.ts";
 import type { Consistency } from "../../../raft/rsm/machine/replicated_state_machine.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
-import { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import { Violation } from "../checks/violation.ts";
 import type { History } from "./history.ts";
 import type { Plan } from "./plan.ts";
 import { type Addition, type App, oddStrings, sightingOf } from "./program.ts";

@@ -29,10 +29,10 @@ import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_no
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
-import { type EndCheckName, Violation } from "../violation.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { type EndCheckName, Violation } from "../checks/violation.ts";
 import { Attempts, BadJobs } from "./deploys_jobs.ts";
 import {
   type App,

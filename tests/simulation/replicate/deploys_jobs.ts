@@ -6,7 +6,7 @@
  */
 import type { EffectContext, JobInfo } from "../../../raft/rsm/replicate/replicate.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { type App, type Misdeed, reportMs } from "./deploys_program.ts";
 
 /** The attempts of each effect, by id. */

@@ -9,8 +9,8 @@
  */
 import { Feed } from "../../../raft/rsm/replicate/feed/feed.ts";
 import type { FeedAnswer, FeedQuery } from "../../../raft/rsm/replicate/feed/feed_protocol.ts";
-import type { Counters } from "../counters.ts";
-import { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import { Violation } from "../checks/violation.ts";
 import type { KnownThresholds } from "./plan.ts";
 
 /**

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Plan } from "./plan.ts";
 import { type Addition, execute, type Execution, initialState, type Sighting, sightingOf } from "./program.ts";
 

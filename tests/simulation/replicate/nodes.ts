@@ -6,8 +6,8 @@
 import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import type { Counters } from "../counters.ts";
-import { Violation } from "../violation.ts";
+import type { Counters } from "../reports/counters.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Plan } from "./plan.ts";
 import { type App, type Commands, commandsOf, initialState, type State } from "./program.ts";
 

@@ -17,11 +17,11 @@ import { currentVersion, speculativeEntriesSince } from "../../../raft/core/vers
 import { connect } from "../../../raft/rsm/replicate/connect.ts";
 import { WaitReport } from "../../../raft/rsm/service/client/channels/wait_report.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { setThresholds, shrinkThresholds } from "../../support/thresholds.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { Caller, patient, patientMs } from "./caller.ts";
 import { FeedMonitor } from "./feed_monitor.ts";
 import { History } from "./history.ts";

@@ -12,7 +12,7 @@ import type { ShardController } from "../../../kv/shards/client/controller.ts";
 import { type GroupId, groupsOf, type ShardConfiguration } from "../../../kv/shards/config.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 interface ForgetfulContext extends ShardHealingContext {
   readonly operators: ShardOperators;

@@ -8,7 +8,7 @@ import type { ShardController } from "../../../kv/shards/client/controller.ts";
 import { groupsOf, shardOf } from "../../../kv/shards/config.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /**
  * Gives up a group (declares it permanently failed) whose shards are in three states:

@@ -9,7 +9,7 @@ import { Connections } from "../../../kv/shards/connections.ts";
 import { clusterNameOf, groupsOf, type ShardConfiguration, shardOf } from "../../../kv/shards/config.ts";
 import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Request codes: `forShard` is from `kv/shards/commands.ts`, the others are from `raft/rsm/service/protocol.ts`. */
 const [forShard, execute, wait] = [16, 1, 4];

@@ -10,8 +10,8 @@ import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { GroupId } from "../../../kv/shards/config.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { inOneStep, maxStepMs } from "./shard_healing.ts";
-import { ShardedWorld } from "./sharded_world.ts";
-import { Violation } from "../violation.ts";
+import { ShardedWorld } from "../../support/sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Several small stores in one simulation, each on separate machines. */
 export class Stage {

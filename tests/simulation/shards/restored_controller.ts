@@ -7,7 +7,7 @@
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /**
  * The restored controller lacks a configuration that the groups have applied. Until they have reported it, the

@@ -1,6 +1,6 @@
 /**
  * Clients of the sharded swarm. Their calls are recorded for the linearizability checker, and their writes are also
- * recorded in the ledger (`tests/simulation/ledger.ts`).
+ * recorded in the ledger (`tests/simulation/checks/ledger.ts`).
  *
  * An operator may *give up* a group, that is, declare it permanently failed. This is called a *loss*, because earlier
  * writes to the group's shards may be gone. The checks skip the keys that a loss has affected.
@@ -17,11 +17,11 @@ import {
   type SeededRandom,
   type Simulation,
 } from "../../../raft/testing/mod.ts";
-import { Ledger } from "../ledger.ts";
+import { Ledger } from "../checks/ledger.ts";
 import type { ShardPlan } from "./shard_plan.ts";
-import type { ShardedWorld } from "./sharded_world.ts";
-import { Violation } from "../violation.ts";
-import { discardedResultError } from "../workload.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
+import { discardedResultError } from "../world/workload.ts";
 
 /** Clients switch to new keys after writing this many bytes, which keeps values and histories short. */
 const epochBytes = 24_000;

@@ -17,10 +17,10 @@ import { groupsOf, type ShardConfiguration } from "../../../kv/shards/config.ts"
 import type { GroupStatus } from "../../../kv/shards/protocol.ts";
 import { defaultTiming, electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { settlesWithin } from "../healing_context.ts";
-import { maxRecoveryTimeouts } from "../nemesis_context.ts";
-import type { ShardedWorld } from "./sharded_world.ts";
-import { Violation } from "../violation.ts";
+import { settlesWithin } from "../checks/healing_context.ts";
+import { maxRecoveryTimeouts } from "../faults/nemesis_context.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
 
 /**
  * Time limit for one step, in election timeouts. A step may first have to wait up to `maxRecoveryTimeouts` for a

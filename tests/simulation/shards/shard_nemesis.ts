@@ -5,9 +5,9 @@
  */
 import type { CrashPolicy, SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { nonVoterEvents } from "../non_voters/operator.ts";
-import type { Counted } from "../summary.ts";
+import type { Counted } from "../reports/summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
-import type { ShardedWorld } from "./sharded_world.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
 
 /** The counters of a sharded run. */
 export const shardCounted: Counted = {

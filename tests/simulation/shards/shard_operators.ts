@@ -18,8 +18,8 @@ import { FetchError } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import type { ShardPlan } from "./shard_plan.ts";
-import type { ShardedWorld } from "./sharded_world.ts";
-import { Violation } from "../violation.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Timeouts for a configuration change and for the resulting shard moves, in milliseconds. */
 const changeTimeoutMs = 5_000;

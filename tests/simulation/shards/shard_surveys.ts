@@ -14,8 +14,8 @@ import { FetchError } from "../../../raft/rsm/service/client/view_fetch.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { ShardClients } from "./shard_clients.ts";
 import { inOneStep, maxStepMs } from "./shard_healing.ts";
-import type { ShardedWorld } from "./sharded_world.ts";
-import { Violation } from "../violation.ts";
+import type { ShardedWorld } from "../../support/sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
 
 /**
  * A missing write. It is a violation unless the write was stored in a group that an operator gave up, that is, declared

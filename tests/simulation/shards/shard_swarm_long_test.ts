@@ -1,13 +1,13 @@
 /** A small swarm of sharded stores, to be run on every change. `deno task sim --shards` runs a large swarm. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { runShardSeed } from "./run_shard_seed.ts";
 import { isShardScenario, type ShardFocus, shardFocusNames, type ShardScenario } from "./shard_focuses.ts";
 import { comeToRest, maxStepMs } from "./shard_healing.ts";
 import { shardCounted } from "./shard_nemesis.ts";
 import { drawShardPlan } from "./shard_plan.ts";
-import { ShardedWorld } from "./sharded_world.ts";
+import { ShardedWorld } from "../../support/sharded_world.ts";
 
 /** Duration of the fault phase in these runs, in milliseconds of virtual time. */
 const chaosMs = 12_000;

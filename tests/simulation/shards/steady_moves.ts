@@ -13,14 +13,14 @@ import type { Watch } from "../../../kv/client/watch.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { type GroupId, shardOf } from "../../../kv/shards/config.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import type { Scenario } from "../scenario.ts";
-import type { RunOptions } from "../seed_report.ts";
+import type { RunOptions } from "../reports/seed_report.ts";
 import { drains } from "../steady/backlog.ts";
 import { Load } from "../steady/load.ts";
 import { steadyCost } from "../steady/world.ts";
-import { Violation } from "../violation.ts";
-import { ShardedWorld } from "./sharded_world.ts";
+import { Violation } from "../checks/violation.ts";
+import { ShardedWorld } from "../../support/sharded_world.ts";
 
 const [shardCount, keysPerShard, valueBytes] = [24, 30, 2_000];
 const shardBytes = keysPerShard * valueBytes;

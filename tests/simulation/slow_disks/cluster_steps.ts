@@ -8,7 +8,7 @@ import { nameOf } from "../../../raft/core/types.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { entryPlaces, withDamagedEntries } from "../../support/entry_damage.ts";
 import { dataDir, SimulatedCluster } from "../../support/simulated_cluster.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import type { Scenario } from "../scenario.ts";
 import { slowDisk, slowDown, type SlowPlan } from "./plan.ts";
 import { Load, Progress } from "./progress.ts";

@@ -4,8 +4,8 @@
  * @module
  */
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Ledger } from "../ledger.ts";
-import { Violation, violationOf } from "../violation.ts";
+import { Ledger } from "../checks/ledger.ts";
+import { Violation, violationOf } from "../checks/violation.ts";
 import type { SlowPlan } from "./plan.ts";
 
 /** What each step may cost. A step gets as many round trips as syncs. */

@@ -7,9 +7,9 @@ import { ShardController } from "../../../kv/mod.ts";
 import type { ShardChange } from "../../../kv/shards/config.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import type { Scenario } from "../scenario.ts";
-import { ShardedWorld } from "../shards/sharded_world.ts";
+import { ShardedWorld } from "../../support/sharded_world.ts";
 import { slowDown, type SlowPlan } from "./plan.ts";
 import { Load, Progress } from "./progress.ts";
 

@@ -6,7 +6,7 @@
  */
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { runScenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { ClusterSteps } from "./cluster_steps.ts";
 import { drawSlowPlan } from "./plan.ts";
 import { ShardSteps } from "./shard_steps.ts";

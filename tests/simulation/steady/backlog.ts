@@ -4,7 +4,7 @@
  * @module
  */
 import type { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 
 /** Work that is waiting to be done. */
 export interface Backlog {

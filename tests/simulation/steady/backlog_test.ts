@@ -1,6 +1,6 @@
 import { assertRejects } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { drains } from "./backlog.ts";
 
 /** Checks a backlog whose size is a function of the time. */

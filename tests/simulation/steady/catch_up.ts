@@ -6,7 +6,7 @@
  */
 import { Outbox } from "../../../raft/wire/outbox.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { Load } from "./load.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 

@@ -6,7 +6,7 @@
  */
 import { type Clerk, ClerkError } from "../../../kv/mod.ts";
 import { leaseMemory } from "../../../kv/state/memory.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { timersKeepPace, timerThresholds } from "./timers.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 import { type Clerk, ClerkError } from "../../../kv/mod.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 
 const value = "x".repeat(8_000);

@@ -6,7 +6,7 @@
  */
 import type { Clerk } from "../../../kv/mod.ts";
 import { OrderedMap } from "../../../raft/common/collections/ordered_map.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 
 const maxBytes = 100_000;

@@ -10,7 +10,7 @@
  */
 import { setThresholds } from "../../support/thresholds.ts";
 import { runScenario } from "../scenario.ts";
-import type { RunOptions, SeedReport } from "../seed_report.ts";
+import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { steadyCases } from "./cases.ts";
 import { type SteadyCase, SteadyWorld } from "./world.ts";
 

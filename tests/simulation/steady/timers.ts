@@ -5,7 +5,7 @@
  */
 import { replicate, type ReplicatedContext } from "../../../raft/rsm/replicate/replicate.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import { Load } from "./load.ts";
 import type { SteadyWorld } from "./world.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { Violation } from "../violation.ts";
+import { Violation } from "../checks/violation.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
 
 const watchCount = 150;

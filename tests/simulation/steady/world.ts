@@ -7,10 +7,10 @@ import type { Clerk, KvServerOptions } from "../../../kv/mod.ts";
 import type { NodeEvent } from "../../../raft/mod.ts";
 import { type CostModel, type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ClusterOptions, KvCluster } from "../../support/simulated_cluster.ts";
-import { Counters } from "../counters.ts";
+import { Counters } from "../reports/counters.ts";
 import type { Scenario } from "../scenario.ts";
-import type { RunOptions } from "../seed_report.ts";
-import { Violation } from "../violation.ts";
+import type { RunOptions } from "../reports/seed_report.ts";
+import { Violation } from "../checks/violation.ts";
 import { type Backlog, drains } from "./backlog.ts";
 import { Load } from "./load.ts";
 

@@ -3,7 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { restoreShardsBackup, type RestoreShardsOptions } from "../../../../kv/shards/backup/restore.ts";
 import { backupGroup } from "../../../../kv/shards/config.ts";
 import { BackupError, NodeOptionsError } from "../../../../raft/mod.ts";
-import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { onHost } from "../../../support/host_network.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld } from "../in_world.ts";

@@ -11,7 +11,7 @@ import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
-import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import { ShardedWorld } from "../../../support/sharded_world.ts";
 
 Deno.test("controller: accepts only writes of the next configuration, and rejects access to other keys", () => {
   const refusal = (operation: Operation): string | null => {

@@ -2,7 +2,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, ShardClerk, ShardTokens } from "../../../../kv/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import { ShardedWorld } from "../../../support/sharded_world.ts";
 
 Deno.test("ShardTokens: a change has reached the groups when it returns, and a silent group is reported", async () => {
   // Secrets come from the real random number generator.

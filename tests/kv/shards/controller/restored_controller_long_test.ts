@@ -6,7 +6,7 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { groupsOf, shardOf } from "../../../../kv/shards/config.ts";
-import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { inWorld } from "../in_world.ts";
 
 const keys = Array.from({ length: 40 }, (_, at) => `key ${at}`);

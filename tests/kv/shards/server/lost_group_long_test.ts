@@ -8,7 +8,7 @@ import { ClerkError } from "../../../../kv/client/errors.ts";
 import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
 import { type GroupId, type ShardChange, shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld } from "../in_world.ts";
-import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import type { ShardedWorld } from "../../../support/sharded_world.ts";
 
 /** Returns one key for each shard, indexed by shard number. */
 function keysOf(shardCount: number): string[] {

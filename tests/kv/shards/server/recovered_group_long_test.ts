@@ -2,7 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import type { ShardedWorld } from "../../../simulation/shards/sharded_world.ts";
+import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 /** Fails the simulation as soon as the open leaders of two clusters execute commands for the only shard. */

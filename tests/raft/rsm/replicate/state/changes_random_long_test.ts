@@ -9,7 +9,7 @@ import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicate
 import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
-import { randomPlain, runProgram } from "../random_program.ts";
+import { randomPlain, runProgram } from "./random_program.ts";
 
 type Properties = Record<string, unknown>;
 

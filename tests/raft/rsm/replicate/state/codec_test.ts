@@ -3,7 +3,7 @@ import { CborError, decodeCbor, encodeCbor } from "../../../../../raft/common/en
 import { copyPlain, decodePlain, encodePlain } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
-import { randomPlain } from "../random_program.ts";
+import { randomPlain } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
 import { slow } from "../../../../support/slow.ts";
 

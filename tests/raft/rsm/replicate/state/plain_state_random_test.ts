@@ -3,7 +3,7 @@ import { assert, assertEquals, assertThrows } from "@std/assert";
 import { copyPlain, encodePlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
-import { randomPlain, runProgram } from "../random_program.ts";
+import { randomPlain, runProgram } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
 import { slow } from "../../../../support/slow.ts";
 

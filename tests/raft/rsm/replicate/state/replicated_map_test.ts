@@ -12,7 +12,7 @@ import {
 import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
-import { randomPlain } from "../random_program.ts";
+import { randomPlain } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
 import { slow } from "../../../../support/slow.ts";
 

@@ -1,0 +1,45 @@
+/**
+ * The recipes of `docs/install.md`, for `installation_long_test.ts` to run as they are written.
+ *
+ * @module
+ */
+import { assertEquals } from "@std/assert";
+
+/** How each recipe begins, in the order of the page. Give a new recipe a name here, and a test. */
+const beginnings = {
+  importFromUrl: "import ",
+  runWithPermissions: "deno run ",
+  importMap: '{\n  "imports"',
+  links: '{ "links"',
+  buildPackage: "npx ",
+  npmTarball: "npm install ../",
+  bunTarball: "bun add ",
+  npmGit: "npm install git+",
+  program: "import ",
+  commandFromClone: "deno task build:bundle",
+  commandFromUrl: "deno install ",
+  commandFromNpm: "npm install --global ",
+  completions: "source ",
+};
+
+const page = await Deno.readTextFile(new URL("../../../docs/install.md", import.meta.url));
+
+/** Each line of a shell block is a recipe, and so is each other block. */
+const found = [...page.matchAll(/^```(\w+).*\n([^]*?)\n```$/gm)].flatMap(([, language, text = ""]) =>
+  language === "sh" ? text.split("\n").map((line) => line.replace(/ +#.*/, "")) : [text]
+);
+const expected = Object.values(beginnings);
+assertEquals(found.map((text, at) => text.slice(0, expected[at]?.length)), expected, "The recipes have changed");
+
+/** The text of each recipe. */
+export const recipes = Object.fromEntries(
+  Object.keys(beginnings).map((name, at) => [name, found[at]]),
+) as typeof beginnings;
+
+/** Replaces the placeholder for a release's file server with the URL `origin`. */
+export function servedFrom(origin: string, recipe: string): string {
+  return recipe.replace(/https:\/\/example\.com\/balsa(?:\/[\d.]+)?/, origin).replace(
+    "example.com",
+    new URL(origin).host,
+  );
+}

@@ -1,0 +1,43 @@
+/** Members that are far away, or not there yet. */
+import { assertAlmostEquals, assertEquals, assertLess, assertRejects } from "@std/assert";
+import { MembersError } from "../../../../mod.ts";
+import { maxRoundTripMs } from "../../../../raft/wire/limits.ts";
+import { administerAtDistance, moveAway } from "../../../simulation/distances/distant_non_voter.ts";
+import { slow } from "../../../support/slow.ts";
+import { testWorld as test } from "../../../support/non_voter_world.ts";
+
+slow(test)(
+  "every command and log repair work at the longest distance, with TLS",
+  {},
+  (world) => administerAtDistance(world, maxRoundTripMs),
+);
+
+slow(test)("a transfer to a distant voter says so if a near one wins the election", {}, async (world) => {
+  moveAway(world, maxRoundTripMs);
+  await world.join("r1");
+  await world.members(60_000).add("r1", world.address("r1"));
+  await assertRejects(() => world.members().lead("r1"), MembersError, "was elected first");
+});
+
+test("add waits for a node that is starting", { size: 1 }, async (world, simulation) => {
+  const starting = simulation.sleep(2_500).then(() => world.join("r1"));
+  await Promise.all([starting, world.members().add("r1", world.address("r1"), { voter: false })]);
+  assertEquals(await world.roles(), "n1 r1!");
+});
+
+test("add gives up on a closed port after 3 s, or at its timeout", { size: 1 }, async (world, simulation) => {
+  for (const timeoutMs of [500, 20_000]) {
+    const startedMs = simulation.nowMs;
+    const add = () => world.members(timeoutMs).add("n2", world.address("n2"));
+    assertEquals((await assertRejects(add, MembersError, "Start it first")).outcome, "notDone");
+    assertAlmostEquals(simulation.nowMs - startedMs, Math.min(timeoutMs, 3_000), 200);
+  }
+});
+
+test("add gives up on a silent host after one timeout", { size: 1 }, async (world, simulation) => {
+  await world.join("n2");
+  world.kill("n2", "power");
+  const startedMs = simulation.nowMs;
+  await assertRejects(() => world.members().add("n2", world.address("n2")), MembersError, "no answer within 900 ms");
+  assertLess(simulation.nowMs - startedMs, 1_000);
+});
