@@ -172,7 +172,7 @@ const maxConfigurationItems = 60_000;
  * unknown. An invalid configuration would stop all servers of the groups, or keep the groups from following the
  * controller.
  */
-export function successorProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
+export function transitionProblem(previous: ShardConfiguration | null, next: ShardConfiguration): string | null {
   const { number, shards, groups, abandoned } = next;
   const items = itemsOf(configurationToCbor(next));
   if (items > maxConfigurationItems) {

@@ -85,15 +85,15 @@ export function planConnections(
 
 /** Divides `free` descriptors, reports the result, and sets the connection limit of the monitoring port. */
 function adopt(free: number, wanted: number, monitor: Monitor): ConnectionBudget {
-  const { tell } = monitor;
+  const { emit } = monitor;
   const budget = budgetOf(free, wanted);
   monitor.limitConnections(budget.httpConnections);
   const accepts = `accepts up to ${budget.limits.maxConnections} client connections`;
-  if (!budget.isLimitLowered) tell?.("connectionLimit", accepts);
+  if (!budget.isLimitLowered) emit?.("connectionLimit", accepts);
   else {
     // Add 64 for the descriptors that the runtime has already opened.
     const needed = wanted + fullReserve + 64;
-    tell?.(
+    emit?.(
       "fewDescriptors",
       `${accepts} instead of ${wanted}, because the process can open only ${free} more files; ` +
         `raise its limit to ${needed} (ulimit -n, or LimitNOFILE in systemd), or lower --max-connections`,

@@ -59,7 +59,7 @@ export class Monitor implements AsyncDisposable {
    * Reports events to `onEvent` if it is set, and to the console otherwise. Undefined in a simulation without
    * `onEvent`.
    */
-  readonly tell: Tell | undefined;
+  readonly emit: Tell | undefined;
   readonly #events: EventLog | null;
   readonly #defaultLog = new DefaultLog();
   readonly #clock: Clock;
@@ -88,7 +88,7 @@ export class Monitor implements AsyncDisposable {
     const onEvent = this.#listenerOf(options);
     this.#clock = clock;
     this.#events = onEvent === undefined ? null : new EventLog({ node: id, clock, onEvent });
-    this.tell = this.#events?.tell;
+    this.emit = this.#events?.tell;
     const node = () => this.#parts?.members.node ?? null;
     this.#httpSources = {
       whyNotAlive: () => whyNotAlive(node()),
@@ -115,7 +115,7 @@ export class Monitor implements AsyncDisposable {
    */
   async serve(address: string): Promise<void> {
     this.#http = await serveHttp(address, (request) => handleRequest(request, this.#httpSources));
-    this.tell?.(
+    this.emit?.(
       "httpListening",
       `serves the status page at http://${this.#http.address}, as well as /livez, /readyz and /metrics`,
     );
@@ -224,7 +224,7 @@ export class Monitor implements AsyncDisposable {
     const nowMs = this.#clock.monotonicMs();
     for (const [event, message] of concerns) {
       if (nowMs - (this.#loggedMs.get(event) ?? -Infinity) < repeatMs) continue;
-      this.tell?.(event, message);
+      this.emit?.(event, message);
       this.#loggedMs.set(event, this.#clock.monotonicMs());
     }
     this.#events?.flush();

@@ -47,12 +47,12 @@ export class ReplicaBackups {
   start(server: BackedUpServer): void {
     this.#server = server;
     if (!this.#schedule) return;
-    const { id, clock, random, tell, metrics, members } = server.opened;
+    const { id, clock, random, tell: emit, metrics, members } = server.opened;
     this.#scheduler = new Scheduler(this.#schedule, {
       name: nameOf(id),
       clock,
       random,
-      tell,
+      emit,
       metrics,
       clusterId: () => members.clusterId,
       save: (path, controls) => this.#save(server, path, controls),
@@ -63,9 +63,9 @@ export class ReplicaBackups {
   async answer(view: number, client: Client): Promise<ViewChunk | Refusal> {
     const server = this.#server;
     if (server !== null && view === 0) {
-      const { tell, members } = server.opened;
+      const { tell: emit, members } = server.opened;
       const index = (members.node?.status().lastApplied ?? 0) + 1;
-      tell?.("audit", `no token from ${client.remoteAddress} at index ${index}: save a backup: authorized`);
+      emit?.("audit", `no token from ${client.remoteAddress} at index ${index}: save a backup: authorized`);
       const isCurrent = await server.readBarrier(barrierTimeoutMs).then(() => true, () => false);
       if (!isCurrent) return { kind: "unavailable", message: "it reaches no leader, or has not caught up with it" };
     }

@@ -71,7 +71,7 @@ export interface WireListenerOptions {
   /** Takes over a client's connection. */
   readonly onClient: (connection: AcceptedConnection) => void;
   /** Emits an event when a connection is refused or a handshake fails. */
-  readonly tell?: Tell | undefined;
+  readonly emit?: Tell | undefined;
   /** Metrics of the node. */
   readonly metrics?: NodeMetrics;
 }
@@ -132,7 +132,7 @@ export class WireListener {
           if ((lower?.maxConnections ?? Infinity) < limits.maxConnections) listener.#isLimitLowered = true;
           Object.assign(limits, lower);
         },
-        onLimit: (problem) => options.tell?.("connectionsFull", problem),
+        onLimit: (problem) => options.emit?.("connectionsFull", problem),
       },
     );
     return listener;
@@ -187,10 +187,10 @@ export class WireListener {
   }
 
   #reportLimit(limit: ReachedLimit, isDisplaced: boolean): void {
-    const { metrics, tell } = this.#options;
+    const { metrics, emit } = this.#options;
     if (limit.role === "client" && isDisplaced) metrics?.instruments.displacedClients.add();
     const effect = isDisplaced ? "a new connection replaces the one that has been idle the longest" : "all are in use";
-    tell?.("connectionsFull", `Reached ${this.#describe(limit, effect)}`);
+    emit?.("connectionsFull", `Reached ${this.#describe(limit, effect)}`);
   }
 
   /** Returns a message that names a limit, its effect, and how to raise the limit. */
@@ -311,7 +311,7 @@ export class WireListener {
   #reportRefusal(remoteAddress: string, problem: string): void {
     // The TLS library's timeout can fire seconds after the node has stopped.
     if (!this.#isOpen) return;
-    this.#options.tell?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
+    this.#options.emit?.("connectionRefused", `Refused a connection from ${hostOf(remoteAddress)}: ${problem}`);
   }
 }
 

@@ -162,11 +162,11 @@ export async function loseLeader(stage: Stage): Promise<void> {
   const value = await clerk.get("before");
   await clerk.put("after", "written under the new leader");
   const tookMs = performance.now() - start;
-  const successor = cluster.leader();
+  const newLeader = cluster.leader();
   narrator.say(`…and the client, which simply retries, gets its answer after ${renderDuration(tookMs)}.`);
   narrator.claim(
-    successor !== null && successor.id !== old.id && successor.term > old.term,
-    `${successor?.id ?? "no node"} leads term ${successor?.term ?? "?"}, without an operator's help`,
+    newLeader !== null && newLeader.id !== old.id && newLeader.term > old.term,
+    `${newLeader?.id ?? "no node"} leads term ${newLeader?.term ?? "?"}, without an operator's help`,
   );
   narrator.claim(value === "acknowledged by a majority", "the write that the old leader acknowledged has survived");
   await cluster.startNode(old.id);

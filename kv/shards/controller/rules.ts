@@ -11,7 +11,7 @@ import { valuesEqual } from "../../values.ts";
 import { answerFrom, answerOf, answerPrefix, prefix, recoveryOf, writeOf } from "./configurations.ts";
 import { type ShardConfiguration, tokensElsewhere } from "../config.ts";
 import { configurationFromCbor } from "../config_codec.ts";
-import { successorProblem } from "../config_changes.ts";
+import { transitionProblem } from "../config_changes.ts";
 import { ControllerState } from "./state.ts";
 import { lacksHashTags, oldClientMessage, oldClusterMessage } from "../legacy_hash_tags.ts";
 import { CborError, decodeCbor } from "../../../raft/common/encoding/cbor.ts";
@@ -51,7 +51,7 @@ export function controllerRules(
       if (written.some(({ hashTags }) => hashTags) && lacksHashTags(clusterVersion())) {
         return oldClusterMessage(clusterVersion());
       }
-      const [message] = written.flatMap((next) => successorProblem(state.at(next.number - 1), next) ?? []);
+      const [message] = written.flatMap((next) => transitionProblem(state.at(next.number - 1), next) ?? []);
       return state.refusal ?? (message === undefined ? null : { kind: "badRequest", message });
     },
     auditOf: (operation) => {

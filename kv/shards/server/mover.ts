@@ -67,7 +67,7 @@ interface MoverOptions {
   /** Timeout of a call to the controller, in milliseconds. */
   readonly controllerTimeoutMs: number;
   readonly members: Pick<OpenedRaft["members"], "isContinuation">;
-  readonly tell: OpenedRaft["tell"];
+  readonly emit: OpenedRaft["tell"];
   /** Called on an error that no retry can solve: the node must stop. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -244,7 +244,7 @@ export class Mover {
       if (result?.kind === "refused" && result.reason === "damaged") return "later";
       if (result?.kind !== "accepted") return "silent";
       if (step.kind === "replace" && step.source === null) {
-        this.#options.tell?.("shardLost", `The copy of shard ${shard} is lost; import missing keys from a backup`);
+        this.#options.emit?.("shardLost", `The copy of shard ${shard} is lost; import missing keys from a backup`);
       }
     }
     return "done";

@@ -17,7 +17,7 @@ import { isSettled, LeaderFacts } from "./leader_facts.ts";
 import { LeaderTransfers } from "./leader_transfers.ts";
 import { OperatorChanges } from "./operator_changes.ts";
 import { refused } from "./replies.ts";
-import type { Successors } from "./successors.ts";
+import type { Transferees } from "./transferees.ts";
 import { VersionSwitch } from "./version_switch.ts";
 
 /** Creates the leader's tasks, and runs them in order. */
@@ -31,11 +31,11 @@ export class MembershipManager {
   readonly #automatic: AutomaticChanges;
 
   /** The node need not be the leader yet. */
-  constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport, successors: Successors) {
+  constructor(cluster: KnownCluster, node: ManagedNode, transport: TcpTransport, transferees: Transferees) {
     this.#cluster = cluster;
     this.#node = node;
     this.facts = new LeaderFacts(cluster, transport);
-    const context = { cluster, node, facts: this.facts, successors };
+    const context = { cluster, node, facts: this.facts, transferees };
     this.versions = new VersionSwitch(context);
     this.#transfers = new LeaderTransfers(context);
     this.#automatic = new AutomaticChanges(context);

@@ -40,7 +40,7 @@ export class VersionSwitch {
 
   /** See `MembersPort.raiseVersion`. Retries temporary failures for two election timeouts. */
   async raiseVersion(version: number, understoodForMs = 0): Promise<VersionObstacle | null> {
-    const { clock, electionTimeoutMs, tell } = this.#cluster.options;
+    const { clock, electionTimeoutMs, emit } = this.#cluster.options;
     const node = this.#node;
     const deadlineMs = clock.monotonicMs() + 2 * electionTimeoutMs;
     let failure: VersionObstacle = "configurationChangeInProgress";
@@ -63,7 +63,7 @@ export class VersionSwitch {
             node.changeConfiguration(membership, resolve)
           );
           if (kind === "accepted") {
-            tell?.("membersChanged", reason);
+            emit?.("membersChanged", reason);
             return null;
           }
         } else {

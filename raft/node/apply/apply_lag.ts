@@ -56,17 +56,17 @@ export class ApplyLag {
   }
 
   #log(nowMs: number, lagMs: number): void {
-    const { tell, raft: { log } } = this.#node;
+    const { emit, raft: { log } } = this.#node;
     this.#highSinceMs = lagMs >= warningMs ? this.#highSinceMs ?? nowMs : null;
     if (this.#isLogged && lagMs < behindMs) {
       this.#isLogged = false;
-      tell?.("applyCaughtUp", "The state machine has caught up with the log");
+      emit?.("applyCaughtUp", "The state machine has caught up with the log");
     }
     if (this.#isLogged || nowMs - (this.#highSinceMs ?? nowMs) < lastingMs) return;
     // A machine that does not advance is stuck, which has its own event.
     if (log.lastApplied === this.#appliedIndex) return;
     this.#isLogged = true;
-    tell?.(
+    emit?.(
       "applyLagging",
       `The state machine is ${log.commitIndex - log.lastApplied} entries (${(lagMs / 1000).toFixed(1)} s) behind the ` +
         "log, and calls on this node wait for it. If it does not catch up, send fewer commands, or make `apply` faster",

@@ -54,7 +54,7 @@ export class MachineWait {
 
   /** Does the rest of the work. */
   finish(): void {
-    if (this.#isReported) this.#node.tell?.("applyContinued", this.#describe("has settled"));
+    if (this.#isReported) this.#node.emit?.("applyContinued", this.#describe("has settled"));
     this.#finish?.();
   }
 
@@ -62,7 +62,7 @@ export class MachineWait {
   report(): void {
     if (this.#isReported) return;
     this.#isReported = true;
-    this.#node.tell?.(
+    this.#node.emit?.(
       "applyStuck",
       `${this.#describe("has not settled")}, and all later commands and reads wait for it. Check what it awaits: ` +
         "that must not be a command or a read. To give a promise to the caller, return { promise }",

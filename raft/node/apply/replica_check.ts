@@ -218,7 +218,7 @@ export class ReplicaCheck {
     for (const member of wrong) {
       if (this.#reported.has(member)) continue;
       this.#reported.add(member);
-      this.#node.tell?.(
+      this.#node.emit?.(
         "stateDiffers",
         `The state of ${member} differs from that of a majority at index ${index} (${this.#describe(index)}): ` +
           `that member must stop, and this node continues`,

@@ -130,7 +130,7 @@ export class Resumption {
       await this.#applier.state.commit(encodePosition({ ...this.#positionAt(last), hasDiverged: true }));
     } catch (error) {
       const advice = "Move its files aside before you restart the node, which then rebuilds it from the data directory";
-      this.#node.tell?.("failed", `Cannot mark the state on disk as diverged: ${messageOf(error)}. ${advice}`);
+      this.#node.emit?.("failed", `Cannot mark the state on disk as diverged: ${messageOf(error)}. ${advice}`);
     }
   }
 

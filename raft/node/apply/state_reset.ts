@@ -1,7 +1,7 @@
 /**
  * Resets a state on disk that the node cannot resume.
  *
- * **Invariant: when `reset` is called, the state's data exists elsewhere, or the program is told that it may not.** A
+ * **Invariant: when `reset` is called, the state's data exists elsewhere, or an event reports that it may not.** A
  * position says where the data came from. A missing or damaged one proves nothing: the state may be empty, half restored,
  * or a database that somebody has put there. So its content decides, whatever the log holds.
  *
@@ -98,7 +98,7 @@ async function resetByContent(
   } finally {
     const finding = "The state on disk had no valid position, and may have had data: from outside this cluster, or " +
       "the remains of an interrupted reset or restore";
-    if (isNeeded) node.tell?.("stateRebuilt", `${finding}. ${whereSaved}`);
+    if (isNeeded) node.emit?.("stateRebuilt", `${finding}. ${whereSaved}`);
     else await rescue.discard(label);
   }
 }
@@ -117,7 +117,7 @@ async function reset(
     : "This cluster is new and empty, so the node calls `reset`";
   const sentences = [`Cannot resume the state on disk: ${reason}`, plan];
   if (note !== undefined) sentences.push(note);
-  if (bytes !== null || hasLog) node.tell?.("stateRebuilt", sentences.join(". "));
+  if (bytes !== null || hasLog) node.emit?.("stateRebuilt", sentences.join(". "));
   try {
     await state.reset({ canRebuild });
   } catch (cause) {

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import type { Tell } from "../../common/monitoring/events.ts";
 import type { PeerMessage, RaftEvent } from "../../core/message.ts";
 import type { Raft } from "../../core/raft.ts";
 import type { NodeId } from "../../core/types.ts";
@@ -15,10 +16,12 @@ import type { Timing } from "./timing.ts";
 export interface NodeContext extends
   Pick<
     RaftNodeOptions,
-    "id" | "storage" | "clock" | "applier" | "tell" | "metrics" | "logQuota" | "members" | "resetGuard"
+    "id" | "storage" | "clock" | "applier" | "metrics" | "logQuota" | "members" | "resetGuard"
   > {
   /** The highest cluster version that the node supports. */
   readonly version: number;
+  /** Emits an event for operators. */
+  readonly emit: Tell | undefined;
   /** The node's timing. */
   readonly timing: Timing;
   /** The Raft core. Only `loop.ts` and `proposer.ts` pass input to it; the others read its state. */

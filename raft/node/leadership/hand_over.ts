@@ -1,5 +1,5 @@
 /**
- * Transfers leadership to a successor (thesis section 3.10) when the leader stops, is removed, or has a bad disk.
+ * Transfers leadership to a transferee (thesis section 3.10) when the leader stops, is removed, or has a bad disk.
  *
  * @module
  */
@@ -11,16 +11,16 @@ import { electionTimeoutMs } from "../contracts/timing.ts";
 /** How long a leader that must leave waits to learn which voters could serve, in milliseconds. */
 const searchMs = 100;
 
-/** Chooses a leader's successor, and waits for it to take over. */
+/** Chooses a leader's transferee, and waits for it to take over. */
 export class HandOver {
   readonly #node: NodeContext;
   readonly #members: MembersPort | undefined;
   readonly #isRunning: () => boolean;
   /** The peers whose process has exited, and which have sent nothing since. */
   readonly #exited = new Set<NodeId>();
-  /** Ends the wait of {@link run} for its successor. */
+  /** Ends the wait of {@link run} for its transferee. */
   #onEnded: (() => void) | null = null;
-  /** Whether {@link offerTo} is looking for a successor. */
+  /** Whether {@link offerTo} is looking for a transferee. */
   #isOffering = false;
 
   constructor(node: NodeContext, members: MembersPort | undefined, isRunning: () => boolean) {
@@ -42,12 +42,12 @@ export class HandOver {
 
   /** See `RaftNode.transferLeadership`. */
   transferTo(nameOrId: string): void {
-    const { raft, enqueue, tell } = this.#node;
+    const { raft, enqueue, emit } = this.#node;
     const { voters } = raft.log.configuration;
     const to = voters.find((id) => id === nameOrId || nameOf(id) === nameOrId);
     if (to !== undefined) return enqueue({ type: "transferLeader", to });
     const names = voters.map(nameOf).join(", ");
-    tell?.("transferRefused", `Cannot transfer leadership to ${nameOrId}: it is not a voter; name one of ${names}`);
+    emit?.("transferRefused", `Cannot transfer leadership to ${nameOrId}: it is not a voter; name one of ${names}`);
   }
 
   /** See `RaftNode.handOver`. */
@@ -58,18 +58,18 @@ export class HandOver {
     const isStarted = transferTarget !== null && !this.#exited.has(transferTarget);
     const candidates = isStarted ? [transferTarget] : this.candidates();
     const hasChoice = candidates.length > 1 && this.#isRunning();
-    const found = hasChoice ? await this.#findSuccessor(candidates, searchMs) : null;
+    const found = hasChoice ? await this.#findTransferee(candidates, searchMs) : null;
     const ranked = found === null ? candidates : [found, ...candidates];
-    const successor = ranked.find((id) => !this.#exited.has(id));
-    if (successor === undefined || !this.#isRunning() || raft.role !== "leader") return;
+    const transferee = ranked.find((id) => !this.#exited.has(id));
+    if (transferee === undefined || !this.#isRunning() || raft.role !== "leader") return;
 
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#onEnded = resolve;
-    if (!isStarted) enqueue({ type: "transferLeader", to: successor });
+    if (!isStarted) enqueue({ type: "transferLeader", to: transferee });
     const timer = clock.after(electionTimeoutMs(timing), resolve);
     await promise;
     timer.cancel();
-    if (this.#exited.has(successor)) await this.run();
+    if (this.#exited.has(transferee)) await this.run();
   }
 
   /** Transfers leadership to the first of `candidates` that can serve. If none can, this node keeps leading. */
@@ -78,13 +78,13 @@ export class HandOver {
     if (candidates.length === 0 || this.#isOffering || raft.isTransferring) return;
     const term = raft.currentTerm;
     this.#isOffering = true;
-    void this.#findSuccessor(candidates).then((successor) => {
+    void this.#findTransferee(candidates).then((transferee) => {
       this.#isOffering = false;
-      if (successor !== null && raft.currentTerm === term) enqueue({ type: "transferLeader", to: successor });
+      if (transferee !== null && raft.currentTerm === term) enqueue({ type: "transferLeader", to: transferee });
     });
   }
 
-  /** Ends the wait for a successor, because another node leads or this one has stopped. */
+  /** Ends the wait for a transferee, because another node leads or this one has stopped. */
   endWait(): void {
     this.#onEnded?.();
   }
@@ -100,7 +100,7 @@ export class HandOver {
     if (this.#exited.size > 0) this.#exited.delete(peer);
   }
 
-  #findSuccessor(candidates: readonly NodeId[], timeoutMs?: number): Promise<NodeId | null> {
-    return this.#members?.findSuccessor?.(candidates, timeoutMs) ?? Promise.resolve(candidates[0] ?? null);
+  #findTransferee(candidates: readonly NodeId[], timeoutMs?: number): Promise<NodeId | null> {
+    return this.#members?.findTransferee?.(candidates, timeoutMs) ?? Promise.resolve(candidates[0] ?? null);
   }
 }

@@ -41,9 +41,9 @@ export class DamageResponse {
   /** Handles the loss of segments with entries up to `last`. */
   entriesLost(problem: string, last: LogIndex): void {
     if (last <= this.#snapshotIndex) {
-      return this.#node.tell?.("damageFound", `${problem}. A snapshot holds those entries`);
+      return this.#node.emit?.("damageFound", `${problem}. A snapshot holds those entries`);
     }
-    this.#node.tell?.(
+    this.#node.emit?.(
       "damageFound",
       `${problem}. ${this.#requestSnapshot(last) ? replacedBySnapshot : needsOwnSnapshot}`,
     );
@@ -91,7 +91,7 @@ export class DamageResponse {
     if (this.#awaitedIndex === null || snapshotIndex < this.#awaitedIndex) return;
     this.#awaitedIndex = null;
     const saved = `The snapshot at index ${snapshotIndex} is saved, and replaces the damaged data`;
-    this.#node.tell?.("damageFound", `${saved}. Nothing is lost, and the node can be restarted`);
+    this.#node.emit?.("damageFound", `${saved}. Nothing is lost, and the node can be restarted`);
   }
 
   /** Returns false if the node takes no snapshots by itself. */
@@ -117,7 +117,7 @@ export class DamageResponse {
     const snapshotIndex = this.#snapshotIndex;
     if (this.#reported.snapshotIndex === snapshotIndex && this.#reported.outcome === outcome) return;
     this.#reported = { snapshotIndex, outcome };
-    this.#node.tell?.("damageFound", `${problem}. ${outcome}. Check the disk`);
+    this.#node.emit?.("damageFound", `${problem}. ${outcome}. Check the disk`);
   }
 
   #stop(problem: string, cause: unknown): void {

@@ -58,14 +58,14 @@ export class FileWatch {
   }
 
   async #check(): Promise<void> {
-    const { storage, clock, tell } = this.#node;
+    const { storage, clock, emit } = this.#node;
     try {
       const findings = await storage.checkFiles?.();
       if (findings !== undefined) this.#report(findings);
       this.#dueMs = clock.monotonicMs() + intervalMs;
     } catch (error) {
       this.#dueMs = clock.monotonicMs() + retryMs;
-      tell?.(
+      emit?.(
         "damageFound",
         "Files of the data directory were deleted or replaced, and the node cannot write them back yet. Do not stop it " +
           `until it reports that it has, or else save a backup first. The reason: ${messageOf(error)}`,
@@ -76,7 +76,7 @@ export class FileWatch {
   #report({ writtenBack, lost, lostIndex }: FileFindings): void {
     if (writtenBack.length > 0) {
       const found = `Another program has deleted or replaced ${writtenBack.join(", ")}`;
-      this.#node.tell?.("damageFound", `${found}. The node has written it back. ${advice}`);
+      this.#node.emit?.("damageFound", `${found}. The node has written it back. ${advice}`);
     }
     if (lost.length > 0) {
       this.#damage.entriesLost(`Another program has deleted or overwritten ${lost.join(", ")}. ${advice}`, lostIndex);

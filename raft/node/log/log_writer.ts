@@ -103,12 +103,12 @@ export class LogWriter {
   }
 
   #reportStall(): void {
-    const { clock, tell } = this.#node;
+    const { clock, emit } = this.#node;
     const tookMs = clock.monotonicMs() - this.#startedMs;
     // Do not report at the write's first tick. The whole process may have been paused, which is not the disk's fault.
     if (this.#timeouts < maxWriteTimeouts || tookMs < this.#reportAfterMs) return;
     this.#reportAfterMs = tookMs + stalledRepeatMs;
-    tell?.(
+    emit?.(
       "diskSlow",
       `A write to the log has not finished after ${Math.round(tookMs / 1000)} s: the write or its fsync hangs, and ` +
         "this node acknowledges nothing until it finishes. Check the disk of the data directory",
@@ -135,12 +135,12 @@ export class LogWriter {
   }
 
   #written({ messagesAfterPersist, last }: PersistBatch): void {
-    const { send, enqueue, tell, clock } = this.#node;
+    const { send, enqueue, emit, clock } = this.#node;
     // While the disk is fast, fsync is called synchronously. If such a call hangs, no tick runs, so this is the first
     // chance to report the delay.
     const tookMs = clock.monotonicMs() - this.#startedMs;
-    if (tookMs >= stalledMs) tell?.("diskSlow", `A write to the log has finished after ${Math.round(tookMs / 1000)} s`);
-    if (this.#isFull) tell?.("roomAgain", "The disk has free space again");
+    if (tookMs >= stalledMs) emit?.("diskSlow", `A write to the log has finished after ${Math.round(tookMs / 1000)} s`);
+    if (this.#isFull) emit?.("roomAgain", "The disk has free space again");
     this.#batch = null;
     this.#isFull = false;
     for (const message of messagesAfterPersist) send(message);
@@ -148,7 +148,7 @@ export class LogWriter {
   }
 
   #onDiskFull(error: DiskFullError): void {
-    if (!this.#isFull) this.#node.tell?.("diskFull", `${error.message}; the node then resumes automatically`);
+    if (!this.#isFull) this.#node.emit?.("diskFull", `${error.message}; the node then resumes automatically`);
     this.#isFull = true;
   }
 }

@@ -1,5 +1,5 @@
 /**
- * Keeps a leader at the pace of a majority's state machines, because its successor must apply its whole backlog before
+ * Keeps a leader at the pace of a majority's state machines, because a new leader must apply its whole backlog before
  * it serves. A follower that is behind reports its applied index. From that, the leader derives the follower's *limit*,
  * the last index that it allows. `backpressure.ts` holds the commands beyond a majority's limit.
  *

@@ -78,7 +78,7 @@ export class CatchUps {
   }
 
   #observe({ id, index, snapshot, storedBytes }: Pin): void {
-    const { raft, clock, tell } = this.#node;
+    const { raft, clock, emit } = this.#node;
     const catchUp = this.#active.get(id);
     const isNewTransfer = snapshot !== null && (catchUp === undefined || !isSameEntry(catchUp.snapshot, snapshot));
     if (isNewTransfer) return this.#start(id, snapshot, catchUp);
@@ -96,11 +96,11 @@ export class CatchUps {
     if (nowMs - catchUp.reportedMs < reportMs) return;
     catchUp.reportedMs = nowMs;
     const stored = snapshot === null ? "the snapshot" : `${sizeOf(storedBytes)} of the snapshot`;
-    tell?.("catchUpProgress", `${name} has stored ${stored}, and lacks the ${lastIndex - index} entries after it`);
+    emit?.("catchUpProgress", `${name} has stored ${stored}, and lacks the ${lastIndex - index} entries after it`);
   }
 
   #start(id: NodeId, snapshot: EntryId, before: CatchUp | undefined): void {
-    const { raft, storage, clock, tell, metrics } = this.#node;
+    const { raft, storage, clock, emit, metrics } = this.#node;
     const nowMs = clock.monotonicMs();
     const { snapshotBytes } = storage.status();
     const name = nameOf(id);
@@ -114,13 +114,13 @@ export class CatchUps {
       goal: { index: raft.log.last.index, atMs: nowMs },
     });
     metrics?.instruments.snapshotTransfers.add();
-    if (warning !== "") tell?.("catchUpFailing", warning);
-    tell?.("catchUpStarted", `Sending ${name} the snapshot at index ${snapshot.index} (${sizeOf(snapshotBytes)})`);
+    if (warning !== "") emit?.("catchUpFailing", warning);
+    emit?.("catchUpStarted", `Sending ${name} the snapshot at index ${snapshot.index} (${sizeOf(snapshotBytes)})`);
   }
 
   #end(id: NodeId, message: string): void {
     this.#active.delete(id);
-    this.#node.tell?.("catchUpEnded", message);
+    this.#node.emit?.("catchUpEnded", message);
   }
 }
 

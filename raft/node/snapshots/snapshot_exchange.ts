@@ -78,7 +78,7 @@ export class SnapshotExchange {
    */
   async save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     invariant(this.#saving === null, "cannot save a snapshot while another one is being saved");
-    const { storage, enqueue, fail, tell, logQuota } = this.#node;
+    const { storage, enqueue, fail, emit, logQuota } = this.#node;
     this.#saving = storage.saveSnapshot(snapshot, storage.takesTransientChunks ? chunks : copiesOf(chunks));
     try {
       await this.#saving;
@@ -89,7 +89,7 @@ export class SnapshotExchange {
       if (error instanceof AbandonedSnapshotError) throw error;
       this.#isDiskFull = error instanceof DiskFullError;
       // The node continues without this snapshot; there may be enough space for the next one.
-      if (error instanceof DiskFullError) tell?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
+      if (error instanceof DiskFullError) emit?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
       else fail(error);
       return false;
     } finally {

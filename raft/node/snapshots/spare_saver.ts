@@ -152,8 +152,8 @@ export class SpareSaver {
 
   #onFailure(error: unknown): void {
     if (this.#stopped.signal.aborted) return;
-    const { tell, fail } = this.#node;
-    tell?.(
+    const { emit, fail } = this.#node;
+    emit?.(
       "snapshotFailed",
       `Cannot save a spare snapshot, so the latest writes are only in the log: ${messageOf(error)}`,
     );

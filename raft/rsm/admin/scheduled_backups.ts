@@ -17,7 +17,7 @@ export type { BackupSchedule };
 /** The part of the server that the scheduler uses. */
 type SavingService = Pick<
   Service<unknown, unknown, unknown, unknown>,
-  "ownAddresses" | "clientNetwork" | "status" | "tell" | "metrics"
+  "ownAddresses" | "clientNetwork" | "status" | "emit" | "metrics"
 >;
 
 /** Saves backups while a service runs. */
@@ -28,7 +28,7 @@ export class BackupScheduler extends Scheduler {
       name: options.id,
       clock,
       random,
-      tell: service.tell,
+      emit: service.emit,
       metrics: service.metrics,
       clusterId: () => service.status().clusterId,
       save: (path, controls) => save(path, options, service, controls),

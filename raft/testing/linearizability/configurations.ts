@@ -92,7 +92,7 @@ export class OpenOperations {
     return this.#within(this.#next[this.#optionalHead] ?? -1);
   }
 
-  /** The successor of `operation` in its list, if that successor may come next; otherwise -1. */
+  /** The operation after `operation` in its list, if that one may come next; otherwise -1. */
   after(operation: number): number {
     return this.#within(this.#next[operation] ?? -1);
   }

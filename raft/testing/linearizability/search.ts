@@ -217,7 +217,7 @@ class Search {
     for (let operation = open.firstRequired(); operation >= 0;) {
       const taken = this.#space.isReadOnly(operation) && this.#space.next(state, operation).length > 0;
       if (taken) this.#take(operation);
-      // A taken operation is no longer in the linked list, but still points to its successor, so the pass can go on.
+      // A taken operation is no longer in the linked list, but still points to the next one, so the pass can go on.
       operation = open.after(operation);
     }
   }

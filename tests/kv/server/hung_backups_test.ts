@@ -25,7 +25,7 @@ testNeeding("mkfifo")(
     const options = { id: "n1", listen: "127.0.0.1:1", dataDir: "", platform: new MemoryPlatform({ clock }) };
     const service = {
       status: () => ({ clusterId: "7f" }),
-      tell: (event: string, message: string) => events.push(`${event}: ${message}`),
+      emit: (event: string, message: string) => events.push(`${event}: ${message}`),
     } as unknown as ConstructorParameters<typeof BackupScheduler>[2];
     // Start more schedulers than Deno has I/O threads. If each of them blocked a thread, the log could not be synced.
     const schedulers = Array.from({ length: 40 }, () => new BackupScheduler(pipe, options, service));

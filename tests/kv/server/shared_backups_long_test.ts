@@ -69,7 +69,7 @@ async function twoClusters(): Promise<TwoClusters> {
         ownAddresses: [address],
         metrics: server.service.metrics,
         status: () => server.service.status(),
-        tell: (event, message) => void events.push(`${event}: ${message}`),
+        emit: (event, message) => void events.push(`${event}: ${message}`),
       });
       await finished.promise;
       await scheduler.close();

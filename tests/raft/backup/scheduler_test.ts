@@ -38,7 +38,7 @@ async function checkOn(days: readonly number[], directory: string, keep: number)
     name: "n1",
     clock,
     random: realRandom,
-    tell: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
+    emit: (_event, message) => message.includes("The next attempt") && checked.reject(new Error(message)),
     metrics: undefined,
     clusterId: () => "c",
     save(path) {

@@ -58,7 +58,7 @@ Deno.test("a damaged snapshot is found in the background or by a transfer, and t
     {
       const clock = new ManualClock();
       const event = Promise.withResolvers<string>();
-      await using storage = await open(fileSystem, { clock, tell: (_, message) => event.resolve(message) });
+      await using storage = await open(fileSystem, { clock, emit: (_, message) => event.resolve(message) });
       assertEquals(storage.recovery.damagedSnapshots, []);
       if (isSent) await assertRejects(() => storage.readSnapshotChunk({ index, term: 1 }, 0, 10), StorageError, name);
       else {

@@ -20,7 +20,7 @@ Deno.test("listener: a handshake that fails after the listener was closed is not
     clock: new ManualClock(),
     onPeer() {},
     onClient() {},
-    tell: (_event, message) => void messages.push(message),
+    emit: (_event, message) => void messages.push(message),
   });
   refuse?.("b:2", "before");
   listener.close();

@@ -70,7 +70,7 @@ export class EchoServer implements AsyncDisposable {
       limits,
       onPeer: (connection, hello) => transport.accept(connection, hello),
       onClient: (connection) => server.accept(connection),
-      tell: (_event, message) => problems.push(message),
+      emit: (_event, message) => problems.push(message),
     });
     const client = await RpcClient.connect(network, listener.address, { clock, timeoutMs: 5_000 });
     return new EchoServer(listener, client, problems, transport);

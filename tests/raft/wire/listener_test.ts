@@ -126,7 +126,7 @@ Deno.test("listener: the per-address limit scales with the connection limit, and
     isLimitLowered: true,
     onPeer: (accepted) => accepted.start(ignoreAll, () => true),
     onClient: (accepted) => accepted.start(ignoreAll, () => true),
-    tell: (event, message) => void (event === "connectionsFull" && events.push(message)),
+    emit: (event, message) => void (event === "connectionsFull" && events.push(message)),
   });
   const refusalAfter = (count: number, hello: Partial<Hello>, from: string): string => {
     for (let at = 0; at < count; at++) assertEquals(greet(hello, from).reply.message, "");

@@ -54,7 +54,7 @@ class Fixture {
       clock: this.clock,
       random: { next: () => this.random },
       limits: { ...wireLimits, ...limits },
-      tell: (_event, message) => this.problems.push(message),
+      emit: (_event, message) => this.problems.push(message),
       onRefused: (reply) => this.refusals.push(reply),
       onPortClosed: () => this.closedPorts.push(this.link.closedPort),
     });

@@ -55,7 +55,7 @@ class TalkingNode implements AsyncDisposable {
       clock,
       random: realRandom,
       limits,
-      tell: (_event, message) => this.problems.push(message),
+      emit: (_event, message) => this.problems.push(message),
       onRefused: (...refusal) => this.refusals.push(refusal),
     });
     this.transport.start((message) => this.received.push(message), (peer) => this.gone.push(peer));

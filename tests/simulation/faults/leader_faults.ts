@@ -12,26 +12,26 @@ import type { Recovery } from "./recovery.ts";
 
 /**
  * The leader transfers leadership, and its inbound messages are delayed from the moment it sends TimeoutNow. For an
- * election timeout or two, the old leader believes that it still leads although its successor has been elected. During
+ * election timeout or two, the old leader believes that it still leads although a new one has been elected. During
  * that time it receives the replies that its followers sent before the election.
  *
  * Sometimes the TimeoutNow is delayed instead. It then arrives after the leader has aborted the transfer and really
- * does still lead. In this case the successor's messages to the leader are delayed as long as the TimeoutNow.
+ * does still lead. In this case the transferee's messages to the leader are delayed as long as the TimeoutNow.
  */
 export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
   const leader = cluster.leader();
   if (leader === undefined) return;
   const others = cluster.ids.filter((id) => id !== leader);
-  const successors = others.filter((id) => cluster.process(id).state === "running");
-  if (successors.length === 0) return;
+  const transferees = others.filter((id) => cluster.process(id).state === "running");
+  if (transferees.length === 0) return;
   const timeoutMs = electionTimeoutMs(plan.timing);
-  const successor = random.pick(successors);
+  const transferee = random.pick(transferees);
   const isTimeoutNowLate = random.chance(0.3);
   const minMs = timeoutMs * (isTimeoutNowLate ? random.between(1.1, 1.6) : random.between(0.3, 1.5));
   const late = { minMs, maxMs: isTimeoutNowLate ? minMs : minMs + timeoutMs * random.next() };
   const links: readonly (readonly [from: NodeId, to: NodeId])[] = isTimeoutNowLate
-    ? [[leader, successor], [successor, leader]]
+    ? [[leader, transferee], [transferee, leader]]
     : others.map((other) => [other, leader]);
   const listener: StepListener = ({ name, state }) => {
     if (name !== leader || state.leadership?.transfer?.timeoutNowSent !== true) return;
@@ -44,7 +44,7 @@ export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): vo
     });
   };
   monitor.stepListener = listener;
-  cluster.server(leader)?.service.node.transferLeadership(cluster.memberOf(successor) ?? "");
+  cluster.server(leader)?.service.node.transferLeadership(cluster.memberOf(transferee) ?? "");
   recovery.later(timeoutMs, timeoutMs, () => forget(context, listener));
 }
 

@@ -8,7 +8,7 @@
 import type { ClusterStatus } from "../../../server/status.ts";
 import { requiredVersion } from "../program/program.ts";
 import type { DeployedMachine, ObjectService } from "./contracts.ts";
-import { hasMajority, successorIn, untriedPeerIn } from "./member_versions.ts";
+import { hasMajority, transfereeIn, untriedPeerIn } from "./member_versions.ts";
 
 /** How long a leader that has tried the migration keeps offering it to another node, in milliseconds. */
 const handoverMs = 5_000;
@@ -100,10 +100,10 @@ export class Preparation<State extends object> {
   #handOverMigration(cluster: ClusterStatus): boolean {
     const { program, rollout, system } = this.#machine;
     const { node, clock } = this.#service;
-    const successor = untriedPeerIn(cluster, program.version);
+    const transferee = untriedPeerIn(cluster, program.version);
     this.#handoverEndMs ??= clock.monotonicMs() + handoverMs;
-    if (successor !== undefined && clock.monotonicMs() < this.#handoverEndMs) {
-      node.transferLeadership(successor);
+    if (transferee !== undefined && clock.monotonicMs() < this.#handoverEndMs) {
+      node.transferLeadership(transferee);
       return true;
     }
     if (rollout.isTrialAhead(system)) return false;
@@ -122,12 +122,12 @@ export class Preparation<State extends object> {
   #yield(cluster: ClusterStatus, signal: AbortSignal): boolean {
     const { node } = this.#service;
     const { program, rollout, system, needsMigration } = this.#machine;
-    const older = needsMigration ? successorIn(cluster, requiredVersion(system), false) : undefined;
+    const older = needsMigration ? transfereeIn(cluster, requiredVersion(system), false) : undefined;
     // Two nodes that have both made a trial would pass leadership back and forth.
-    const successor = rollout.clearance === "trialAhead"
+    const transferee = rollout.clearance === "trialAhead"
       ? older ?? untriedPeerIn(cluster, program.version)
-      : successorIn(cluster, requiredVersion(system), node.clusterVersion >= this.#since);
-    if (successor !== undefined && !signal.aborted) node.transferLeadership(successor);
-    return successor !== undefined;
+      : transfereeIn(cluster, requiredVersion(system), node.clusterVersion >= this.#since);
+    if (transferee !== undefined && !signal.aborted) node.transferLeadership(transferee);
+    return transferee !== undefined;
   }
 }

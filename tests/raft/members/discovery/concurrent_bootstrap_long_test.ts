@@ -51,7 +51,7 @@ async function newNode(): Promise<NewNode> {
         random,
         version: 3,
         contacts: {},
-        tell: undefined,
+        emit: undefined,
         addressSources: () => ({ listen: at(7002), bound: at(7002) }),
         electionTimeoutMs: 300,
         askTimeoutMs: 1_000,

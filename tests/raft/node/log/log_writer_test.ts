@@ -62,7 +62,7 @@ function writer(clock = new ManualClock()): {
     send: (message) => trace.push(`${message.type} to ${message.to}`),
     enqueue: (event) => trace.push(event.type === "persisted" ? `persisted ${event.last.index}` : event.type),
     fail: (error) => trace.push(`failed: ${error instanceof Error ? error.message : error}`),
-    tell: (event, message) => trace.push(`${event}: ${message}`),
+    emit: (event, message) => trace.push(`${event}: ${message}`),
   }));
   async function answer(outcome: "written" | Error): Promise<void> {
     const write = writes.shift();

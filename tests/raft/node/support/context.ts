@@ -27,7 +27,7 @@ export function contextWith({ storage = {}, ...overrides }: ContextOverrides): N
     timing: defaultTiming,
     raft: new Raft(testConfig("n1"), memory.initial),
     applier: { apply: () => {}, restore: () => Promise.resolve() },
-    tell: undefined,
+    emit: undefined,
     send: () => {},
     enqueue: () => {},
     wake: () => {},

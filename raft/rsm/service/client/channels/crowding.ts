@@ -3,7 +3,7 @@
  * clients, so they take longer than the fastest one did. A long route or a slow disk delays all requests alike.
  *
  * An uneven disk, or the client's own requests, look like a crowd too. The server's number of clients rules that out,
- * once a refresh of the members has told it.
+ * once a refresh of the members has reported it.
  *
  * @module
  */

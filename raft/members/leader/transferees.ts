@@ -1,6 +1,7 @@
 /**
- * Finds a voter that could serve as the leader. A complete log is not enough: the voter may still be restoring a
- * snapshot, or its service may depend on something that it cannot reach. Only the voter knows, so the leader asks it.
+ * Finds a *transferee*: a voter that could take over as the leader. A complete log is not enough: the voter may still
+ * be restoring a snapshot, or its service may depend on something that it cannot reach. Only the voter knows, so the
+ * leader asks it.
  *
  * 1. An answer describes the present. It is requested for one transfer and never stored. Asking pauses no writes.
  * 2. A leader that serves gives way to a preferred node only if that node is able (`leader_preference.ts`).
@@ -64,7 +65,7 @@ export function whyLearnerUnable(node: ManagedNode): string | null {
 }
 
 /** Asks members whether they could serve. */
-export class Successors {
+export class Transferees {
   readonly #cluster: KnownCluster;
   /** The functions that end the running searches. */
   readonly #searches = new Set<() => void>();

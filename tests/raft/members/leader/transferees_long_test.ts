@@ -71,7 +71,7 @@ class Cluster extends SimulatedCluster<Node, Options, MembersClient, unknown> {
 const maxRaftStates = { "loads a snapshot": 2_000, "applies a backlog": 2 ** 26 };
 
 function test(name: string, size: number, preferred: string[], scenario: (cluster: Cluster) => Promise<void>): void {
-  Deno.test(`successors: ${name}`, async () => {
+  Deno.test(`transferees: ${name}`, async () => {
     using simulation = new Simulation({ seed: 1, cost: { unitMs, maxTurnUnits: Infinity } });
     const cluster = new Cluster(simulation, size, preferred);
     await simulation.run(async () => {
