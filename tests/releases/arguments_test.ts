@@ -1,6 +1,6 @@
 /**
- * Release 13b5482 tolerated some wrong arguments, such as unknown options. Calls with such arguments must still behave
- * as they did in that release, except that each mistake causes one warning.
+ * Release 0.1.0-late tolerated some wrong arguments, such as unknown options. Calls with such arguments must still
+ * behave as they did in that release, except that each mistake causes one warning.
  */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { consoleLog, KvServer, Lock, MemoryPlatform, replicate, ReplicatedMap } from "../../mod.ts";

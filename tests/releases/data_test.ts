@@ -171,7 +171,7 @@ for (const { name: release } of releases) {
   });
 }
 
-// These tests cover features that the first release (88bbc65) did not have.
+// These tests cover features that the first release (0.1.0-early) did not have.
 for (const { name: release } of releases.slice(1)) {
   const test = testFor(release);
 

@@ -1,5 +1,5 @@
 /**
- * Pins digests of text beyond Latin-1, as release bc2362f2 computes them. The keys in the logs of `replay/` are ASCII.
+ * Pins digests of text beyond Latin-1, as release 0.2.0 computes them. The keys in the logs of `replay/` are ASCII.
  *
  * @module
  */

@@ -25,7 +25,7 @@ for (const [layer, start] of Object.entries(layers)) {
     const directory = await Deno.makeTempDir({ prefix: "balsa-forward-" });
     await using stack = new AsyncDisposableStack();
     stack.defer(() => Deno.remove(directory, { recursive: true }));
-    const old = await import(await unpackBundle("cb9e0a87", directory));
+    const old = await import(await unpackBundle("0.5.0", directory));
     using simulation = new Simulation({ seed: 1 });
     await simulation.run(async () => {
       const events = [];

@@ -56,6 +56,6 @@ Deno.test("a single node of either release grows with 0.6.0, restarts unchanged,
   const directory = await Deno.makeTempDir({ prefix: "balsa-growth-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(directory, { recursive: true }));
-  const old: Library = await import(await unpackBundle("3b3e9b68", directory));
+  const old: Library = await import(await unpackBundle("0.6.0", directory));
   for (const founder of [current, old]) await growWith(old, founder);
 });

@@ -11,7 +11,7 @@ function test(name: string, body: (world: NonVoterWorld, old: typeof current) =>
     const directory = await Deno.makeTempDir({ prefix: "balsa-non-voters-" });
     await using stack = new AsyncDisposableStack();
     stack.defer(() => Deno.remove(directory, { recursive: true }));
-    const old: typeof current = await import(await unpackBundle("642aa849", directory));
+    const old: typeof current = await import(await unpackBundle("0.4.0", directory));
     using simulation = new Simulation({ seed: 1 });
     await simulation.run(() => body(new NonVoterWorld(simulation), old), { timeoutMs: 300_000 });
   });

@@ -7,7 +7,7 @@ import { type Bundle, unpackBundle } from "./bundle.ts";
 
 Deno.test("a client of 0.1 gets its turn at a lock whose queue is never empty", async () => {
   const directory = await Deno.makeTempDir();
-  const old: Bundle & { readonly Lock: typeof Lock } = await import(await unpackBundle("13b5482", directory));
+  const old: Bundle & { readonly Lock: typeof Lock } = await import(await unpackBundle("0.1.0-late", directory));
   await Deno.remove(directory, { recursive: true });
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation);

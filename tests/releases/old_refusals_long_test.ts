@@ -37,8 +37,8 @@ function test(name: string, releases: readonly string[], body: (clerk: Clerk, po
   }
 }
 
-const before02 = ["88bbc65", "13b5482"];
-const before03 = [...before02, "bc2362f2"];
+const before02 = ["0.1.0-early", "0.1.0-late"];
+const before03 = [...before02, "0.2.0"];
 
 test("an unknown query advises an upgrade", before03, async (clerk) => {
   await assertRejects(() => clerk.getMany(["k"]), ClerkError, "it probably runs an older release, so upgrade it");

@@ -9,9 +9,9 @@ const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:700
 const [names, addresses, controllers] = [Object.keys(peers), Object.values(peers), ["127.0.0.1:7000"]];
 
 /** The bundles of these releases have no sharded store. */
-const plainOnly = ["88bbc65", "13b5482"];
+const plainOnly = ["0.1.0-early", "0.1.0-late"];
 
-for (const release of ["88bbc65", ...comparedReleases.map(({ name }) => name)]) {
+for (const release of ["0.1.0-early", ...comparedReleases.map(({ name }) => name)]) {
   for (const isSharded of plainOnly.includes(release) ? [false] : [false, true]) {
     Deno.test(`a ${isSharded ? "ShardClerk" : "Clerk"} fails over between servers of ${release}`, async () => {
       const dir = await Deno.makeTempDir({ prefix: "balsa-old-servers-" });

@@ -14,7 +14,7 @@ async function mixedLibrary(old: keyof Bundle): Promise<Library> {
   const dir = await Deno.makeTempDir({ prefix: "balsa-overload-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(dir, { recursive: true }));
-  const bundle: Bundle = await import(await unpackBundle("642aa849", dir));
+  const bundle: Bundle = await import(await unpackBundle("0.4.0", dir));
   return { ...current, [old]: bundle[old] };
 }
 

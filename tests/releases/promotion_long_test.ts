@@ -36,7 +36,7 @@ Deno.test("add waits for the new member's restore, unless a leader of 0.5.0 prom
   const directory = await Deno.makeTempDir({ prefix: "balsa-promotion-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(directory, { recursive: true }));
-  const old: typeof current = await import(await unpackBundle("cb9e0a87", directory));
+  const old: typeof current = await import(await unpackBundle("0.5.0", directory));
   assert(await addsAfterRestore(current, old, true));
   assert(await addsAfterRestore(current, old, false));
   assert(await addsAfterRestore(old, current, false));

@@ -48,7 +48,7 @@ Deno.test("a distant non-voter is added, and serves reads and watches, in each m
   const directory = await Deno.makeTempDir({ prefix: "balsa-regions-" });
   await using stack = new AsyncDisposableStack();
   stack.defer(() => Deno.remove(directory, { recursive: true }));
-  const old: Release = await import(await unpackBundle("cb9e0a87", directory));
+  const old: Release = await import(await unpackBundle("0.5.0", directory));
   const roles = ["voter", "non-voter", "client"];
   for (const oldRoles of roles.flatMap((role) => [[role], roles.filter((other) => other !== role)])) {
     await t.step(`0.5.0 as ${oldRoles.join(" and ")}`, async () => {

@@ -2,11 +2,11 @@
  * The releases that later releases must stay compatible with. Each has a folder of archives, named by its version.
  * Tests use only these files, so they need no history.
  *
- * For a new release, add a row to each of the three tables below, and create its files from a checkout. RELEASE is the
- * hash of its commit.
+ * For a new release, add its VERSION and COMMIT to `commits`, add a row to `comparedReleases`, and create its files
+ * from a checkout:
  *
  * ```sh
- * mkdir tests/releases/VERSION CHECKOUT && git archive RELEASE | tar -x -C CHECKOUT
+ * mkdir tests/releases/VERSION CHECKOUT && git archive COMMIT | tar -x -C CHECKOUT
  *
  * # Stored data and names, if the release has new ones: data.tgz and names.txt
  * deno run -A tests/releases/data/write.ts CHECKOUT DIRECTORY
@@ -15,24 +15,25 @@
  * git mv tests/releases/next.txt tests/releases/VERSION/names.txt
  *
  * # Results, digests and snapshots of the seeded logs: replay.json
- * deno run -A tests/releases/replay/main.ts record RELEASE CHECKOUT
+ * deno run -A tests/releases/replay/main.ts record VERSION CHECKOUT
  *
  * # The types of the public API: api.json.gz
- * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
+ * deno run -A tests/releases/api/main.ts VERSION CHECKOUT
  *
  * # Once work on the next release begins, its tests replace those in `suite_long_test.ts`: tests.tgz
- * deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT
+ * deno run -A tests/releases/suite/pack.ts VERSION CHECKOUT
  *
  * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
  * deno task test:ordinary --record --checkout CHECKOUT
  *
- * # Nodes and clients, for `tests/e2e/upgrades/rolling_upgrade.ts` and `tests/e2e/upgrades/mixed_cluster_long_test.ts`: bundle.js.gz
+ * # Nodes and clients, for the tests of upgrades and mixed clusters: bundle.js.gz
  * echo 'export * from "CHECKOUT/mod.ts";' > DIRECTORY/entry.ts
  * deno bundle --minify --no-config DIRECTORY/entry.ts | gzip -9n > tests/releases/VERSION/bundle.js.gz
  * ```
  *
- * Then pin its gates in `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add
- * `tests/e2e/upgrade_from_RELEASE_long_test.ts`.
+ * If it has data and names, add a row to `releases`, with the `sha256sum` of its `names.txt`. Then pin its gates in
+ * `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add a test like
+ * `tests/e2e/upgrades/from_0_7_0_long_test.ts`.
  *
  * Before a release with a new cluster version, add its commands to the logs in `replay/`, and its stored data to
  * `data/write.ts`. If you change the log of an existing version, record all releases again. Always record from a
@@ -41,21 +42,16 @@
  * @module
  */
 
-/**
- * The folder of each archived commit. A version has two commits if its data and names were recorded when its storage
- * format began, and its code later.
- */
-const folders: Readonly<Record<string, string>> = {
-  "88bbc65": "0.1.0-early",
-  "d314ab5": "0.1.0-late",
-  "13b5482": "0.1.0-late",
-  "38b9880": "0.2.0",
-  "bc2362f2": "0.2.0",
-  "70b3e3f3": "0.3.0",
-  "642aa849": "0.4.0",
-  "cb9e0a87": "0.5.0",
-  "3b3e9b68": "0.6.0",
-  "de61a00c": "0.7.0",
+/** The commit whose code is archived, by the release's version. Oldest first. */
+export const commits: Readonly<Record<string, string>> = {
+  "0.1.0-early": "88bbc65",
+  "0.1.0-late": "13b5482", // Its data and names are from d314ab5, where its storage format began.
+  "0.2.0": "bc2362f2", // Its data and names are from 38b9880, likewise.
+  "0.3.0": "70b3e3f3",
+  "0.4.0": "642aa849",
+  "0.5.0": "cb9e0a87",
+  "0.6.0": "3b3e9b68",
+  "0.7.0": "de61a00c",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -69,21 +65,20 @@ export type Archive =
   | "duplicates.tgz"
   | "replicate.js.gz";
 
-/** Returns a file of a release, which is named by its commit. */
+/** Returns a file of a release, which is named by its version. */
 export function archiveOf(release: string, file: Archive): URL {
-  const folder = folders[release];
-  if (folder === undefined) {
-    const known = Object.keys(folders).join(", ");
+  if (!Object.hasOwn(commits, release)) {
+    const known = Object.keys(commits).join(", ");
     throw new Error(
       `Cannot find ${file} of ${release}: the releases are ${known}. Add it to tests/releases/releases.ts`,
     );
   }
-  return new URL(`${folder}/${file}`, import.meta.url);
+  return new URL(`${release}/${file}`, import.meta.url);
 }
 
 /** A release. Its data is in `data.tgz`, and the names that it added are in `names.txt`. */
 export interface Release {
-  /** The release's commit hash. */
+  /** The release's version, which also names its folder. */
   readonly name: string;
   /** The highest cluster version that it supports. */
   readonly clusterVersion: number;
@@ -93,31 +88,39 @@ export interface Release {
 
 /** All published releases, oldest first. */
 export const releases: readonly Release[] = [
-  { name: "88bbc65", clusterVersion: 3, namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626" },
-  { name: "d314ab5", clusterVersion: 6, namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c" },
-  { name: "38b9880", clusterVersion: 7, namesHash: "8a3d3a3d0fd3d4df4b9c77799ca640848f6ca790a2c8695ffefd0e7f2bd27377" },
   {
-    name: "70b3e3f3",
+    name: "0.1.0-early",
+    clusterVersion: 3,
+    namesHash: "6d41da8f6d5c16791660b8d8a6a1cf48447af2b773b9718bc407eb78f6467626",
+  },
+  {
+    name: "0.1.0-late",
+    clusterVersion: 6,
+    namesHash: "73bf470959bd29004a4f998c37d528f87fdf46bd02eeb8789026548a838e0d5c",
+  },
+  { name: "0.2.0", clusterVersion: 7, namesHash: "8a3d3a3d0fd3d4df4b9c77799ca640848f6ca790a2c8695ffefd0e7f2bd27377" },
+  {
+    name: "0.3.0",
     clusterVersion: 8,
     namesHash: "085286681da474e87b6d55af7848293aef9f67fa0197924838cc0e2bd18cb6f3",
   },
   {
-    name: "642aa849",
+    name: "0.4.0",
     clusterVersion: 9,
     namesHash: "55d55d52770376877de201bea755f509809803cec466aee0462dfad0159a02c1",
   },
   {
-    name: "cb9e0a87",
+    name: "0.5.0",
     clusterVersion: 10,
     namesHash: "78d7c6894f82b9f42c93661dcd59a841978da4e647a501d92a966318f1c8f18a",
   },
   {
-    name: "3b3e9b68",
+    name: "0.6.0",
     clusterVersion: 10,
     namesHash: "485c776ab8535e03e295cfef724f862168b58a4c32c5c3f0d78710a31645c4d5",
   },
   {
-    name: "de61a00c",
+    name: "0.7.0",
     clusterVersion: 10,
     namesHash: "57a450b230c53e2a3b33172df08b6809b56ba3fa5cab38f849ff4c1e9a6459b2",
   },
@@ -131,11 +134,11 @@ export interface ComparedRelease extends Pick<Release, "name" | "clusterVersion"
 
 /** The compared releases, oldest first. */
 export const comparedReleases: readonly ComparedRelease[] = [
-  { name: "13b5482", clusterVersion: 6, hasApi: false },
-  { name: "bc2362f2", clusterVersion: 7, hasApi: true },
-  { name: "70b3e3f3", clusterVersion: 8, hasApi: true },
-  { name: "642aa849", clusterVersion: 9, hasApi: true },
-  { name: "cb9e0a87", clusterVersion: 10, hasApi: true },
-  { name: "3b3e9b68", clusterVersion: 10, hasApi: true },
-  { name: "de61a00c", clusterVersion: 10, hasApi: true },
+  { name: "0.1.0-late", clusterVersion: 6, hasApi: false },
+  { name: "0.2.0", clusterVersion: 7, hasApi: true },
+  { name: "0.3.0", clusterVersion: 8, hasApi: true },
+  { name: "0.4.0", clusterVersion: 9, hasApi: true },
+  { name: "0.5.0", clusterVersion: 10, hasApi: true },
+  { name: "0.6.0", clusterVersion: 10, hasApi: true },
+  { name: "0.7.0", clusterVersion: 10, hasApi: true },
 ];

@@ -2,7 +2,7 @@
  * Pins the wording of messages that are part of the meaning of a log entry, or of the protocol. If a test here fails,
  * restore the wording: nodes of two releases would diverge. A new result carries a code, and the client words it.
  *
- * The tables are pinned in `replicated_messages.json`. Its section `caught` was recorded with the code of 88bbc65.
+ * The tables are pinned in `replicated_messages.json`. Its section `caught` was recorded with the code of 0.1.0-early.
  */
 import { assertEquals } from "@std/assert";
 import { replicatedMessages as denoKv } from "../../kv/state/open_kv/replicated_messages.ts";
@@ -109,6 +109,6 @@ function caughtMessages(): Record<string, unknown> {
   return Object.fromEntries(Object.keys(mistakes).map((name) => [name, call("attempt", name)]));
 }
 
-Deno.test("commands of cluster version 3 catch the messages of release 88bbc65", () => {
+Deno.test("commands of cluster version 3 catch the messages of release 0.1.0-early", () => {
   assertEquals(caughtMessages(), pinned.caught);
 });

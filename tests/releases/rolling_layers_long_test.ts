@@ -14,7 +14,7 @@ import { unpackBundle } from "./bundle.ts";
 import { comparedReleases } from "./releases.ts";
 
 /** Release 0.5.0 lacks the option `forward`. */
-const withoutForwarding = "cb9e0a87";
+const withoutForwarding = "0.5.0";
 
 const peers = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const encode = (value) => new TextEncoder().encode(JSON.stringify(value));

@@ -1,5 +1,5 @@
 /**
- * Pins what the groups of a sharded store log and send, as release bc2362f2 encodes it. A layout derives its reader and
+ * Pins what the groups of a sharded store log and send, as release 0.2.0 encodes it. A layout derives its reader and
  * its writer from one table, so a round trip cannot notice that fields have moved. Within a sample, all values differ.
  *
  * @module

@@ -6,7 +6,7 @@ import { SimulatedCluster } from "../support/simulated_cluster.ts";
 import { unpackBundle } from "./bundle.ts";
 import { comparedReleases } from "./releases.ts";
 
-for (const name of ["88bbc65", ...comparedReleases.map(({ name }) => name)]) {
+for (const name of ["0.1.0-early", ...comparedReleases.map(({ name }) => name)]) {
   Deno.test(`many watches work with servers and clients of ${name}`, async () => {
     const directory = await Deno.makeTempDir();
     const released: typeof current = await import(await unpackBundle(name, directory));

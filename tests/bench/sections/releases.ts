@@ -14,7 +14,7 @@
 import { existsSync } from "node:fs";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import type { Clerk } from "../../../mod.ts";
-import { comparedReleases } from "../../releases/releases.ts";
+import { commits } from "../../releases/releases.ts";
 import { ProcessCluster, type ProcessClusterOptions } from "../../support/process_cluster.ts";
 import { BareAppend, untilListening } from "../bare_client.ts";
 import { type Cost, fail, measureCost, value } from "../load.ts";
@@ -247,7 +247,7 @@ export async function callsTable(versions: readonly Version[], seconds: number):
 export async function releases({ seconds, trials }: Sizes): Promise<Findings> {
   const runtime = Deno.env.get("RUNTIME");
   const versions = [await load("this code", root, runtime)];
-  const name = Deno.env.get("RELEASE") ?? comparedReleases.at(-1)?.name ?? "";
+  const name = Deno.env.get("RELEASE") ?? Object.values(commits).at(-1) ?? "";
   const directory = await checkOut(name);
   if (directory === null) {
     console.error(`Skipping ${name}, which is not in the Git history; run: git fetch --unshallow`);

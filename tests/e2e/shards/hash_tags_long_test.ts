@@ -11,7 +11,7 @@ import { RecordedOutput } from "../../shell/fakes.ts";
 Deno.test("a store with hash tags runs a transaction from the command line, and tells earlier releases to upgrade", async () => {
   await using cleanup = new AsyncDisposableStack();
   const directory = cleanup.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
-  const earlier: Bundle = await import(await unpackBundle("13b5482", directory));
+  const earlier: Bundle = await import(await unpackBundle("0.1.0-late", directory));
   const listen = "127.0.0.1:0";
   const node = (id: string) => ({ id, listen, peers: { [id]: listen }, dataDir: `${directory}/${id}`, onEvent() {} });
   const clusterName = "shard-controller";

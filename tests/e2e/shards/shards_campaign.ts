@@ -1,8 +1,8 @@
 /**
  * Moves shards continuously between groups of real processes, while many clients make calls and servers are killed with
- * SIGKILL. Run it with `deno run -A tests/e2e/shards/shards_campaign.ts [SECONDS]`. The history must be linearizable, and
- * every acknowledged append must be present exactly once. Half of the shards never move. For the keys in those shards,
- * the report compares the latency before and during the moves.
+ * SIGKILL. Run it with `deno run -A tests/e2e/shards/shards_campaign.ts [SECONDS]`. The history must be linearizable,
+ * and every acknowledged append must be present exactly once. Half of the shards never move. For the keys in those
+ * shards, the report compares the latency before and during the moves.
  *
  * @module
  */

@@ -4,5 +4,5 @@
  */
 import { upgradeUnderLoad } from "./rolling_upgrade.ts";
 
-Deno.test("during a rolling upgrade from commit 13b5482 in which one node is rolled back, no call fails and the lock never has two holders", () =>
-  upgradeUnderLoad({ name: "13b5482", clusterVersion: 6, switchesVersion: true }));
+Deno.test("during a rolling upgrade from 0.1.0-late in which one node is rolled back, no call fails and the lock never has two holders", () =>
+  upgradeUnderLoad({ name: "0.1.0-late", clusterVersion: 6, switchesVersion: true }));

@@ -240,7 +240,7 @@ const guide = await Deno.readTextFile(new URL("../../../docs/recovery.md", impor
 for (const owner of [program, coordinator]) {
   Deno.test(`disk recover rescues ${owner.name} after a store of release 0.3 ran there`, async () => {
     await using root = await temporaryDirectory();
-    const old: typeof import("../../../mod.ts") = await import(await unpackBundle("70b3e3f3", root.path));
+    const old: typeof import("../../../mod.ts") = await import(await unpackBundle("0.3.0", root.path));
     const options = optionsOf(`${root.path}/data`);
     assertEquals(await addOnce(owner, { ...options, platform: { ...realPlatform, version: 8 } }), 1);
     {
@@ -265,7 +265,7 @@ for (const owner of [program, coordinator]) {
 
 Deno.test("a store can go back to release 0.3 and forth, also after a program of that release ran there", async () => {
   await using root = await temporaryDirectory();
-  const old: typeof import("../../../mod.ts") = await import(await unpackBundle("70b3e3f3", root.path));
+  const old: typeof import("../../../mod.ts") = await import(await unpackBundle("0.3.0", root.path));
   const options = optionsOf(`${root.path}/data`);
   assertEquals(await addOnce(store, { ...options, platform: { ...realPlatform, version: 8 } }), 1);
   {

@@ -2,7 +2,7 @@
  * Records the API of a release in `VERSION/api.json.gz`:
  *
  * ```sh
- * deno run -A tests/releases/api/main.ts RELEASE CHECKOUT
+ * deno run -A tests/releases/api/main.ts VERSION CHECKOUT
  * ```
  *
  * @module
@@ -13,7 +13,7 @@ import { archiveOf } from "../releases.ts";
 
 const [release, checkout] = Deno.args;
 if (release === undefined || checkout === undefined) {
-  console.error("Usage: deno run -A tests/releases/api/main.ts RELEASE CHECKOUT");
+  console.error("Usage: deno run -A tests/releases/api/main.ts VERSION CHECKOUT");
   Deno.exit(2);
 }
 const api = await readCheckout(checkout);

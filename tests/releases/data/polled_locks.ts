@@ -19,7 +19,7 @@ export interface PolledLock {
 /** Writes a store with a {@link PolledLock} for each stage. */
 export async function writePolledLocks({ balsa }: Checkout, out: string): Promise<void> {
   const directory = await Deno.makeTempDir();
-  const old: Bundle = await import(await unpackBundle("13b5482", directory));
+  const old: Bundle = await import(await unpackBundle("0.1.0-late", directory));
   await Deno.remove(directory, { recursive: true });
   const facts: Partial<Record<Stage, PolledLock>> = {};
   for (const name of stages) {

@@ -158,7 +158,7 @@ async function writeShards(): Promise<void> {
   await using clerk = new ShardClerk([controllers.c1]);
   for (let i = 0; i < 200; i++) await clerk.put(`k${i}`, `v${i}`);
   await clerk.append("k5", "+");
-  // The first release (88bbc65) cannot back up a sharded store.
+  // The first release (0.1.0-early) cannot back up a sharded store.
   await saveShardsBackup?.(`${out}/shards.backup`, [controllers.c1]);
 }
 

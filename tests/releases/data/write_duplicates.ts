@@ -1,5 +1,5 @@
 /**
- * Makes release 13b5482 execute calls of `replicate()` twice, and saves its data directory in two states:
+ * Makes release 0.1.0-late execute calls of `replicate()` twice, and saves its data directory in two states:
  *
  * | directory | the duplicate is in |
  * |---|---|

@@ -2,8 +2,8 @@
  * Runs the seeded logs on the checkout of a release.
  *
  * ```sh
- * deno run -A tests/releases/replay/main.ts record RELEASE CHECKOUT  # writes VERSION/replay.json
- * deno run -A tests/releases/replay/main.ts diff RELEASE CHECKOUT    # shows where this code first differs, in each log
+ * deno run -A tests/releases/replay/main.ts record VERSION CHECKOUT  # writes VERSION/replay.json
+ * deno run -A tests/releases/replay/main.ts diff VERSION CHECKOUT    # shows where this code first differs, in each log
  * ```
  *
  * @module

@@ -17,7 +17,7 @@ const shardCount = 4;
 const groupIds = [1, 2, 3, 4];
 
 function install(chunk: CopyChunk): GroupCommand {
-  // Release 13b5482 calls the chunk `piece`.
+  // Release 0.1.0-late calls the chunk `piece`.
   return { kind: "install", chunk, ...{ piece: chunk } };
 }
 

@@ -1,5 +1,5 @@
 /**
- * `deno run -A tests/releases/suite/pack.ts RELEASE CHECKOUT` archives the tests of a release that import only
+ * `deno run -A tests/releases/suite/pack.ts VERSION CHECKOUT` archives the tests of a release that import only
  * published names, as `VERSION/tests.tgz`.
  *
  * Their harnesses import internals too, such as `sleep` or the parts of a scripted server. Internals may change, so the
@@ -30,7 +30,7 @@ const harmlessInternals = ["sleep", "maxOutstanding"];
 const fixtures = ["tests/kv/golden"];
 
 const [release, checkout] = Deno.args as [string, string];
-if (checkout === undefined) throw new Error("Usage: pack.ts RELEASE CHECKOUT");
+if (checkout === undefined) throw new Error("Usage: pack.ts VERSION CHECKOUT");
 const read = (path: string) => Deno.readTextFileSync(join(checkout, path));
 const load = (path: string): Promise<Record<string, unknown>> => import(pathToFileURL(join(checkout, path)).href);
 const isTest = (path: string) => path.startsWith("tests/");

@@ -35,7 +35,7 @@ const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==
 export async function loadRelease(): Promise<Library> {
   const directory = await Deno.makeTempDir();
   try {
-    const url = new URL(await unpackBundle("de61a00c", directory));
+    const url = new URL(await unpackBundle("0.7.0", directory));
     const code = await Deno.readTextFile(url);
     await Deno.writeTextFile(url, code.replace(refusalName, `${refusalName};${recognizeRefusal}`));
     return await import(url.href);

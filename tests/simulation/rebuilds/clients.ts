@@ -22,7 +22,7 @@ export class Program {
   readonly clerk: Clerk;
   /**
    * Whether the program ignores cluster ids, and so does not notice that its cluster was replaced. Clients of the old
-   * release 13b5482 behave like this once all their servers have been replaced.
+   * release 0.1.0-late behave like this once all their servers have been replaced.
    */
   readonly isLegacy: boolean;
   lock: HeldLock | null = null;

@@ -27,8 +27,8 @@ async function load(bundle: URL): Promise<Release> {
   return await import(`data:text/javascript;base64,${source.toBase64()}`);
 }
 
-const former = await load(archiveOf("13b5482", "replicate.js.gz"));
-const withJobs = await load(archiveOf("bc2362f2", "bundle.js.gz"));
+const former = await load(archiveOf("0.1.0-late", "replicate.js.gz"));
+const withJobs = await load(archiveOf("0.2.0", "bundle.js.gz"));
 const current: Release = { replicate, connect };
 
 interface Shop {
@@ -53,7 +53,7 @@ const second = {
 };
 
 for (const seed of [1, 2]) {
-  Deno.test(`a rolling upgrade from 13b5482 loses no concurrent call, even with a rollback (seed ${seed})`, async () => {
+  Deno.test(`a rolling upgrade from 0.1.0-late loses no concurrent call, even with a rollback (seed ${seed})`, async () => {
     using simulation = new Simulation({ seed });
     await simulation.run(async () => {
       const cluster = new SimulatedCluster<App, { release: Release; program: object }, never, never>(simulation, {
@@ -176,7 +176,7 @@ for (const seed of [1, 2]) {
   });
 }
 
-Deno.test("a client of 13b5482 reads and follows a state whose changes it cannot replay", async () => {
+Deno.test("a client of 0.1.0-late reads and follows a state whose changes it cannot replay", async () => {
   const state = () => ({
     shop: { title: "a", orders: new ReplicatedMap([[1, "x".repeat(5000)]]) },
     canvas: new Uint8Array(5000),
@@ -207,7 +207,7 @@ Deno.test("a client of 13b5482 reads and follows a state whose changes it cannot
   });
 });
 
-Deno.test("a client of 13b5482 reads the errors of a cluster that logs their details", async () => {
+Deno.test("a client of 0.1.0-late reads the errors of a cluster that logs their details", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const refuse = (_: Shop, code?: string): never => {

@@ -71,9 +71,9 @@ Deno.test("duplicates: before version 7, an entry with a duplicate takes effect 
 });
 
 /**
- * Returns a snapshot of `count` sessions, in the format that release 13b5482 wrote. For each session, `numbers` holds
- * the id, the time of the last activity, the lowest serial number, the number of results, and then the serial number of
- * each result.
+ * Returns a snapshot of `count` sessions, in the format that release 0.1.0-late wrote. For each session, `numbers`
+ * holds the id, the time of the last activity, the lowest serial number, the number of results, and then the serial
+ * number of each result.
  */
 function snapshotOf(count: number, numbers: number[], results: string[], lastId = 7): Uint8Array[] {
   return [
