@@ -7,7 +7,6 @@ import { Command, ValidationError } from "@cliffy/command";
 import { CompletionsCommand } from "@cliffy/command/completions";
 import { HelpCommand } from "@cliffy/command/help";
 import { assertArrayIncludes, assertEquals, assertMatch, assertRejects, assertStringIncludes } from "@std/assert";
-import { beforeEach, describe, it } from "@std/testing/bdd";
 import { stub } from "@std/testing/mock";
 import { stripVTControlCharacters } from "node:util";
 import { slow } from "./support/slow.ts";
@@ -112,100 +111,102 @@ async function printedBy(run: () => unknown): Promise<string> {
   return stripVTControlCharacters(lines.join("\n"));
 }
 
-describe("Command", () => {
-  const calls: Calls = [];
-  const balsa = program(calls); // One tree parses every command line, as in Balsa's interactive shell.
+const calls: Calls = [];
+const balsa = program(calls); // One tree parses every command line, as in Balsa's interactive shell.
 
-  beforeEach(() => {
+/** Registers a test that begins without recorded calls. */
+function testCommand(name: string, body: () => void | Promise<void>): void {
+  Deno.test(`Command ${name}`, () => {
     calls.length = 0;
+    return body();
   });
+}
 
-  for (const [commandLine, ...call] of valid) {
-    it(`parses: ${commandLine}`, async () => {
-      await balsa.parse(commandLine.split(" "));
-      assertEquals(calls, [call]);
-    });
+for (const [commandLine, ...call] of valid) {
+  testCommand(`parses: ${commandLine}`, async () => {
+    await balsa.parse(commandLine.split(" "));
+    assertEquals(calls, [call]);
+  });
+}
+
+for (const [commandLine, message] of invalid) {
+  testCommand(`rejects: ${commandLine}`, async () => {
+    const error = await assertRejects(() => balsa.parse(commandLine.split(" ")), ValidationError);
+    assertEquals([error.message, error.exitCode, calls], [message, 2, []]);
+  });
+}
+
+testCommand("prints nothing if only options are given, and help if nothing is given", async () => {
+  assertEquals(await printedBy(() => balsa.parse(["--servers", "x"])), "");
+  assertStringIncludes(await printedBy(() => balsa.parse([])), "Commands:");
+});
+
+testCommand("treats an empty optional argument as missing", async () => {
+  const command = new Command().throwErrors().arguments("<first:string> [second:string] [third:string]")
+    .action((_, ...words) => void calls.push(words));
+  await command.parse(["", "", "c"]);
+  assertEquals(calls, [["", undefined, "c"]]);
+});
+
+testCommand("rethrows an action's error unchanged", async () => {
+  const command = new Command().throwErrors().action(() => {
+    throw new RangeError("too far");
+  });
+  await assertRejects(() => command.parse([]), RangeError, "too far");
+});
+
+testCommand("shows help for the root, for a command, and through the help command", async () => {
+  const root = await printedBy(() => balsa.parse(["--help"]));
+  assertMatch(root, /Usage: +balsa\n/);
+  assertMatch(root, /Version: +1\.2\.3/);
+  assertMatch(root, /--servers +<list> +- Where the nodes listen\. +\(Default: "a,b"\)/);
+  assertMatch(root, /get +<key> +- Reads a key\./);
+  assertEquals(await printedBy(() => balsa.parse([])), root);
+  assertEquals(await printedBy(() => balsa.parse(["help"])), root);
+  const get = await printedBy(() => balsa.parse(["get", "--help"]));
+  assertMatch(get, /Usage: +balsa get <key>/);
+  assertMatch(get, /Read a key +balsa get color/);
+  // Use a new tree, because the real help command keeps showing the first page that was requested.
+  assertEquals(await printedBy(() => program(calls).parse(["help", "get"])), get);
+  const nodeHelp = await printedBy(() => balsa.parse(["node", "-h"]));
+  assertMatch(nodeHelp, /Usage: +balsa node --id <id>/);
+  assertMatch(nodeHelp, /--id +<id> +- Its name\. +\(required\)/);
+  assertEquals(calls, []);
+});
+
+testCommand("shows the version", async () => {
+  assertStringIncludes(await printedBy(() => balsa.parse(["--version"])), "balsa 1.2.3");
+  assertEquals(await printedBy(() => balsa.parse(["-V"])), "1.2.3");
+});
+
+testCommand("prints completion scripts", async () => {
+  for (const shell of ["bash", "zsh", "fish"]) {
+    const script = await printedBy(() => balsa.parse(["completions", shell]));
+    for (const word of ["balsa", "get", "json", "servers"]) assertStringIncludes(script, word);
   }
+});
 
-  for (const [commandLine, message] of invalid) {
-    it(`rejects: ${commandLine}`, async () => {
-      const error = await assertRejects(() => balsa.parse(commandLine.split(" ")), ValidationError);
-      assertEquals([error.message, error.exitCode, calls], [message, 2, []]);
-    });
-  }
+testCommand("returns its subcommands, paths and options", () => {
+  const names = balsa.getCommands().map((one) => one.getName());
+  assertEquals(names, ["get", "put", "count", "many", "node", "disk", "help", "completions"]);
+  const get = balsa.getCommand("get");
+  assertEquals(get?.getPath(), "balsa get");
+  assertArrayIncludes(get?.getOptions().map((option) => option.name) ?? [], ["json", "servers"]);
+});
 
-  it("prints nothing if only options are given, and help if nothing is given", async () => {
-    assertEquals(await printedBy(() => balsa.parse(["--servers", "x"])), "");
-    assertStringIncludes(await printedBy(() => balsa.parse([])), "Commands:");
+testCommand("exits after a usage error if throwErrors was not called", async () => {
+  const errors: unknown[] = [];
+  let exitCode: number | undefined;
+  using _exit = stub(Deno, "exit", (code) => {
+    exitCode = code;
+    throw new Error("The process has exited.");
   });
-
-  it("treats an empty optional argument as missing", async () => {
-    const command = new Command().throwErrors().arguments("<first:string> [second:string] [third:string]")
-      .action((_, ...words) => void calls.push(words));
-    await command.parse(["", "", "c"]);
-    assertEquals(calls, [["", undefined, "c"]]);
-  });
-
-  it("rethrows an action's error unchanged", async () => {
-    const command = new Command().throwErrors().action(() => {
-      throw new RangeError("too far");
-    });
-    await assertRejects(() => command.parse([]), RangeError, "too far");
-  });
-
-  it("shows help for the root, for a command, and through the help command", async () => {
-    const root = await printedBy(() => balsa.parse(["--help"]));
-    assertMatch(root, /Usage: +balsa\n/);
-    assertMatch(root, /Version: +1\.2\.3/);
-    assertMatch(root, /--servers +<list> +- Where the nodes listen\. +\(Default: "a,b"\)/);
-    assertMatch(root, /get +<key> +- Reads a key\./);
-    assertEquals(await printedBy(() => balsa.parse([])), root);
-    assertEquals(await printedBy(() => balsa.parse(["help"])), root);
-    const get = await printedBy(() => balsa.parse(["get", "--help"]));
-    assertMatch(get, /Usage: +balsa get <key>/);
-    assertMatch(get, /Read a key +balsa get color/);
-    // Use a new tree, because the real help command keeps showing the first page that was requested.
-    assertEquals(await printedBy(() => program(calls).parse(["help", "get"])), get);
-    const nodeHelp = await printedBy(() => balsa.parse(["node", "-h"]));
-    assertMatch(nodeHelp, /Usage: +balsa node --id <id>/);
-    assertMatch(nodeHelp, /--id +<id> +- Its name\. +\(required\)/);
-    assertEquals(calls, []);
-  });
-
-  it("shows the version", async () => {
-    assertStringIncludes(await printedBy(() => balsa.parse(["--version"])), "balsa 1.2.3");
-    assertEquals(await printedBy(() => balsa.parse(["-V"])), "1.2.3");
-  });
-
-  it("prints completion scripts", async () => {
-    for (const shell of ["bash", "zsh", "fish"]) {
-      const script = await printedBy(() => balsa.parse(["completions", shell]));
-      for (const word of ["balsa", "get", "json", "servers"]) assertStringIncludes(script, word);
-    }
-  });
-
-  it("returns its subcommands, paths and options", () => {
-    const names = balsa.getCommands().map((one) => one.getName());
-    assertEquals(names, ["get", "put", "count", "many", "node", "disk", "help", "completions"]);
-    const get = balsa.getCommand("get");
-    assertEquals(get?.getPath(), "balsa get");
-    assertArrayIncludes(get?.getOptions().map((option) => option.name) ?? [], ["json", "servers"]);
-  });
-
-  it("exits after a usage error if throwErrors was not called", async () => {
-    const errors: unknown[] = [];
-    let exitCode: number | undefined;
-    using _exit = stub(Deno, "exit", (code) => {
-      exitCode = code;
-      throw new Error("The process has exited.");
-    });
-    using _error = stub(console, "error", (...parts) => void errors.push(parts.join(" ")));
-    const command = new Command().name("one").arguments("<key:string>").action(() => {});
-    const help = await printedBy(() => assertRejects(() => command.parse([])));
-    assertStringIncludes(help, "one <key>");
-    assertEquals(exitCode, 2);
-    assertStringIncludes(stripVTControlCharacters(errors.join("\n")), "error: Missing argument(s): key");
-  });
+  using _error = stub(console, "error", (...parts) => void errors.push(parts.join(" ")));
+  const command = new Command().name("one").arguments("<key:string>").action(() => {});
+  const help = await printedBy(() => assertRejects(() => command.parse([])));
+  assertStringIncludes(help, "one <key>");
+  assertEquals(exitCode, 2);
+  assertStringIncludes(stripVTControlCharacters(errors.join("\n")), "error: Missing argument(s): key");
 });
 
 /** Returns the output of `without_jsr/config.ts`, run with a separate cache and with JSR at `registry`. */

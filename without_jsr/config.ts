@@ -19,7 +19,6 @@ const testPackages = [
   "jsr:@std/assert@^1.0.0",
   "jsr:@std/cli@^1.0.0",
   "jsr:@std/encoding@^1.0.0",
-  "jsr:@std/testing@^1.0.0/bdd",
   "jsr:@std/testing@^1.0.0/mock",
 ];
 
