@@ -1,10 +1,11 @@
 /** Backpressure bounds the memory that a server uses for requests in flight and for unread replies. */
-import { assert, assertEquals, assertGreaterOrEqual, assertLess, assertLessOrEqual } from "@std/assert";
+import { assert, assertEquals, assertLess, assertLessOrEqual } from "@std/assert";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
+import { FrameAssembler, isPing } from "../../../raft/wire/frame.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
-import { encodeCall } from "../../../raft/wire/rpc.ts";
+import { decodeCall, encodeCall, readAnyBody } from "../../../raft/wire/rpc.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
 import { EchoServer, readToEnd } from "./echo_server.ts";
 import { until } from "../../support/until.ts";
@@ -89,6 +90,24 @@ async function serverOfLargeReplies(clock: ManualClock): Promise<{ server: EchoS
   return { server, served: () => served };
 }
 
+/** Reads until the reply to `lastId` arrives. Returns the ids of the replies, in the order of their arrival. */
+async function readRepliesUpTo(raw: Deno.TcpConn, lastId: number): Promise<number[]> {
+  const ids: number[] = [];
+  let hasHello = false;
+  const frames = new FrameAssembler(2 ** 20, (item, isOwn) => {
+    if (!hasHello) hasHello = true;
+    else if (!isPing(item)) ids.push(decodeCall(item, isOwn, () => readAnyBody).correlationId);
+  });
+  const buffer = new Uint8Array(256 * 1024);
+  while (!ids.includes(lastId)) {
+    const count = await raw.read(buffer);
+    assert(count !== null, "the connection has ended");
+    assertEquals(frames.push(buffer.subarray(0, count)), null);
+  }
+  // A progress notice has the id 0.
+  return ids.filter((id) => id !== 0);
+}
+
 /** Writes all bytes as fast as the other side accepts them. Resolves early if the other side disconnects. */
 async function floodWith(raw: Deno.TcpConn, bytes: Uint8Array): Promise<void> {
   try {
@@ -148,15 +167,10 @@ Deno.test("backpressure: a client that reads late receives all replies", async (
     clock.advanceNow(5);
     return !isReading;
   });
-  let received = 0;
-  const buffer = new Uint8Array(256 * 1024);
-  while (received < requests * 100_000) {
-    received += await raw.read(buffer) ?? assert(false, "the connection has ended") ?? 0;
-  }
-  isReading = false;
+  const answered = await readRepliesUpTo(raw, requests).finally(() => isReading = false);
   await ticking;
   assertEquals(served(), requests);
-  assertGreaterOrEqual(received, requests * 100_000);
+  assertEquals(answered, Array.from({ length: requests }, (_, at) => at + 1));
   await server.expectHonestService();
   raw.close();
 });
