@@ -90,7 +90,11 @@ export function crashTwice(
 }
 
 /** Makes a disk slow for a while. Either every fsync takes longer, or some fsyncs stall. Reads may be slow, too. */
-export function slowDisk({ plan, cluster, counters, random }: FaultContext, recovery: Recovery, id: NodeId): void {
+export function slowDiskForAWhile(
+  { plan, cluster, counters, random }: FaultContext,
+  recovery: Recovery,
+  id: NodeId,
+): void {
   const { disk } = cluster.process(id);
   const isStalling = random.chance(0.5);
   const sync = isStalling

@@ -8,7 +8,7 @@ import type { NodeId } from "../../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import type { CrashPolicy, FrameFaults } from "../../../raft/testing/mod.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
-import { crashAtIo, crashAtSegment, crashTwice, failDisk, slowDisk } from "./disk_damage.ts";
+import { crashAtIo, crashAtSegment, crashTwice, failDisk, slowDiskForAWhile } from "./disk_damage.ts";
 import {
   deposeUnnoticed,
   disruptElections,
@@ -136,7 +136,7 @@ export class Nemesis implements Recovery {
           this.later(100, 5_000, () => workload.start(name));
         },
       },
-      { ratePerMinute: faults.slowDisks, run: onNode((id) => slowDisk(context, this, id)) },
+      { ratePerMinute: faults.slowDisks, run: onNode((id) => slowDiskForAWhile(context, this, id)) },
       { ratePerMinute: faults.diskErrors, run: onNode((id) => failDisk(context, this, id)) },
       { ratePerMinute: faults.transfers, run: () => transferLeadership(context) },
       { ratePerMinute: faults.memberships, run: () => changeMembers(context, this) },

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CrashPolicy } from "../../../raft/testing/mod.ts";
-import { crashAtIo, crashAtSegment, slowDisk } from "../faults/disk_damage.ts";
+import { crashAtIo, crashAtSegment, slowDiskForAWhile } from "../faults/disk_damage.ts";
 import { crashPolicies } from "../faults/nemesis_context.ts";
 import { flapLinks, inflictPartition } from "../faults/partitions.ts";
 import type { Recovery } from "../faults/recovery.ts";
@@ -85,7 +85,7 @@ export class LayersFaults implements Recovery {
       (id) => this.#pause(id),
       (id) => crashAtIo(context, this, id),
       (id) => crashAtSegment(context, this, id),
-      (id) => slowDisk(context, this, id),
+      (id) => slowDiskForAWhile(context, this, id),
       (id) => cluster.process(id).time.jumpWall(random.between(-60_000, 60_000)),
       (id) => cluster.awake(cluster.leader() ?? id)?.node.transferLeadership(id),
       ...plan.isDurable ? fileFaults : [],

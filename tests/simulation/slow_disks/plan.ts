@@ -4,6 +4,7 @@
  * @module
  */
 import type { SeededRandom, SimulatedDisk, Simulation } from "../../../raft/testing/mod.ts";
+import { throttleDisk } from "../../support/throttled_disk.ts";
 
 /**
  * - `steady`: each sync takes about `syncMs`.
@@ -59,17 +60,5 @@ export function slowDisk(disk: SimulatedDisk, { kind, syncMs }: Pick<SlowPlan, "
   };
   if (kind === "steady") return setSync(0.8 * syncMs, syncMs);
   if (kind === "uneven") return setSync(5, syncMs);
-  let unsyncedBytes = 0;
-  const traceBytes = disk.traceBytes.bind(disk);
-  disk.traceBytes = (bytes) => {
-    unsyncedBytes += bytes.length;
-    traceBytes(bytes);
-  };
-  // The disk draws the latency of a sync after it has called the observer.
-  disk.observer = ({ operation, phase }) => {
-    if (phase !== "before" || !operation.startsWith("sync")) return;
-    const durationMs = syncMs / 2 * (1 + unsyncedBytes / throttledBytes);
-    unsyncedBytes = 0;
-    setSync(durationMs, durationMs);
-  };
+  throttleDisk(disk, (bytes) => syncMs / 2 * (1 + bytes / throttledBytes), { includesDirectories: true });
 }

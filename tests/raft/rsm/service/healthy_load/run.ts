@@ -8,6 +8,7 @@ import { FlowControl } from "../../../../../raft/rsm/service/client/calls/flow_c
 import { Admission } from "../../../../../raft/rsm/service/server/admission.ts";
 import { SeededRandom, Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
+import { throttleDisk } from "../../../../support/throttled_disk.ts";
 import type { Cell, Disks } from "./cells.ts";
 
 /** What became of a cell's puts. */
@@ -60,14 +61,7 @@ export function applyConditions(
     if (sparesLeader && id === cluster.leader()) continue;
     const { disk } = simulation.process(id);
     const random = new SeededRandom(seed).stream(id);
-    let bytes = 0;
-    disk.traceBytes = ({ length }) => bytes += length;
-    disk.observer = ({ operation, phase }) => {
-      if (operation !== "sync" || phase !== "before") return;
-      const ms = fsyncMs(disks, simulation.nowMs, bytes, random);
-      disk.profile = { ...disk.profile, sync: { minMs: ms, maxMs: ms } };
-      bytes = 0;
-    };
+    throttleDisk(disk, (bytes) => fsyncMs(disks, simulation.nowMs, bytes, random));
   }
 }
 
