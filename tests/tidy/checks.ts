@@ -177,6 +177,18 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
   );
 }
 
+/** Reports members of a `DisposableStack` that the polyfill in `tools/runtime.ts` lacks. */
+export function missingFromPolyfill(sources: Source[]): string[] {
+  const message = "Cannot call this on Node 22, where a DisposableStack has only use() and [Symbol.dispose]()";
+  return sources.filter(({ text }) => text.includes("DisposableStack")).flatMap((source) => {
+    const code = codeOf(source.text);
+    const stacks = [...code.matchAll(/(\w+)\??\s*(?::|=\s*new)\s+DisposableStack\b/g)].map(([, name]) => name);
+    const receivers = ["DisposableStack\\(\\)", ...stacks].join("|");
+    const pattern = new RegExp(`\\b(?:${receivers})\\s*\\??\\.(?!use\\b)\\w+|\\bAsyncDisposableStack\\b`);
+    return occurrences(source, code, pattern, message);
+  });
+}
+
 /** Reports tests that are skipped or marked `only`. */
 export function skippedTests(sources: Source[]): string[] {
   const pattern = /\b(?:Deno\.test|describe|it|test)\s*\.\s*(?:only|skip|ignore)\b|\b(?:ignore|only)\s*:\s*true\b/;

@@ -11,6 +11,7 @@ import {
   importCycles,
   machinePaths,
   missingFiles,
+  missingFromPolyfill,
   skippedTests,
   unreachable,
 } from "./checks.ts";
@@ -117,6 +118,19 @@ Deno.test("tidy: unused modules are found", () => {
   ];
   const found = unreachable(files, ["raft/", "kv/"], ["mod.ts", "tests/tested_test.ts"]);
   assertEquals(found.map((line) => line.split(":")[0]), ["kv/alone.ts"]);
+});
+
+Deno.test("tidy: members that the polyfill of DisposableStack lacks are found", () => {
+  const wrong = [
+    "using stack = new DisposableStack(); stack.defer(close);",
+    "class A { readonly #nodes = new DisposableStack(); close() { this.#nodes.dispose(); } }",
+    "function open(stack?: DisposableStack) { stack?.adopt(file, close); }",
+    "new DisposableStack().move();",
+    "await using stack = new AsyncDisposableStack();",
+  ];
+  for (const line of wrong) assertEquals(missingFromPolyfill([fixture("a.ts", line)]).length, 1, line);
+  const fine = "using stack = new DisposableStack(); stack.use(file); stack[Symbol.dispose](); other.defer(close);";
+  assertEquals(missingFromPolyfill([fixture("a.ts", fine)]), []);
 });
 
 Deno.test("tidy: skipped tests are found", () => {
