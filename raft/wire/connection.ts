@@ -156,8 +156,8 @@ export class Connection {
   }
 
   /**
-   * Sends a frame, which must include its header. The caller must not change the bytes afterwards. Does nothing if the
-   * connection is closed.
+   * Sends a frame, which must include its header. Consecutive calls in one turn may each send a chunk of it. The caller
+   * must not change the bytes afterwards. Does nothing if the connection is closed.
    */
   send(frame: Uint8Array): void {
     if (!this.#isOpen) return;

@@ -28,7 +28,7 @@
  * role. Between peers, a frame may take 3 s to arrive. On other connections it may take 30 s, plus 1 s per 50 kB.
  *
  * The receiver checks the declared length against the limit first. It allocates memory in proportion to the bytes that
- * have arrived, never for the declared length alone.
+ * have arrived, never for the declared length alone (see `item_buffer.ts`).
  *
  * Peers use two more kinds of frame. A "part" carries a fragment of a long message, so that short messages can be sent
  * between the fragments and need not wait. A "numbered ping" is a ping that the receiver echoes. A node sends these
@@ -50,13 +50,11 @@
 import { CborError } from "../common/encoding/cbor.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborWriter, Pool } from "../common/encoding/cbor_writer.ts";
-import { crc32OfRange } from "../common/encoding/checksums.ts";
+import { crc32, crc32OfRange } from "../common/encoding/checksums.ts";
+import { ItemBuffer } from "./item_buffer.ts";
 
 /** Size in bytes of the length prefix that precedes every item. */
 export const frameHeaderBytes = 4;
-
-/** Size of the first buffer for an item that spans several chunks. */
-const firstPartBytes = 4096;
 
 /** The memory pool for outgoing frames. */
 const framePool = new Pool();
@@ -123,12 +121,8 @@ export class FrameAssembler {
   #length = 0;
   /** Number of header bytes received, from 0 to `frameHeaderBytes`. */
   #headerBytes = 0;
-  /**
-   * Buffer for an item that spans several chunks. The first `#partBytes` bytes are filled. The buffer is never larger
-   * than `#length`. Despite its name, this field is unrelated to the protocol's `part` frames.
-   */
-  #part: Uint8Array | null = null;
-  #partBytes = 0;
+  /** The item, if it spans several chunks. */
+  readonly #item = new ItemBuffer();
   #frames = 0;
   #stopped = false;
 
@@ -145,7 +139,7 @@ export class FrameAssembler {
 
   /** Number of bytes of the incomplete item that have arrived so far. */
   get partBytes(): number {
-    return this.#partBytes;
+    return this.#item.length;
   }
 
   /** Number of complete frames received. */
@@ -156,7 +150,7 @@ export class FrameAssembler {
   /** Drops buffered bytes and ignores all further input. The receiver may call this method. */
   stop(): void {
     this.#stopped = true;
-    this.#part = null;
+    this.#item.clear();
   }
 
   /** Processes the next bytes of the stream. If they are invalid, stops the assembler and returns the problem. */
@@ -193,38 +187,20 @@ export class FrameAssembler {
   }
 
   #takeItem(chunk: Uint8Array, start: number): number {
-    const missing = this.#length - this.#partBytes;
+    const missing = this.#length - this.#item.length;
     const end = Math.min(start + missing, chunk.length);
-    const isWhole = end - start === missing;
-    if (isWhole && this.#part === null) {
-      this.#endFrame(chunk.subarray(start, end), false);
-    } else {
-      const part = this.#grow(end - start);
-      part.set(chunk.subarray(start, end), this.#partBytes);
-      this.#partBytes += end - start;
-      if (isWhole) this.#endFrame(part.subarray(0, this.#length), true);
+    const bytes = chunk.subarray(start, end);
+    if (bytes.length === this.#length) {
+      this.#endFrame(bytes, false);
+    } else if (bytes.length > 0) {
+      const item = this.#item.append(bytes, this.#length);
+      if (item !== null) this.#endFrame(item, true);
     }
     return end;
   }
 
-  /**
-   * Returns a buffer with space for `more` additional bytes. The buffer grows to twice what has arrived, so at most 2n
-   * bytes are copied for a frame of n bytes, and a frame of up to twice its first chunk needs one allocation.
-   */
-  #grow(more: number): Uint8Array {
-    const part = this.#part;
-    const needed = this.#partBytes + more;
-    if (part !== null && needed <= part.length) return part;
-    const larger = new Uint8Array(Math.min(Math.max(2 * needed, firstPartBytes), this.#length));
-    if (part !== null) larger.set(part.subarray(0, this.#partBytes));
-    this.#part = larger;
-    return larger;
-  }
-
   #endFrame(item: Uint8Array, isOwn: boolean): void {
     this.#headerBytes = 0;
-    this.#part = null;
-    this.#partBytes = 0;
     this.#frames++;
     this.#receive(item, isOwn);
   }
@@ -277,15 +253,24 @@ export function numberOfPing(item: Uint8Array): number | null {
   return number;
 }
 
-/** Encodes the bytes of `item` from `offset` to `end` as a part frame. */
-export function encodePart(item: Uint8Array, offset: number, end: number): Uint8Array {
+/**
+ * Encodes the bytes of `item` from `offset` to `end` as a part frame. The frame is returned in chunks, one of which is a
+ * subarray of `item`, so that a long message is not copied again.
+ */
+export function encodePart(item: Uint8Array, offset: number, end: number): Uint8Array[] {
+  const data = item.subarray(offset, end);
   startFrame(sharedWriter);
   sharedWriter.array(4);
   sharedWriter.integer(offset);
   sharedWriter.integer(item.length);
-  sharedWriter.bytes(item.subarray(offset, end));
-  writeChecksum(sharedWriter, frameHeaderBytes);
-  return finishFrame(sharedWriter);
+  sharedWriter.bytesHead(data.length);
+  const checksum = crc32(data, sharedWriter.checksumFrom(frameHeaderBytes));
+  const head = sharedWriter.finishIn(framePool);
+  sharedWriter.reset();
+  sharedWriter.integer(checksum);
+  const tail = sharedWriter.finishIn(framePool);
+  putLength(head, head.length - frameHeaderBytes + data.length + tail.length);
+  return [head, data, tail];
 }
 
 /** Returns whether an item is a `part`, that is, a fragment of a message. */
@@ -296,9 +281,7 @@ export function isPart(item: Uint8Array): boolean {
 /** Reassembles messages from their parts. */
 export class PartAssembler {
   readonly #maxBytes: number;
-  /** Copies of the parts received so far. `#offset` is the sum of their lengths. */
-  #parts: Uint8Array[] = [];
-  #offset = 0;
+  readonly #item = new ItemBuffer();
   /** Total length of the message that is being reassembled. */
   #length = 0;
 
@@ -323,26 +306,15 @@ export class PartAssembler {
     }
     if (length > this.#maxBytes) throw new CborError(`a message of ${length} bytes: ${this.#maxBytes} is the limit`);
     if (offset === 0) this.#reset(length);
-    if (offset !== this.#offset || length !== this.#length) {
+    if (offset !== this.#item.length || length !== this.#length) {
       this.#reset(0);
       return null;
     }
-    this.#parts.push(data.slice());
-    this.#offset += data.length;
-    if (this.#offset < length) return null;
-    const item = new Uint8Array(length);
-    let at = 0;
-    for (const stored of this.#parts) {
-      item.set(stored, at);
-      at += stored.length;
-    }
-    this.#reset(0);
-    return item;
+    return this.#item.append(data, length);
   }
 
   #reset(length: number): void {
-    this.#parts = [];
-    this.#offset = 0;
+    this.#item.clear();
     this.#length = length;
   }
 }

@@ -5,14 +5,33 @@
  */
 import { assert, assertEquals, assertLess, assertThrows } from "@std/assert";
 import type { AppendEntries, InstallSnapshot, PeerMessage } from "../../../raft/core/message.ts";
-import { CborError } from "../../../raft/common/encoding/cbor.ts";
-import { encodePart, frameHeaderBytes, isPart, numberOfPing, PartAssembler } from "../../../raft/wire/frame.ts";
+import { CborError, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
+import {
+  encodePart,
+  FrameAssembler,
+  frameHeaderBytes,
+  isPart,
+  numberOfPing,
+  PartAssembler,
+} from "../../../raft/wire/frame.ts";
 import { decodeMessage, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { Outbox } from "../../../raft/wire/outbox.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { slow } from "../../support/slow.ts";
 
 const maxBytes = 4 * 1024 * 1024;
+
+/** Returns a `write` function for an outbox, which passes a copy of each complete frame's item to `receive`. */
+function framed(receive: (item: Uint8Array) => void): (bytes: Uint8Array) => void {
+  const assembler = new FrameAssembler(maxBytes, (item) => receive(item.slice()));
+  return (bytes) => assertEquals(assembler.push(bytes), null);
+}
+
+/** Returns the item of a part frame. */
+function partOf(item: Uint8Array, offset: number, end: number): Uint8Array {
+  return Uint8Array.from(encodePart(item, offset, end).flatMap((chunk) => [...chunk])).slice(frameHeaderBytes);
+}
 
 /** A simulated link with a given rate in bytes per millisecond. Ping replies take no time. */
 class Link {
@@ -30,11 +49,7 @@ class Link {
   latencyMs = 0;
 
   constructor(public bytesPerMs: number) {
-    this.outbox = new Outbox((frame) => {
-      if (this.isCut) return;
-      this.#busyUntilMs = Math.max(this.#busyUntilMs, this.clock.monotonicMs()) + frame.length / this.bytesPerMs;
-      this.#frames.push({ atMs: this.#busyUntilMs + this.latencyMs, item: frame.slice(frameHeaderBytes) });
-    }, this.clock);
+    this.outbox = new Outbox(framed((item) => this.#depart(item)), this.clock);
   }
 
   send(message: PeerMessage): void {
@@ -46,6 +61,13 @@ class Link {
       await this.clock.advance(1);
       while ((this.#frames[0]?.atMs ?? Infinity) <= this.clock.monotonicMs()) this.#arrive(this.#frames.shift()?.item);
     }
+  }
+
+  #depart(item: Uint8Array): void {
+    if (this.isCut) return;
+    const tookMs = (frameHeaderBytes + item.length) / this.bytesPerMs;
+    this.#busyUntilMs = Math.max(this.#busyUntilMs, this.clock.monotonicMs()) + tookMs;
+    this.#frames.push({ atMs: this.#busyUntilMs + this.latencyMs, item });
   }
 
   #arrive(item: Uint8Array = new Uint8Array()): void {
@@ -159,7 +181,7 @@ Deno.test("outbox: after frames are lost, the next heartbeat unblocks the queue,
 
 Deno.test("parts: a message with a missing, duplicate or damaged part is dropped; the next message arrives", () => {
   const item = encodeMessageFrame(append(3, 100)).subarray(frameHeaderBytes);
-  const parts = [0, 50, 100].map((at) => encodePart(item, at, Math.min(item.length, at + 50)).slice(frameHeaderBytes));
+  const parts = [0, 50, 100].map((at) => partOf(item, at, Math.min(item.length, at + 50)));
   const join = (order: readonly number[]): (Uint8Array | null)[] => {
     const assembler = new PartAssembler(maxBytes);
     return order.map((at) => assembler.add(parts[at] ?? item));
@@ -174,16 +196,25 @@ Deno.test("parts: a message with a missing, duplicate or damaged part is dropped
   assert(isPart(parts[0] ?? item) && !isPart(item));
 });
 
+Deno.test("parts: a part is the documented CBOR item, and shares the memory of its message", () => {
+  const item = Uint8Array.from({ length: 1_000 }, (_, at) => at);
+  for (const end of [11, 40, 300, 1_000]) {
+    const covered = Uint8Array.of(0x84, ...encodeCbor([10, item.length, item.subarray(10, end)]).subarray(1));
+    assertEquals(partOf(item, 10, end), Uint8Array.of(...covered, ...encodeCbor(crc32(covered))));
+    assert(encodePart(item, 10, end).some(({ buffer }) => buffer === item.buffer));
+  }
+});
+
 Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot transfer releases the next burst of parts", () => {
   const roundTripMs = 400;
   const clock = new ManualClock();
   let lastPing = 0;
   let parts = 0;
-  const outbox = new Outbox((frame) => {
-    const item = frame.subarray(frameHeaderBytes);
+  const write = framed((item) => {
     lastPing = numberOfPing(item) ?? lastPing;
     if (isPart(item)) parts++;
-  }, clock);
+  });
+  const outbox = new Outbox(write, clock);
   const send = (message: PeerMessage): void => outbox.send(message, encodeMessageFrame(message));
   const heartbeat = { ...append(8, 0), prevLog: { index: 0, term: 0 } };
   let released = 0;
@@ -226,8 +257,7 @@ Deno.test("outbox: heartbeats stay prompt on a link that has become narrow while
 
 Deno.test("outbox: the latency is first measured ahead of the first long message, on an empty link", () => {
   const frames: string[] = [];
-  const record = (frame: Uint8Array) =>
-    frames.push(numberOfPing(frame.slice(frameHeaderBytes)) === null ? "message" : "ping");
+  const record = framed((item) => frames.push(numberOfPing(item) === null ? "message" : "ping"));
   const outbox = new Outbox(record, new ManualClock());
   for (const message of [append(2, 0), append(2, 1_000), append(3, 1_000)]) {
     outbox.send(message, encodeMessageFrame(message));

@@ -1,0 +1,54 @@
+/**
+ * Collects an item that arrives in chunks, for one connection.
+ *
+ * A declared length proves nothing, so it never justifies an allocation alone. The buffer is at most twice as large as
+ * the most bytes that have arrived of any one item, or 4 KiB. So a connection that sends little reserves little, and one
+ * that has sent large items before gets a single allocation for each further one.
+ *
+ * @module
+ */
+
+/** Any connection may reserve this many bytes. */
+const minReservedBytes = 4096;
+
+/** The incomplete item of a connection. Between items, it holds no memory. */
+export class ItemBuffer {
+  /** The first {@link length} bytes are filled. It is never longer than the item. */
+  #buffer: Uint8Array | null = null;
+  #length = 0;
+  /** The greatest {@link length} so far. */
+  #maxLength = 0;
+
+  /** Number of bytes that have arrived of the item. */
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Copies the next bytes of an item of `itemBytes`. Returns the item if it is complete; the caller may keep it. */
+  append(chunk: Uint8Array, itemBytes: number): Uint8Array | null {
+    const length = this.#length + chunk.length;
+    this.#maxLength = Math.max(this.#maxLength, length);
+    const buffer = this.#reserve(length, itemBytes);
+    buffer.set(chunk, this.#length);
+    this.#length = length;
+    if (length < itemBytes) return null;
+    this.clear();
+    return buffer;
+  }
+
+  /** Drops the incomplete item. */
+  clear(): void {
+    this.#buffer = null;
+    this.#length = 0;
+  }
+
+  #reserve(neededBytes: number, itemBytes: number): Uint8Array {
+    const buffer = this.#buffer;
+    if (buffer !== null && neededBytes <= buffer.length) return buffer;
+    const allowedBytes = Math.max(2 * this.#maxLength, minReservedBytes);
+    const larger = new Uint8Array(Math.min(allowedBytes, itemBytes));
+    if (buffer !== null) larger.set(buffer.subarray(0, this.#length));
+    this.#buffer = larger;
+    return larger;
+  }
+}
