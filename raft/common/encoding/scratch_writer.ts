@@ -5,7 +5,7 @@
  */
 import { CborWriter } from "./cbor_writer.ts";
 
-/** A writer that has grown beyond this is dropped. A string of 1 MiB reserves three times its length. */
+/** A writer that has grown beyond this is dropped. A string of 1 MiB may reserve three times its length. */
 const maxKeptBytes = 4 * 1024 * 1024;
 
 /** Null while it is lent out. */

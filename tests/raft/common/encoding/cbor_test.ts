@@ -232,6 +232,23 @@ Deno.test("cbor: decoded byte strings share the input's buffer", () => {
   assertStrictEquals(decoded[0].buffer, bytes.buffer);
 });
 
+Deno.test("a string is written whole, however little space is left in the buffer", () => {
+  for (const text of ["é", "€", "😀"].flatMap((wide) => [wide.repeat(23), "a".repeat(253) + wide, wide.repeat(100)])) {
+    for (let capacity = 0; capacity < 420; capacity++) {
+      const writer = new CborWriter(capacity);
+      writer.array(1);
+      writer.text(text);
+      assertEquals(decodeCbor(writer.view()), [text]);
+    }
+  }
+});
+
+Deno.test("an ASCII string reserves little more than its length", () => {
+  const writer = new CborWriter();
+  writer.text("a".repeat(100_000));
+  assert(writer.capacity < 100_100, `${writer.capacity} bytes`);
+});
+
 Deno.test("a byte beyond ASCII is noticed at every position of a string", () => {
   for (let length = 1; length < 24; length++) {
     for (let at = 0; at < length; at++) {
@@ -241,7 +258,7 @@ Deno.test("a byte beyond ASCII is noticed at every position of a string", () => 
 });
 
 Deno.test("a byte beyond ASCII is noticed at both ends of a long string", () => {
-  for (const length of [200, 201, 1024, 1025]) {
+  for (const length of [200, 201, 1024, 1025, 100_000]) {
     const bytes = encodeCbor("a".repeat(length));
     assertEquals(decodeCbor(bytes), "a".repeat(length));
     for (const at of [-length, -1]) assertRefused(bytes.with(at, 0xe9).toHex(), /UTF-8/);
