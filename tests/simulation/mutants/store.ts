@@ -44,7 +44,7 @@ export const storeMutants: readonly Mutant[] = [
     origin: "protocol.ts: a command with an unknown outcome may have run, or may still run; Redis-Raft 23",
     knownBug: 14,
     file: "raft/rsm/service/client/requests/reply_handler.ts",
-    find: 'case "unknown":\n        batch.mayHaveRun = true;',
+    find: 'case "unknown":\n        batch.outcomeLost();',
     replace: 'case "unknown":',
     whyItMatters: "a write is reported as not done although it was executed after its leader stepped down",
   },

@@ -225,7 +225,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const batch = this.#pending.queue.batchFor(kind, isLong, isUrgent);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
-        this.#pending.count--;
+        this.#pending.callSettled();
         // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
         // when the last query ends, or its timer would keep the process alive.
         if (this.#pending.count === 0 && kind === "wait") this.#timeouts.scanner.stop();
@@ -241,12 +241,11 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
           resolve(rejectInCaller(() => withNewStack(error)));
         }
       });
-      batch.waitMs = options.waitMs ?? 0;
+      batch.allowWait(options.waitMs ?? 0);
       call.scope = options.scope;
       const problem = batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
-      if (this.#pending.count === 0) this.#pending.lastProgressMs = nowMs;
-      this.#pending.count++;
+      this.#pending.callAdded(nowMs);
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
       if (call.deadlineMs <= nowMs) return this.#timeouts.timeOut(call, nowMs);

@@ -49,8 +49,7 @@ export class BatchQueue {
     if (current !== undefined && current.calls.length < callsPerBatch && current.writer.length < bytesPerBatch) {
       return current;
     }
-    const batch = new Batch(kind, this.#writers.pop());
-    batch.isUrgent = isUrgent;
+    const batch = new Batch(kind, isUrgent, this.#writers.pop());
     this.#collecting[key] = isAlone ? undefined : batch;
     (isUrgent ? this.#urgent : this.#unsent[batch.lane]).add(batch);
     return batch;

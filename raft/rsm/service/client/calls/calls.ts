@@ -109,7 +109,7 @@ export const lanes = ["writes", "reads"] as const;
 /** One of the {@link lanes}. */
 export type Lane = typeof lanes[number];
 
-/** Calls that are sent together. */
+/** Calls that are sent together. Its methods name the events that change it. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
   previous: Batch | null = null;
@@ -121,33 +121,127 @@ export class Batch implements Linked<Batch> {
   /** The encoded calls. */
   readonly writer: CborWriter;
   /** Whether the calls overtake others; see `Protocol.isUrgent`. */
-  isUrgent = false;
-  /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
-  mayHaveRun = false;
-  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
-  upgradedAt: number | null = null;
-  /** Whether the batch has been sent and awaits its reply. */
-  isInFlight = false;
-  /** When the batch was last sent, in monotonic milliseconds. */
-  sentAtMs = 0;
-  /** The latency of the client's latest answer at that time, in milliseconds. */
-  priorLatencyMs = 0;
-  /** The cost in flight at that time, including this batch. */
-  load = 0;
-  /** How long the server may hold a long-poll query, in milliseconds. */
-  waitMs = 0;
-  /** The session that the serial numbers belong to; 0 until the batch is first sent. */
-  session = 0;
-  /** Serial number of the first call. */
-  firstSerial = 0;
-  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
-  isComplete = false;
+  readonly isUrgent: boolean;
+  #mayHaveRun = false;
+  #upgradedAt: number | null = null;
+  #isInFlight = false;
+  #sentAtMs = 0;
+  #priorLatencyMs = 0;
+  #load = 0;
+  #waitMs = 0;
+  #session = 0;
+  #firstSerial = 0;
+  #isComplete = false;
 
   /** Creates an empty batch. */
-  constructor(kind: BatchKind, writer: CborWriter = new CborWriter(128)) {
+  constructor(kind: BatchKind, isUrgent = false, writer: CborWriter = new CborWriter(128)) {
     this.kind = kind;
     this.lane = kind === "commands" || kind === "open" ? "writes" : "reads";
+    this.isUrgent = isUrgent;
     this.writer = writer;
+  }
+
+  /** Whether the batch may have been executed: it was sent, and the reply may have been lost. */
+  get mayHaveRun(): boolean {
+    return this.#mayHaveRun;
+  }
+
+  /** For stale reads that are sent as linearizable: the number of answers that they cover (`stale_reads.ts`). */
+  get upgradedAt(): number | null {
+    return this.#upgradedAt;
+  }
+
+  /** Whether the batch has been sent and awaits its reply. */
+  get isInFlight(): boolean {
+    return this.#isInFlight;
+  }
+
+  /** When the batch was last sent, in monotonic milliseconds. */
+  get sentAtMs(): number {
+    return this.#sentAtMs;
+  }
+
+  /** The latency of the client's latest answer when the batch was last sent, in milliseconds. */
+  get priorLatencyMs(): number {
+    return this.#priorLatencyMs;
+  }
+
+  /** The cost in flight when the batch was last sent, including this batch. */
+  get load(): number {
+    return this.#load;
+  }
+
+  /** How long the server may hold a long-poll query, in milliseconds. */
+  get waitMs(): number {
+    return this.#waitMs;
+  }
+
+  /** The session that the serial numbers belong to; 0 while the batch has none. */
+  get session(): number {
+    return this.#session;
+  }
+
+  /** Serial number of the first call. */
+  get firstSerial(): number {
+    return this.#firstSerial;
+  }
+
+  /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  /** Lets the server hold the batch's long-poll query for this many milliseconds. */
+  allowWait(waitMs: number): void {
+    this.#waitMs = waitMs;
+  }
+
+  /** A session has given the calls consecutive serial numbers. */
+  joinedSession(session: number, firstSerial: number): void {
+    this.#session = session;
+    this.#firstSerial = firstSerial;
+  }
+
+  /** The session is lost, so the calls need new serial numbers before they are sent again. */
+  leftSession(): void {
+    this.#session = 0;
+  }
+
+  /** The stale reads will be sent as linearizable, and then cover this many answers. */
+  upgraded(answers: number): void {
+    this.#upgradedAt = answers;
+  }
+
+  /** The stale reads are routed again, so an earlier upgrade no longer applies. */
+  rerouted(): void {
+    this.#upgradedAt = null;
+  }
+
+  /** A request with the batch was sent. */
+  sent(nowMs: number): void {
+    this.#isInFlight = true;
+    this.#sentAtMs = nowMs;
+  }
+
+  /** Flow control has counted the request; see {@link load} and {@link priorLatencyMs}. */
+  enteredWindow(load: number, priorLatencyMs: number): void {
+    this.#load = load;
+    this.#priorLatencyMs = priorLatencyMs;
+  }
+
+  /** The request has ended, with or without a reply. */
+  ended(): void {
+    this.#isInFlight = false;
+  }
+
+  /** The request has ended without a result, and may have been executed. No later refusal undoes this. */
+  outcomeLost(): void {
+    this.#mayHaveRun = true;
+  }
+
+  /** The client no longer needs the batch's results. */
+  completed(): void {
+    this.#isComplete = true;
   }
 
   /** Adds a call and encodes its item, which must fit in `maxBytes`. Returns an error message, or null on success. */
@@ -175,7 +269,7 @@ export class Batch implements Linked<Batch> {
 
   /** The time from which the reply counts as late, in monotonic milliseconds: the send time plus any long-poll wait. */
   get dueMs(): number {
-    return this.sentAtMs + this.waitMs;
+    return this.#sentAtMs + this.#waitMs;
   }
 
   /** The earliest deadline of the calls without an outcome, in monotonic milliseconds; may be Infinity. */
@@ -187,7 +281,7 @@ export class Batch implements Linked<Batch> {
 
   /** The kind of the request that carries the batch. */
   get requestKind(): BatchKind {
-    return this.upgradedAt === null ? this.kind : "linearizable";
+    return this.#upgradedAt === null ? this.kind : "linearizable";
   }
 
   /** Whether only a server in contact with a leader can answer. */
@@ -217,7 +311,7 @@ export class Batch implements Linked<Batch> {
 
   /** Returns a batch with the calls in [from, to). They keep their serial numbers. */
   part(from: number, to: number): Batch {
-    const part = new Batch(this.kind);
+    const part = new Batch(this.kind, this.isUrgent);
     const bytes = this.writer.view();
     for (const call of this.calls.slice(from, to)) {
       const begin = part.writer.length;
@@ -227,10 +321,9 @@ export class Batch implements Linked<Batch> {
       call.batch = part;
       part.calls.push(call);
     }
-    part.isUrgent = this.isUrgent;
-    part.mayHaveRun = this.mayHaveRun;
-    part.session = this.session;
-    part.firstSerial = this.firstSerial + from;
+    part.#mayHaveRun = this.#mayHaveRun;
+    part.#session = this.#session;
+    part.#firstSerial = this.#firstSerial + from;
     return part;
   }
 }

@@ -90,8 +90,8 @@ export class FlowControl {
     if (kind === "wait") return;
     if (this.#window.inFlight === 0) this.#silentSinceMs = batch.sentAtMs;
     this.#timeoutMs = calls[0]?.timeoutMs ?? 0;
-    batch.priorLatencyMs = this.#latestMs;
-    batch.load = this.#window.add(costOf(calls.length, writer.length));
+    const load = this.#window.add(costOf(calls.length, writer.length));
+    batch.enteredWindow(load, this.#latestMs);
     this.#inFlightCalls += calls.length;
   }
 

@@ -63,7 +63,7 @@ export class StaleReads<Link extends LinkState> {
    * other calls. Returns null if the batch must wait.
    */
   route(batch: Batch, main: Link | null, nowMs: number): Link | null {
-    batch.upgradedAt = null;
+    batch.rerouted();
     if (this.#isLinkObsolete(main)) this.leave();
     if (this.#link !== null && this.#coveredAnswers === this.#answers) return this.#link;
     const hasTimeToUpgrade = batch.deadlineMs - nowMs > dialWaitMs + upgradeLatencies * this.#latencyMs;
@@ -71,7 +71,7 @@ export class StaleReads<Link extends LinkState> {
     if (isAway && this.#link === null) this.#dial(nowMs);
     if (!hasTimeToUpgrade) return main;
     if (this.#link !== null) {
-      batch.upgradedAt = this.#answers;
+      batch.upgraded(this.#answers);
       return this.#link;
     }
     return this.#dialWait === null ? main : null;

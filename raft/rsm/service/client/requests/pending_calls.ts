@@ -26,16 +26,24 @@ export interface Sent extends Linked<Sent> {
 export class PendingCalls {
   readonly queue: BatchQueue = new BatchQueue();
   readonly flows: Readonly<Record<Lane, FlowControl>>;
-  /** The number of calls that have no outcome yet. */
-  count = 0;
-  /** When the client last got an answer, or last went from idle to busy. */
-  lastProgressMs = 0;
+  #count = 0;
+  #lastProgressMs = 0;
   readonly #inFlight = new LinkedList<Sent>();
   readonly #sessions: SessionManager;
 
   constructor(sessions: SessionManager, random: Random) {
     this.#sessions = sessions;
     this.flows = { writes: new FlowControl(random), reads: new FlowControl(random) };
+  }
+
+  /** The number of calls that have no outcome yet. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** When the client last got an answer, or last went from idle to busy. */
+  get lastProgressMs(): number {
+    return this.#lastProgressMs;
   }
 
   /** The link of the oldest batch in flight. */
@@ -50,11 +58,26 @@ export class PendingCalls {
     return sent?.link;
   }
 
+  /** Records that a call was added to a batch. */
+  callAdded(nowMs: number): void {
+    if (this.#count === 0) this.#lastProgressMs = nowMs;
+    this.#count++;
+  }
+
+  /** Records that a call has its outcome. */
+  callSettled(): void {
+    this.#count--;
+  }
+
+  /** Records that a server has answered a request, rather than refused it. */
+  answered(nowMs: number): void {
+    this.#lastProgressMs = nowMs;
+  }
+
   /** Records that a batch was sent. */
   sent(batch: Batch, link: Link, nowMs: number): Sent {
     const sent: Sent = { batch, link, previous: null, next: null };
-    batch.isInFlight = true;
-    batch.sentAtMs = nowMs;
+    batch.sent(nowMs);
     this.#inFlight.add(sent);
     link.inFlight.add(batch);
     link.inFlightBytes += batch.writer.length;
@@ -65,7 +88,7 @@ export class PendingCalls {
   /** Undoes {@link sent}. `reply` is null if there was none. */
   ended(sent: Sent, reply: Reply<never>["kind"] | null, nowMs: number): void {
     const { batch, link } = sent;
-    batch.isInFlight = false;
+    batch.ended();
     this.#inFlight.remove(sent);
     link.inFlight.remove(batch);
     link.inFlightBytes -= batch.writer.length;

@@ -49,7 +49,7 @@ export class ReplyHandler<Result, Answer> {
 
   /** Handles the outcome of a request for a session. */
   handleOpen(sent: Sent, outcome: RpcOutcome<Reply<number>>): void {
-    this.#sessions.isOpening = false;
+    this.#sessions.openRequestEnded();
     this.#handle(sent, outcome, (id) => this.#sessions.opened(this.#route.clusterOf(sent.link), id));
   }
 
@@ -64,7 +64,7 @@ export class ReplyHandler<Result, Answer> {
     this.#pending.ended(sent, outcome.kind === "reply" ? outcome.body.kind : null, nowMs);
     if (outcome.kind === "reply") this.#handleReply(link, batch, outcome.body, done, nowMs);
     else {
-      if (outcome.kind === "lost") batch.mayHaveRun = true;
+      if (outcome.kind === "lost") batch.outcomeLost();
       // The connection is open, so the problem is the request itself: it cannot be sent.
       else if (link.client.isOpen) batch.fail("invalid", outcome.reason);
       this.#pending.retry(batch);
@@ -87,7 +87,7 @@ export class ReplyHandler<Result, Answer> {
         link.isServing = true;
       }
       link.channel.served(link, batch, nowMs);
-      this.#pending.lastProgressMs = nowMs;
+      this.#pending.answered(nowMs);
       return done(reply.done);
     }
     this.#refused(link, batch, reply, nowMs);
@@ -102,17 +102,17 @@ export class ReplyHandler<Result, Answer> {
       if (call === undefined) break;
       call.scope?.enter(this.#route.clusterOf(link));
       if (item === null || item === undefined) {
-        batch.mayHaveRun = true;
+        batch.outcomeLost();
         call.fail("expired", "the cluster no longer has its result");
       } else if (item instanceof ShapeError) {
-        batch.mayHaveRun = true;
+        batch.outcomeLost();
         call.fail("invalid", `the answer cannot be read: ${item.message}`);
       } else if (batch.kind === "wait" && this.#protocol.isLocal?.(item as unknown as Answer)) {
         return this.#tryOtherServers(link, batch, item);
       } else call.settle(item);
     }
     if (batch.kind === "commands") this.#release.received(items as readonly ReplyItem<Result>[]);
-    for (const part of rest) part.mayHaveRun = true;
+    for (const part of rest) part.outcomeLost();
     this.#pending.complete(batch, rest);
   }
 
@@ -145,7 +145,7 @@ export class ReplyHandler<Result, Answer> {
         link.channel.waiting.set(refusal.kind, link.address, refusal.message);
         return this.#retryLater(batch, refusal.kind, nowMs);
       case "unknown":
-        batch.mayHaveRun = true;
+        batch.outcomeLost();
         return this.#retryElsewhere(link, batch, refusal.message);
       default:
         for (const call of batch.calls) call.lastRefusal = `${link.address} says: ${refusal.message}`;
@@ -180,7 +180,7 @@ export class ReplyHandler<Result, Answer> {
   }
 
   #serverFailed(batch: Batch, problem: string): void {
-    batch.mayHaveRun = true;
+    batch.outcomeLost();
     // Retrying the calls individually is only safe with a session: without one, they could be executed twice.
     if (batch.session !== 0) return this.#failInvalid(batch, "invalid", problem);
     batch.fail("invalid", problem);

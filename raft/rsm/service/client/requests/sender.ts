@@ -180,7 +180,7 @@ export class Sender<Command, Result, Query, Answer> {
     const sent = this.#pending.sent(batch, link, nowMs);
     if (kind === "commands") this.#release.sent(batch);
     if (kind === "open") {
-      this.#sessions.isOpening = true;
+      this.#sessions.openRequestSent();
       link.client.call(this.#route.wrap(openRequest), (outcome: RpcOutcome<Reply<number>>) => {
         this.#replies.handleOpen(sent, outcome);
         this.schedule();

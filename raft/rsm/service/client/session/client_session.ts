@@ -33,8 +33,7 @@ export class ClientSession {
 
   /** Assigns the next serial numbers to a batch. */
   assignSerials(batch: Batch): void {
-    batch.session = this.id;
-    batch.firstSerial = this.#nextSerial;
+    batch.joinedSession(this.id, this.#nextSerial);
     this.#nextSerial += batch.calls.length;
     this.#batches.push(batch);
   }
@@ -44,7 +43,7 @@ export class ClientSession {
    * `rest` holds them as new batches, which replace `batch` in the list.
    */
   complete(batch: Batch, rest: readonly Batch[] = []): void {
-    batch.isComplete = true;
+    batch.completed();
     if (rest.length > 0) this.#batches.splice(this.#batches.indexOf(batch), 1, ...rest);
     while (this.#batches[this.#first]?.isComplete === true) this.#first++;
     // Drop the completed batches as soon as they make up half of the array. They still reference their commands, and

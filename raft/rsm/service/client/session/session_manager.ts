@@ -21,7 +21,7 @@ const expiredMessage =
 /** The successive sessions of one client. It does no I/O. */
 export class SessionManager {
   /** Whether a request for a session is in flight. */
-  isOpening = false;
+  #isOpening = false;
   readonly #isEnabled: boolean;
   #current: ClientSession | null = null;
   /** The cluster in which the session is valid. */
@@ -39,7 +39,17 @@ export class SessionManager {
 
   /** Whether the client must request a session before it can send commands. */
   get needsOpening(): boolean {
-    return this.#current === null && !this.isOpening;
+    return this.#current === null && !this.#isOpening;
+  }
+
+  /** Records that a request for a session was sent. */
+  openRequestSent(): void {
+    this.#isOpening = true;
+  }
+
+  /** Records that the request has ended, with or without a session. */
+  openRequestEnded(): void {
+    this.#isOpening = false;
   }
 
   /** Adopts a new session, unless the reply is a late one from a cluster that has since been replaced. */
@@ -72,7 +82,7 @@ export class SessionManager {
   expired(batch: Batch): boolean {
     if (batch.session === this.#current?.id) this.#current = null;
     if (batch.mayHaveRun) failExpired(batch);
-    else batch.session = 0;
+    else batch.leftSession();
     return !batch.mayHaveRun;
   }
 
@@ -85,7 +95,7 @@ export class SessionManager {
   /** Lets the cluster discard a batch's results, except those of `rest`, which will be retried. */
   complete(batch: Batch, rest: readonly Batch[]): void {
     if (batch.session !== 0 && batch.session === this.#current?.id) this.#current.complete(batch, rest);
-    batch.isComplete = true;
+    batch.completed();
   }
 
   /** Forgets the session without closing it. */
@@ -95,12 +105,12 @@ export class SessionManager {
 }
 
 function leaveCluster(batch: Batch): void {
-  batch.session = 0;
+  batch.leftSession();
   const mayHaveRun = batch.mayHaveRun || batch.isInFlight;
   if (batch.kind === "commands" && mayHaveRun) batch.fail("expired", replacedMessage);
 }
 
 function failExpired(batch: Batch): void {
   batch.fail("expired", expiredMessage);
-  batch.isComplete = true;
+  batch.completed();
 }

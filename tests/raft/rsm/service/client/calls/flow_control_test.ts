@@ -21,7 +21,7 @@ class Sender {
   send(kind: BatchKind): Batch {
     const call = this.call(this.timeoutMs, kind);
     call.batch.calls.push(call);
-    call.batch.sentAtMs = this.nowMs;
+    call.batch.sent(this.nowMs);
     this.flow.sent(call.batch);
     return call.batch;
   }
