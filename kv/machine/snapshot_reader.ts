@@ -269,11 +269,11 @@ export class SnapshotReader {
         } (keys, hash, locks, leases, attachments), but it holds ${found.map(formatValue).join(", ")}`,
       );
     }
-    if (quota !== undefined) this.#store.quotaBytes = integerFrom(quota, 1, maxStoreBytes, "the quota");
+    if (quota !== undefined) this.#store.setQuota(integerFrom(quota, 1, maxStoreBytes, "the quota"));
     if (deletedVersion !== null) {
       this.#store.keepVersions(counterFrom(deletedVersion, 0, "the highest deleted version"));
     }
-    this.#store.countsMemory = booleanFrom(countsMemory, "countsMemory");
+    if (booleanFrom(countsMemory, "countsMemory")) this.#store.countMemory();
     this.#index = counterFrom(index, this.#lastLease, "the index");
     this.#clusterTimeMs = counterFrom(clusterTimeMs, 0, "clusterTimeMs");
   }

@@ -103,9 +103,7 @@ function executeOnce<Inner extends { readonly kind: string }>(
   const recordBytes = idempotencyMemory(key, usualRecordBytes);
   if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) return storeFull;
   if (hasLimits && !leavesSpace(state, it.usesReserve)) return storeFull;
-  store.quotaBytes -= recordBytes;
-  const outcome = operation === undefined ? null : execute(operation);
-  store.quotaBytes = quotaBytes;
+  const outcome = operation === undefined ? null : store.withReserve(recordBytes, () => execute(operation));
   if (outcome === null || isFinal(outcome, it.isAttempt)) {
     idempotency.remember(key, recordOf(fingerprint, outcome, outcomeShape), clusterTimeMs + it.retentionMs);
   }

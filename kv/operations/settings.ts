@@ -28,7 +28,7 @@ export const setQuota: OperationDefinition<SetQuota> = {
   verb: "set the quota",
   fields: (io, it) => ({ kind: "setQuota", bytes: io.integer(it.bytes, bytes) }),
   apply({ store }, it) {
-    store.quotaBytes = it.bytes;
+    store.setQuota(it.bytes);
     return 0;
   },
 };
@@ -51,7 +51,7 @@ export const countMemory: OperationDefinition<CountMemory> = {
   verb: "make the quota count memory",
   fields: () => ({ kind: "countMemory" }),
   apply({ store }) {
-    store.countsMemory = true;
+    store.countMemory();
     return 0;
   },
 };

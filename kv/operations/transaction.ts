@@ -4,7 +4,7 @@
  * @module
  */
 import { maxTransactionOperations } from "../limits.ts";
-import type { NumericOutcome, Outcome, Store, StoreChanges, StoreEntry } from "../state/store.ts";
+import type { NumericOutcome, Outcome, UndoRecord } from "../state/store.ts";
 import { lockQueuesSince, txnSince } from "../version.ts";
 import { keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
@@ -147,10 +147,9 @@ function branchesOf<Item extends Step>(io: Fields, it: Branches<Item>, shape: On
  */
 function transact(state: KvState, it: Branches<Step>, context: CommandContext, results: StepResults | null): Outcome {
   const { store } = state;
-  const { deletedVersion } = store;
+  const savepoint = store.savepoint();
   const holds = it.comparisons.every((comparison) => isTrue(state, comparison, context));
-  const changesBefore = store.changes?.count ?? 0;
-  const undo: { readonly key: string; readonly entry: StoreEntry | undefined; readonly lifetime: Lifetime }[] = [];
+  const undo: (UndoRecord & { readonly lifetime: Lifetime })[] = [];
   let failure: Outcome | null = null;
   let position = 0;
   for (const step of holds ? it.then : it.else) {
@@ -165,40 +164,14 @@ function transact(state: KvState, it: Branches<Step>, context: CommandContext, r
       if (failure === null) undo.push({ key: step.key, entry, lifetime });
     }
     if (failure !== null) {
-      for (const step of undo.reverse()) {
-        store.undo(step.key, step.entry);
-        setLifetime(state, step.key, step.lifetime);
-      }
-      store.deletedVersion = deletedVersion;
-      store.changes?.rollBack(changesBefore);
+      store.rollBack(savepoint, undo);
+      for (const { key, lifetime } of undo.reverse()) setLifetime(state, key, lifetime);
       return failure;
     }
     position++;
   }
-  if (store.changes !== null) mergeChanges(store, store.changes, changesBefore, undo);
+  store.commit(savepoint, undo);
   return holds ? 1 : 0;
-}
-
-/**
- * Rewrites the changes that watches will see. If the transaction wrote a key several times, watches see only one change
- * to that key. They see none if the key's entry ends up unchanged.
- */
-function mergeChanges(
-  store: Store,
-  changes: StoreChanges,
-  changesBefore: number,
-  undo: readonly { readonly key: string; readonly entry: StoreEntry | undefined }[],
-): void {
-  const before = new Map<string, StoreEntry | undefined>();
-  for (const { key, entry } of undo) {
-    if (!before.has(key)) before.set(key, entry);
-  }
-  if (before.size === undo.length) return;
-  changes.rollBack(changesBefore);
-  for (const [key, was] of before) {
-    const entry = store.entry(key);
-    if (entry !== was) changes.changed(key, entry);
-  }
 }
 
 function isTrue({ store, locks }: KvState, comparison: Comparison, { clusterTimeMs }: CommandContext): boolean {

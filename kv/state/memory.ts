@@ -13,7 +13,7 @@
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
- *    table that grows in this way must add its size to `Store.otherTablesBytes`. Locks and leases have allowances of their
+ *    table that grows in this way must add its size through `Store.connect`. Locks and leases have allowances of their
  *    own ({@link fitsAllowance}), so that clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot

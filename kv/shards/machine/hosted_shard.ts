@@ -81,14 +81,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     context: ApplyContext,
   ): SessionResult<Outcome> {
     const { store } = this.store.state;
-    const { quotaBytes, countsMemory } = store;
-    store.countsMemory = group.countsMemory;
-    store.quotaBytes = Math.min(quotaBytes, store.bytes + freeBytes);
-    const result = this.apply(command, context);
-    // Restore the shard's own settings. The quota belongs to the group, so it must not move with the shard.
-    store.quotaBytes = quotaBytes;
-    store.countsMemory = countsMemory;
-    return result;
+    return store.withSharedQuota(freeBytes, group.countsMemory, () => this.apply(command, context));
   }
 
   /** Stands in for `recovered` in logs before cluster version 10. It can resume twice at the same number. */
