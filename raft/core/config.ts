@@ -90,6 +90,9 @@ export interface RaftConfig {
   readonly random: () => number;
 }
 
+/** A longer election or write counts as this many election timeouts in later waits. A disk may hang for hours. */
+export const maxWaitTimeouts = 16;
+
 /** Throws for settings with which Raft could not make progress. */
 export function validateConfig(config: RaftConfig): void {
   invariant(config.id.length > 0, "RaftConfig.id must not be empty");

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { RaftConfig } from "./config.ts";
+import { maxWaitTimeouts, type RaftConfig } from "./config.ts";
 import { isVoter, membersOf } from "./configuration.ts";
 import { Eviction } from "./eviction.ts";
 import { invariant } from "./invariant.ts";
@@ -100,9 +100,6 @@ export interface Election {
   /** Ticks since the election began, up to {@link maxWaitTimeouts} election timeouts. */
   elapsedTicks: number;
 }
-
-/** The most that a slow election adds to a later wait, in election timeouts. A disk may hang for hours. */
-const maxWaitTimeouts = 16;
 
 /** The state of one node. */
 export class RaftState {

@@ -7,11 +7,8 @@
  *
  * @module
  */
-import type { RaftConfig } from "./config.ts";
+import { maxWaitTimeouts, type RaftConfig } from "./config.ts";
 import type { LogIndex } from "./types.ts";
-
-/** A longer wait counts as this many election timeouts. */
-const maxTimeouts = 16;
 
 /**
  * The weight that a wait keeps after each election timeout with a write. With the default timing it halves in
@@ -64,7 +61,7 @@ export class StoreTime {
     if (timed !== null && answeredRound > timed.afterRound) {
       // The write may have begun one heartbeat interval before the answer that revealed it.
       const ticks = Math.max(timed.ticks, heartbeatTicks) + 1;
-      timed.ticks = Math.min(ticks, maxTimeouts * electionTimeoutTicks);
+      timed.ticks = Math.min(ticks, maxWaitTimeouts * electionTimeoutTicks);
     }
     this.#ticksToDecay -= 1;
     if (this.#ticksToDecay > 0 || !this.#hasStoredSinceDecay) return;
