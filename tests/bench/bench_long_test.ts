@@ -7,7 +7,7 @@ import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/a
 import { until } from "../support/until.ts";
 import { pageHtml } from "./page.ts";
 import { missingPackages } from "./peers/processes.ts";
-import { tableText } from "./report.ts";
+import { shownRange, tableText } from "./report.ts";
 import { benchArguments, peerNames, quickSizes } from "./sizes.ts";
 import { processesWith } from "../support/processes.ts";
 import { configFlags } from "../support/deno_config.ts";
@@ -66,6 +66,10 @@ Deno.test("bench: names that look like markup are escaped", () => {
   for (const text of ["a &lt; b", "&lt;x&gt;", "&amp;", "&lt;line&gt;"]) assertStringIncludes(page, text);
   assert(!/NaN|Infinity|undefined/.test(page));
   assertEquals(tableText(table), "a < b\n<x>          n\n&    1,234,568\n");
+});
+
+Deno.test("bench: several runs are shown as their median and range", () => {
+  assertEquals(shownRange([147, 17.25, 1200.4, 20]), "83.5 (17.3-1,200)");
 });
 
 Deno.test("bench: missingPackages lists the packages whose command or file is missing", async () => {

@@ -6,18 +6,22 @@ import { launcherOf, measureLibrary } from "./peers/programs.ts";
 Deno.test("bench: every mix and every steady load has a result", async () => {
   const json = await Deno.makeTempFile();
   try {
-    const tiny = ["--only=mixes,steady,steady-bulk", "--keys=300", "--seconds=0.05", "--trials=1", `--json=${json}`];
+    const parts = "--only=mixes,steady,steady-single,steady-bulk";
+    const tiny = [parts, "--keys=300", "--seconds=0.05", "--trials=1", `--json=${json}`];
     await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
-    const [mixes, steady, bulk] = JSON.parse(await Deno.readTextFile(json)).sections.map(({ tables }) =>
+    const [mixes, steady, single, bulk] = JSON.parse(await Deno.readTextFile(json)).sections.map(({ tables }) =>
       tables[0].rows
     );
     for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
-    assertEquals([steady[0], ...bulk].map(([name]) => name), [
+    assertEquals([steady[0], ...single, ...bulk].map(([name]) => name), [
+      "Balsa",
       "Balsa",
       "Balsa, during a backup",
       "Balsa, during a catch-up",
     ]);
-    for (const row of [...mixes, ...steady, ...bulk]) assert(row[2] > 0 && row[3] > 0, row.join());
+    for (const row of [...mixes, ...steady, ...single, ...bulk]) {
+      assert(parseFloat(row[2]) > 0 && parseFloat(row[3]) > 0, row.join());
+    }
   } finally {
     await Deno.remove(json);
   }

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { median } from "./measure.ts";
 
 /** A table of results. */
 export interface Table {
@@ -39,6 +40,12 @@ export function shownNumber(value: number): string {
   if (Number.isInteger(value) && Math.abs(value) < 1e15) return value.toLocaleString("en");
   if (Math.abs(value) >= 100) return Math.round(value).toLocaleString("en");
   return value.toFixed(Math.abs(value) >= 10 ? 1 : 2);
+}
+
+/** Formats the results of several runs as their median, followed by their range: "20.5 (18.0-31.2)". */
+export function shownRange(values: readonly number[]): string {
+  const range = `${shownNumber(Math.min(...values))}-${shownNumber(Math.max(...values))}`;
+  return `${shownNumber(median(values))} (${range})`;
 }
 
 function shownCell(cell: string | number): string {

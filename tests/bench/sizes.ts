@@ -78,7 +78,8 @@ deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] 
 Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.
 The variable RUNTIME names a Node or Bun for the nodes of the part "releases",
 and RELEASE another commit than the last release to compare with.
-The parts "mixes", "steady" and "steady-bulk" store --keys records of 1 kB, and also run RELEASE if it is set.`;
+The parts "mixes", "steady", "steady-single" and "steady-bulk" store --keys records of 1 kB,
+and also run RELEASE if it is set.`;
 
 /** The parsed command line. */
 export interface BenchArguments {

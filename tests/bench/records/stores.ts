@@ -28,6 +28,8 @@ import {
 /** A running store that holds the records. */
 export interface Store {
   readonly name: string;
+  /** The process ids of its servers. */
+  readonly pids: readonly number[];
   /** The same servers, read by lease. */
   readonly byLease?: Store;
   mix(mix: Mix, seconds: number): Promise<Pick<Cost, "perSecond" | "p99Ms" | "cpuMicroseconds">>;
@@ -41,10 +43,10 @@ export interface BalsaStore extends Store {
 }
 
 /** Starts and fills a store, which lives as long as `stack`. */
-type StartStore<Started = Store> = (stack: AsyncDisposableStack, keys: number) => Promise<Started>;
+export type StartStore<Started = Store> = (stack: AsyncDisposableStack, keys: number) => Promise<Started>;
 
-/** Returns this code, and the commit in the environment variable `RELEASE` if that is set. */
-export async function balsaStores(): Promise<StartStore<BalsaStore>[]> {
+/** Returns this code, and the commit in the environment variable `RELEASE` if that is set, each with `count` nodes. */
+export async function balsaStores(count = 3): Promise<StartStore<BalsaStore>[]> {
   const versions = [await load("Balsa", fileURLToPath(new URL("../../..", import.meta.url)))];
   const release = Deno.env.get("RELEASE");
   if (release !== undefined) {
@@ -52,7 +54,7 @@ export async function balsaStores(): Promise<StartStore<BalsaStore>[]> {
     if (directory === null) throw new Error(`Cannot find ${release} in the Git history; run: git fetch --unshallow`);
     versions.push(await load(`Balsa ${release}`, directory));
   }
-  return versions.map((version) => (stack, keys) => balsaStore(version, stack, keys));
+  return versions.map((version) => (stack, keys) => balsaStore(version, count, stack, keys));
 }
 
 /** Returns {@link balsaStores}, and the peers that are installed. */
@@ -70,6 +72,7 @@ export async function allStores(): Promise<StartStore[]> {
 function storeOf(name: string, pids: readonly number[], client: RecordClient, keys: number): Store {
   return {
     name,
+    pids,
     mix: (mix, seconds) =>
       measureCost(pids, inFlight, seconds, (done) => void mixedCall(client, keys, mix).then(done, fail)),
     steady: (seconds) => steadyPuts(client, keys, sleep(1000 * seconds)),
@@ -87,10 +90,11 @@ function clientOf(clerk: Clerk, consistency: Consistency): RecordClient {
 
 async function balsaStore(
   { name, Clerk, options }: Version,
+  count: number,
   stack: AsyncDisposableStack,
   keys: number,
 ): Promise<BalsaStore> {
-  const nodes = stack.use(ProcessCluster.start(options));
+  const nodes = stack.use(ProcessCluster.start({ ...options, count }));
   const clerk = stack.use(new Clerk(nodes.addresses, { timeoutMs: 60_000 }));
   const client = clientOf(clerk, "linearizable");
   await fill(client, keys);
@@ -122,6 +126,7 @@ async function etcdStore(stack: AsyncDisposableStack, keys: number): Promise<Sto
   await cluster.load("fill", { keys, record, "in-flight": 256 });
   return {
     name: cluster.name,
+    pids: cluster.pids,
     async mix({ name: _, readShare, ...flags }, seconds) {
       const beforeMs = cpuMsOf(cluster.pids);
       const rate = await cluster.load("mix", {

@@ -8,7 +8,7 @@
 import { KvServer } from "../../../mod.ts";
 import { inTurns, measure, median } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
-import type { Findings, Table } from "../report.ts";
+import { type Findings, shownRange, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
 const trials = 6;
@@ -19,7 +19,8 @@ export async function embedded({ seconds }: Sizes): Promise<Findings> {
   return {
     tables: [{
       title: "Calls per second of an embedded store",
-      note: `one node; durable puts and linearizable gets of 100 bytes; medians of ${trials} interleaved trials`,
+      note:
+        `one node; durable puts and linearizable gets of 100 bytes; medians and ranges of ${trials} interleaved trials`,
       columns: ["", "in flight", "Balsa", "Deno KV", "share of Deno KV's time"],
       rows: JSON.parse(await outputOf(Deno.execPath(), args)),
     }],
@@ -45,8 +46,8 @@ async function compare(seconds: number): Promise<Table["rows"]> {
         return (await measure(inFlight, seconds / trials, (done) => void call(`key${count++ % 100}`).then(done)))
           .perSecond;
       });
-      const [own = NaN, other = NaN] = results.map(median);
-      rows.push([name, inFlight, Math.round(own), Math.round(other), other / own]);
+      const [own = [], other = []] = results;
+      rows.push([name, inFlight, shownRange(own), shownRange(other), median(other) / median(own)]);
     }
   }
   return rows;

@@ -9,7 +9,7 @@ import { DenoNetwork } from "../../../raft/common/platform/real_network.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
 import { fail, value } from "../load.ts";
-import type { Findings } from "../report.ts";
+import { type Findings, shownRange } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
@@ -179,21 +179,14 @@ async function measure(title: string, kinds: readonly Kind[], trials: number): P
       gaps.push(await longestGapMs(cluster, leader, () => inject(cluster, leader), written));
       undo(cluster, leader);
     }
-    gaps.sort((one, other) => one - other);
-    rows.push([
-      name,
-      trials,
-      gaps[Math.floor(trials / 2)] ?? NaN,
-      gaps.at(-1) ?? NaN,
-      gaps.filter((ms) => ms > slowMs).length,
-    ]);
+    rows.push([name, trials, shownRange(gaps), gaps.filter((ms) => ms > slowMs).length]);
   }
   return {
     tables: [{
       title,
       note:
         `the longest time without an acknowledged put, with ${inFlight} puts in flight; an election timeout is 300 ms`,
-      columns: ["the leader is", "trials", "median ms", "worst ms", `over ${slowMs} ms`],
+      columns: ["the leader is", "trials", "median ms (range)", `over ${slowMs} ms`],
       rows,
     }],
     charts: [],

@@ -1,35 +1,46 @@
 /**
  * The latency of puts that arrive at a steady rate, while the servers write large files. Each store runs alone on new
- * servers. Unless there is only one trial, all then run again in reverse order.
+ * servers. There are up to three trials, and the second has the reverse order.
  *
  * @module
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
+import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
-import { allStores, balsaStores } from "../records/stores.ts";
+import { allStores, balsaStores, type StartStore } from "../records/stores.ts";
 import { fill, type Latencies, steadyPerSecond, steadyPuts } from "../records/workloads.ts";
-import { type Findings, shownNumber } from "../report.ts";
+import { type Findings, shownNumber, shownRange } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
 /** A measurement is this many times as long as those of other parts, so that it spans several snapshots. */
 const lengthFactor = 10;
 /** Each poll of a catch-up opens connections, so frequent ones would add to the load. */
 const pollMs = 100;
+const maxTrials = 3;
 
 type Row = readonly [name: string, latencies: Latencies];
 
 /** Measures Balsa beside Valkey and etcd. */
-export async function steady({ keys, seconds, trials }: Sizes): Promise<Findings> {
+export async function steady(sizes: Sizes): Promise<Findings> {
+  return findingsOf("Latency at a steady rate", sizes.keys, await measureEach(await allStores(), sizes));
+}
+
+/** Measures a single node of Balsa. */
+export async function steadySingle(sizes: Sizes): Promise<Findings> {
+  return findingsOf("Latency of one node at a steady rate", sizes.keys, await measureEach(await balsaStores(1), sizes));
+}
+
+async function measureEach(stores: readonly StartStore[], { keys, seconds, trials }: Sizes): Promise<Row[]> {
   const rows: Row[] = [];
-  for (const start of inBothOrders(await allStores(), trials)) {
+  for (const start of inBothOrders(stores, trials)) {
     await using stack = new AsyncDisposableStack();
     const store = await start(stack, keys);
     await store.steady(seconds);
     rows.push([store.name, await store.steady(lengthFactor * seconds)]);
   }
-  return findingsOf("Latency at a steady rate", keys, rows);
+  return rows;
 }
 
 /** Measures Balsa for as long as a backup takes, and for as long as a follower catches up. */
@@ -53,7 +64,7 @@ export async function steadyBulk({ keys, seconds, trials }: Sizes): Promise<Find
 }
 
 function inBothOrders<Item>(items: readonly Item[], trials: number): readonly Item[] {
-  return trials === 1 ? items : [...items, ...items.toReversed()];
+  return Array.from({ length: Math.min(trials, maxTrials) }, (_, trial) => alternating(items, trial)).flat();
 }
 
 /** Saves a backup on the nodes' disk. Another process does so, with this code, so that it cannot delay the client. */
@@ -74,12 +85,19 @@ async function catchUp(nodes: ProcessCluster, follower: string, leader: string):
 }
 
 function findingsOf(title: string, keys: number, rows: readonly Row[]): Findings {
+  const summaries = [...Map.groupBy(rows, ([name]) => name)].map(([name, own]) => {
+    const runs = own.map(([, latencies]) => latencies);
+    const metrics = ["p50Ms", "p99Ms", "p999Ms", "maxMs"] as const;
+    const seconds = shownRange(runs.map(({ calls }) => calls / steadyPerSecond));
+    return [name, seconds, ...metrics.map((metric) => shownRange(runs.map((run) => run[metric])))];
+  });
   return {
     tables: [{
       title,
-      note: `${shownNumber(keys)} records of 1 kB; ${steadyPerSecond} puts a second, counted from when each was due`,
+      note: `${shownNumber(keys)} records of 1 kB; ${steadyPerSecond} puts a second, counted from when each was due; ` +
+        "medians and ranges of the trials",
       columns: ["store", "seconds", "p50 ms", "p99 ms", "p99.9 ms", "max ms"],
-      rows: rows.map(([name, own]) => [name, own.calls / steadyPerSecond, own.p50Ms, own.p99Ms, own.p999Ms, own.maxMs]),
+      rows: summaries,
     }],
     charts: [],
   };
