@@ -6,7 +6,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { MembersClient, realPlatform } from "../../../mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
-import { serveSources } from "../install/serve_sources.ts";
+import { serveSources } from "../../../tools/serve.ts";
 import { until } from "../../support/until.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 

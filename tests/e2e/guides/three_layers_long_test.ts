@@ -4,15 +4,16 @@
  *
  * @module
  */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { freePorts } from "../../support/free_ports.ts";
 import { RunningCommand } from "../../support/running_command.ts";
 import { Subprocess } from "../../support/subprocess.ts";
 import { until } from "../../support/until.ts";
-import { serveSources } from "../install/serve_sources.ts";
+import { serveSources } from "../../../tools/serve.ts";
 
 const ids = ["n1", "n2", "n3"];
-const read = (page) => Deno.readTextFileSync(new URL(`../../../${page}`, import.meta.url));
+const root = new URL("../../../", import.meta.url);
+const read = (page) => Deno.readTextFileSync(new URL(page, root));
 
 function temporaryDirectory(stack) {
   return stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
@@ -42,13 +43,36 @@ Deno.test("the README's commands run a node and a shell beside it", async () => 
   // Tests run in parallel, so this one leaves the default port alone, and follows the node's advice.
   const command = [Deno.execPath(), ...node, "--listen", "127.0.0.1:0"];
   // An empty cache that may not be filled shows that the node needs no registry.
-  const options = { cwd: new URL("../../../", import.meta.url), env: { DENO_DIR: temporaryDirectory(stack) } };
+  const options = { cwd: root, env: { DENO_DIR: temporaryDirectory(stack) } };
   const running = stack.use(new Subprocess(command.toSpliced(2, 0, "--cached-only"), options));
   await running.prints("leaderChanged");
   const advice = /listening: .* run: balsa (.*)/.exec(running.printed)[1].split(" ");
   assertEquals(advice.slice(0, -2), shell);
   assertEquals(running.printed.match(/ (warn|error) /), null);
   assertEquals(await balsa(advice, "Put color blue\nAppend color -green\nGet color\n"), "blue-green\n");
+});
+
+Deno.test("the README's commands serve the clone, and import it from a URL in an empty directory", async () => {
+  await using stack = new AsyncDisposableStack();
+  const text = read("README.md");
+  const section = text.slice(text.indexOf("## Import one of three layers"));
+  const [serve, run] = [...section.matchAll(/npx --yes deno@\S+ ([^`\n]*)/g)].map(([, words]) => words.split(" "));
+  const [, program, shown] = /^```ts elsewhere\n(.*?\/\/ (\S+)\n)```/ms.exec(section);
+  assertStringIncludes(read("tools/serve.ts"), `defaultPort = ${/127\.0\.0\.1:(\d+)/.exec(program)[1]};`);
+
+  const server = stack.use(new Subprocess([Deno.execPath(), ...serve, "0"], { cwd: root }));
+  // The task forwards SIGTERM to the server, which a SIGKILL would leave running.
+  stack.defer(() => server.stop("SIGTERM"));
+  const [url] = /http:\S+mod\.ts/.exec(await server.line());
+  const cwd = temporaryDirectory(stack);
+  await Deno.writeTextFile(`${cwd}/${run.at(-1)}`, program.replace(/http:\S+mod\.ts/, url));
+  const reader = stack.use(
+    new Subprocess([Deno.execPath(), ...run], { cwd, env: { DENO_DIR: `${cwd}/cache`, NO_COLOR: "1" } }),
+  );
+  assertEquals([await reader.exit(180_000), reader.output], [0, `${shown}\n`], reader.printed);
+
+  const other = await fetch(new URL("README.md", url));
+  assertEquals(other.status, 404, await other.text());
 });
 
 Deno.test("each layer's example runs as three processes from a URL, across kill -9", async (test) => {

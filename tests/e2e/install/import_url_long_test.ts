@@ -4,7 +4,7 @@
  * @module
  */
 import { assert, assertEquals } from "@std/assert";
-import { serveSources } from "./serve_sources.ts";
+import { serveSources } from "../../../tools/serve.ts";
 
 async function run(directory: string, args: readonly string[]): Promise<string> {
   const command = new Deno.Command(Deno.execPath(), {

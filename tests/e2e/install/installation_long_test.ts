@@ -252,13 +252,10 @@ Deno.test("installation: each artifact of a release can be installed and used", 
     assert(requests.length <= 5, requests.join(" "));
   });
 
-  await test.step("the documented imports work with the documented permissions", async () => {
-    const inReadme = /^import .*example\.com.*/m.exec(readme)?.[0] ?? "";
-    for (const line of [recipes.importFromUrl, inReadme]) {
-      await folder.write("limited/main.ts", example.replace(/^import .*/, servedFrom(host, line)));
-      const text = await folder.do(`cd limited && ${servedFrom(host, recipes.runWithPermissions)} && rm -r data`);
-      assertMatch(text, /^\{ name: "Ada" \}$/m);
-    }
+  await test.step("the documented import works with the documented permissions", async () => {
+    await folder.write("limited/main.ts", example.replace(/^import .*/, servedFrom(host, recipes.importFromUrl)));
+    const text = await folder.do(`cd limited && ${servedFrom(host, recipes.runWithPermissions)}`);
+    assertMatch(text, /^\{ name: "Ada" \}$/m);
   });
 
   await test.step("testing.js and mod.js share the same classes", async () => {
