@@ -12,6 +12,7 @@ groups:
 
       # Nodes that push their metrics, by OpenTelemetry, have no "up": their metrics just stop.
       # A node is identified by its name, because a pod may return under another "instance".
+      # This alert ends after an hour, and the next after a day, because a dead node looks like a retired one.
       - alert: BalsaNodeSilent
         expr: >-
           last_over_time(balsa_node_info{job=~"balsa.*"}[1h]) unless on (job, node) balsa_node_info

@@ -12,6 +12,9 @@
  * The stream also ends when the cluster has not answered for the API's timeout, so that the client can move to another
  * node. A keepalive has the current position as its id, so a watcher of quiet keys can resume after any time.
  *
+ * The npm package `eventsource` 4.1 ignores the ids of keepalives, so it may get a `reset` when it resumes a watch of
+ * quiet keys.
+ *
  * @module
  */
 import type { Caller } from "./callers.ts";

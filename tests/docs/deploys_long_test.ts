@@ -149,20 +149,26 @@ Deno.test("deploy: an app meets the limit, grows into a ReplicatedMap, and loses
   console.log(`${load.acknowledged} calls during the deploy`);
 });
 
-/** The leader's work. It takes a moment to stop, and prints when it begins and ends. */
+/** Wraps the guide's work, so that it takes a moment to stop, and prints when it begins and ends. */
 const work = `
+  import { work as tick } from "./ticks.js";
   const note = (step, token) => console.log(step, Deno.env.get("BALSA_ID"), token, Date.now());
-  export async function work(clerk, { signal, token }) {
-    note("begins", token);
-    while (!signal.aborted) {
-      await clerk.increment("work");
+  export async function work(clerk, lead) {
+    note("begins", lead.token);
+    try {
+      await tick(clerk, lead);
+    } finally {
       await new Promise((resolve) => setTimeout(resolve, 100));
+      note("ends", lead.token);
     }
-    note("ends", token);
   }`;
 
 Deno.test("deploy: an app with an election never has two leaders, and does not wait for a lease", async () => {
-  await using instances = new Instances({ "service.js": blockOf("locks", "service.js"), "work.js": work });
+  await using instances = new Instances({
+    "service.js": blockOf("locks", "service.js"),
+    "ticks.js": blockOf("locks", "work.js"),
+    "work.js": work,
+  });
   const notes = (step: "begins" | "ends") =>
     [...instances.printed.matchAll(new RegExp(`^${step} (\\w+) (\\d+) (\\d+)\n`, "gm"))]
       .map(([, id = "", token, atMs]) => ({ id, token: Number(token), atMs: Number(atMs) }))
@@ -179,6 +185,7 @@ Deno.test("deploy: an app with an election never has two leaders, and does not w
   }
   await load[Symbol.asyncDispose]();
   assertEquals(load.failures, []);
+  assert(Number(await clerk.get("ticks")) >= 3, "each former leader has worked");
   const ends = notes("ends");
   const gapsMs = notes("begins").slice(1).map(({ atMs }, at) => atMs - ends[at]!.atMs);
   console.log(`Without a leader for ${gapsMs.join(", ")} ms`);

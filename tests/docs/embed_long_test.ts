@@ -1,6 +1,7 @@
 /** Follows `docs/embed.md` in an empty project, with the edits, stops and damage that its prose describes. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { KvServer } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";
 import { Subprocess } from "../support/subprocess.ts";
@@ -10,7 +11,7 @@ const [nodePort, webPort] = freePorts(2);
 const guide = readFileSync(new URL("docs/embed.md", root), "utf8")
   .replace("8000", `${webPort}`);
 const blocks = guide.match(/(?<=```sh\n)[^`]+/g).map((block) => block.trim());
-const [serve, runTests, save, restore, salvage, ...untested] = blocks;
+const [ship, serve, runTests, save, restore, salvage, ...untested] = blocks;
 
 function createProject(cwd) {
   writeFileSync(`${cwd}/deno.json`, JSON.stringify({ imports: { "@balsa/balsa": `${root}mod.ts` } }));
@@ -44,6 +45,16 @@ Deno.test("the guide to a single embedded node", async (test) => {
     await app.prints(awaited);
     return await use(app);
   };
+
+  await test.step("its command installs from a bundle, and keeps its notes in the home directory", async () => {
+    await run(`export DENO_INSTALL_ROOT="$PWD/installed"\n${ship}`);
+    const notes = (text) => run(`HOME="$PWD" installed/bin/notes ${text}`);
+    assertEquals(await notes("milk"), "milk\n\n");
+    assertEquals(await notes("tea"), "milk\ntea\n\n");
+
+    await using _firstRun = await KvServer.start({ dataDir: `${cwd}/.notes`, listen: "none" });
+    await assertRejects(() => notes("jam"), Error, "StorageError");
+  });
 
   await test.step("its test passes", async () => {
     assertStringIncludes(await run(runTests), "1 passed");

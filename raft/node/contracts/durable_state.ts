@@ -12,6 +12,10 @@ import type { SnapshotMeta } from "../../core/types.ts";
  * **If the log does not continue the state, the node calls {@link reset}, which deletes it.** So make `reset` throw if
  * the state holds data and `context.canRebuild` is false, and start a cluster from such data with `importState`.
  *
+ * A state cannot be resumed if it has no position, belongs to another cluster or member, is older than the snapshot or
+ * is ahead of the log. The node then logs `stateRebuilt`. A member that has lost its data directory rejoins by itself.
+ * Snapshots are still needed, to shorten the log and to bring new members up to date.
+ *
  * Move the state aside if the node has run without `durable` in between, or if you put back an older copy of its data
  * directory: a cluster that was rolled back can reach the same position by other commands.
  *

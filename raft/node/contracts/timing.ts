@@ -28,6 +28,13 @@ export interface Timing {
 /**
  * The default timing, suitable for nodes in one data centre. The heartbeat interval is 50 ms, and the election timeout
  * is 300 to 600 ms. Clock rates may differ by a factor of two, which gives a leader lease of 112 ms.
+ *
+ * It also works between distant nodes:
+ *
+ * - The election timeout need not grow with distance, because it measures silence rather than latency.
+ * - A transfer of leadership to a distant voter may need several attempts if the near voters are a majority.
+ * - Lease reads avoid the quorum's round trip only while that takes under about 60 ms, because each heartbeat starts a
+ *   new lease.
  */
 export const defaultTiming: Timing = {
   tickMs: 25,

@@ -1,0 +1,35 @@
+/** Follows "Replace a lost token" in `docs/security.md`, on a node that has no certificate. */
+import { assertEquals, assertRejects } from "@std/assert";
+import { rmSync } from "node:fs";
+import { KvServer, realPlatform, TokensClient } from "../../mod.ts";
+import { freeAddress } from "../support/free_ports.ts";
+import { runScript } from "../support/script.ts";
+
+const guide = Deno.readTextFileSync(new URL("../../docs/security.md", import.meta.url));
+const [, commands] = /### Replace a lost token\n[^]*?```sh.*\n([^`]+)/.exec(guide);
+
+Deno.test("the guide replaces a lost admin token, and the new one works without TLS", async () => {
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => rmSync(path, { recursive: true }));
+  const listen = freeAddress();
+  const run = (script) => runScript(`export BALSA_SERVERS=${listen} BALSA_TIMEOUT=60s\n${script}`, cwd);
+  const withNode = async (options, use) => {
+    await using _server = await KvServer.start({ dataDir: `${cwd}/data`, listen, ...options });
+    return await use();
+  };
+
+  await withNode({}, async () => {
+    await run("balsa token add ops --admin");
+    await assertRejects(() => run("balsa token add rescue --admin"), Error, "requires a token");
+  });
+
+  await run(`balsa tls init --peers n1=${listen}`);
+  const tls = { cert: `${cwd}/tls/n1.crt`, key: `${cwd}/tls/n1.key`, ca: `${cwd}/tls/ca.crt` };
+  const outdated = `export BALSA_TOKEN=undone.${"0".repeat(64)}`;
+  const [token] = /rescue\.\w{64}/.exec(await withNode({ tls }, () => run(`${outdated}\n${commands}`)));
+
+  await withNode({}, async () => {
+    await using tokens = new TokensClient([listen], { ...realPlatform, token });
+    assertEquals((await tokens.list()).map(({ name }) => name), ["rescue"]);
+  });
+});
