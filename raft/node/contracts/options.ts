@@ -65,8 +65,8 @@ export interface LogQuota {
 export interface SpareSource {
   /** Whether a view of the state can be taken now. */
   readonly isFree: boolean;
-  /** Makes a backup fail that holds a view, as the stop of the node would. */
-  endBackup(): void;
+  /** Hurries a running snapshot, and makes a backup fail that holds a view, as the stop of the node would. */
+  prepareClose(): void;
   /** Takes a view before it returns, and saves it. A failure of the state machine only rejects the promise. */
   saveTo(storage: SpareStorage, signal: AbortSignal): Promise<void>;
 }

@@ -96,7 +96,7 @@ export class SpareSaver {
   async prepareClose(): Promise<void> {
     const { clock } = this.#node;
     const deadlineMs = this.#deadlineMs ??= clock.monotonicMs() + closeTimeoutMs;
-    this.#ports?.source.endBackup();
+    this.#ports?.source.prepareClose();
     while (this.#ports?.source.isFree === false && clock.monotonicMs() < deadlineMs) await sleep(clock, pollMs);
   }
 

@@ -31,7 +31,7 @@ export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number)
 const burstShare = 1 / 8;
 
 /** The progress of a machine's snapshots. */
-interface SnapshotPace {
+interface SnapshotProgress {
   /** Whether a snapshot is being written. */
   readonly isRunning: boolean;
   /** Expected duration of the current or next snapshot, in milliseconds. */
@@ -77,7 +77,7 @@ interface SnapshotPace {
  */
 export class LogPace implements LogQuota {
   readonly #machine: MachineContext;
-  readonly #snapshots: SnapshotPace;
+  readonly #snapshots: SnapshotProgress;
   /**
    * The token bucket for throttling: the bytes that may be appended now, while the log is beyond `urgent`. Negative
    * after a command that was larger than the credit.
@@ -88,7 +88,7 @@ export class LogPace implements LogQuota {
   #lastMs: number;
 
   /** Starts without credit. The machine's `maxRaftStateBytes` must not be -1. */
-  constructor(machine: MachineContext, snapshots: SnapshotPace) {
+  constructor(machine: MachineContext, snapshots: SnapshotProgress) {
     this.#machine = machine;
     this.#snapshots = snapshots;
     this.#lastMs = machine.clock.monotonicMs();
