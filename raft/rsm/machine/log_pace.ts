@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { MachineContext } from "./context.ts";
+import type { LogPolicy, MachineContext } from "./context.ts";
 import type { LogQuota } from "../../node/contracts/options.ts";
 import { pinBoundBytes } from "../../node/snapshots/pinned_log.ts";
 
@@ -11,17 +11,21 @@ import { pinBoundBytes } from "../../node/snapshots/pinned_log.ts";
 const boundFactor = 4;
 /** Minimum log bound. It exceeds the space that the log needs for the hard state and any Raft configuration. */
 const minBoundBytes = 4096;
-/** A follower's log may grow to this many times the log bound. */
+/** The bound of an elastic log is this many times `maxRaftState`, plus this share of the snapshot's size. */
+const elasticFactor = 3.5;
+const elasticShare = 3 / 4;
+/** A follower's log may grow to this many times the bound of a log that is not elastic. */
 const followerFactor = 2;
 
 /** Returns the upper bound on the log size, in bytes. */
-export function logBoundBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
-  return Math.max(boundFactor * maxRaftStateBytes, snapshotBytes, minBoundBytes);
+export function logBoundBytes({ maxRaftStateBytes, isElastic }: LogPolicy, snapshotBytes: number): number {
+  const elasticBytes = isElastic ? elasticFactor * maxRaftStateBytes + elasticShare * snapshotBytes : 0;
+  return Math.max(boundFactor * maxRaftStateBytes, elasticBytes, snapshotBytes, minBoundBytes);
 }
 
 /** Returns the log size in bytes above which a snapshot is taken without a pause. */
-export function urgentLogBytes(maxRaftStateBytes: number, snapshotBytes: number): number {
-  return logBoundBytes(maxRaftStateBytes, snapshotBytes) / 2;
+export function urgentLogBytes(policy: LogPolicy, snapshotBytes: number): number {
+  return logBoundBytes(policy, snapshotBytes) / 2;
 }
 
 /**
@@ -46,11 +50,17 @@ interface SnapshotProgress {
  * (thesis section 5.1.2). Let L be `maxRaftStateBytes`, S the size of the newest snapshot, and T the snapshot
  * threshold, which is at most max(L, S / 4). The sizes of the log and of the data directory are bounded as follows:
  *
- *     bound  = max(4 L, S, 4 KiB)         urgent = bound / 2
+ *     fixed  = max(4 L, S, 4 KiB)
+ *     bound  = fixed, or max(fixed, 3.5 L + 3/4 S) if the log is elastic         urgent = bound / 2
  *
  *     leader:    log <= bound + one command
- *     follower:  log <= 2 bound + one AppendEntries + the leader's uncommitted entries
+ *     follower:  log <= 2 fixed + one AppendEntries + the leader's uncommitted entries
  *     directory: 3 S + urgent + bound + two log segments (the log reaches back to the older of the two snapshots)
+ *
+ * An *elastic* log makes snapshots rarer under heavy writes: the pause after a snapshot (`snapshots.ts`) lasts until the
+ * log is longer. Slow writes reach T after the pause, and so are not affected. If a snapshot is so slow that the log
+ * reaches its bound, the next starts at bound - T, and the directory holds up to 2 bound - T of log. With segments of
+ * L / 2, the elastic term thus leads to at most 4.5 S + 7 L, which is L less than `docs/memory.md` asks for.
  *
  * While followers catch up, a leader's directory also holds their snapshots, and up to S + 2 T of older commands
  * (`catch_ups.ts`).
@@ -67,7 +77,7 @@ interface SnapshotProgress {
  * Throttling also gives the snapshot time to finish.
  *
  * A follower normally accepts all entries that its leader has accepted. If the follower's snapshots take far longer
- * than the leader's, the follower's log reaches twice the bound. The follower then drops entries as if they were lost
+ * than the leader's, the follower's log reaches its own limit. The follower then drops entries as if they were lost
  * in transit. It later receives either those entries again or a snapshot.
  *
  * `urgent` is at least 2 T, so no command waits for a snapshot that the log is still too short for. Throttling cannot
@@ -96,10 +106,10 @@ export class LogPace implements LogQuota {
 
   /** See {@link LogQuota.bytes}. */
   bytes(unwrittenBytes: number): number {
-    const { maxRaftStateBytes, clock, node } = this.#machine;
+    const { clock, node } = this.#machine;
     const { snapshotBytes, logBytes: writtenBytes } = node().storageSizes();
     const logBytes = writtenBytes + unwrittenBytes;
-    const urgentBytes = urgentLogBytes(maxRaftStateBytes, snapshotBytes);
+    const urgentBytes = urgentLogBytes(this.#machine, snapshotBytes);
     const nowMs = clock.monotonicMs();
     const elapsedMs = nowMs - this.#lastMs;
     this.#lastMs = nowMs;
@@ -108,7 +118,7 @@ export class LogPace implements LogQuota {
       this.#creditBytes = 0;
       return urgentBytes - logBytes;
     }
-    const headroomBytes = Math.max(0, logBoundBytes(maxRaftStateBytes, snapshotBytes) - logBytes);
+    const headroomBytes = Math.max(0, logBoundBytes(this.#machine, snapshotBytes) - logBytes);
     this.#creditBytes += headroomBytes * elapsedMs / this.#snapshots.expectedMs;
     this.#creditBytes = Math.min(this.#creditBytes, headroomBytes * burstShare);
     return this.#creditBytes;
@@ -129,6 +139,6 @@ export class LogPace implements LogQuota {
     if (!this.#snapshots.isRunning) return false;
     const { maxRaftStateBytes, node } = this.#machine;
     const { logBytes, snapshotBytes } = node().storageSizes();
-    return logBytes > followerFactor * logBoundBytes(maxRaftStateBytes, snapshotBytes);
+    return logBytes > followerFactor * logBoundBytes({ maxRaftStateBytes, isElastic: false }, snapshotBytes);
   }
 }

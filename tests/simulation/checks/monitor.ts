@@ -52,6 +52,8 @@ export interface MonitorOptions {
   readonly hasLeases: boolean;
   /** The nodes' snapshot threshold, in bytes; see `MachineOptions`. */
   readonly maxRaftState: number;
+  /** Whether that is the minimum of the default threshold. */
+  readonly hasProportionalSnapshots?: boolean | undefined;
   /** Returns the highest cluster version that an incarnation supports, given its label. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */

@@ -42,6 +42,8 @@ export interface InvariantContext {
   readonly onRepeat: () => void;
   /** The nodes' snapshot threshold, in bytes; see `MachineOptions`. */
   readonly maxRaftState: number;
+  /** Whether that is the minimum of the default threshold. */
+  readonly hasProportionalSnapshots?: boolean | undefined;
   /** Returns the highest cluster version that an incarnation supports, given its `NodeView.label`. */
   readonly versionOf: (label: string) => number;
   /** Whether nodes may be downgraded to an older release. */
@@ -75,7 +77,7 @@ export function allInvariants(context: InvariantContext): Invariant[] {
     keyVersions(),
     versions(versionOf, allowsDowngrades),
     replicaState(),
-    logBound(maxRaftState),
+    logBound(maxRaftState, context.hasProportionalSnapshots === true),
     nodeState(),
     nodeStep(),
   ];

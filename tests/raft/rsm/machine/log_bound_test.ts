@@ -34,7 +34,8 @@ class Bench {
       saveSnapshot: () => Promise.resolve(true),
       fail: () => {},
     };
-    this.pace = new LogPace({ maxRaftStateBytes, isProportional, clock: this.clock, node: () => node }, this.snapshots);
+    const policy = { maxRaftStateBytes, isProportional, isElastic: isProportional };
+    this.pace = new LogPace({ ...policy, clock: this.clock, node: () => node }, this.snapshots);
   }
 
   /**
@@ -56,10 +57,20 @@ class Bench {
 }
 
 Deno.test("the log bound is the largest of three values: four times maxRaftState, the snapshot's size, and 4 KiB", () => {
-  assertEquals(logBoundBytes(1_000_000, 0), 4_000_000);
-  assertEquals(logBoundBytes(1_000_000, 10_000_000), 10_000_000);
-  assertEquals(logBoundBytes(1, 0), 4_096);
-  assertEquals(urgentLogBytes(1_000_000, 10_000_000), 5_000_000);
+  const policy = { maxRaftStateBytes: 1_000_000, isElastic: false };
+  assertEquals(logBoundBytes(policy, 0), 4_000_000);
+  assertEquals(logBoundBytes(policy, 10_000_000), 10_000_000);
+  assertEquals(logBoundBytes({ ...policy, maxRaftStateBytes: 1 }, 0), 4_096);
+  assertEquals(urgentLogBytes(policy, 10_000_000), 5_000_000);
+});
+
+Deno.test("an elastic log has a higher bound for a state of medium size, and a follower accepts as much", () => {
+  const policy = { maxRaftStateBytes, isElastic: true };
+  for (const [snapshotBytes, bytes] of [[0, 100_000], [100_000, 162_500], [350_000, 350_000], [1e6, 1e6]] as const) {
+    assertEquals(logBoundBytes(policy, snapshotBytes), bytes);
+    const bench = Object.assign(new Bench({ isProportional: true }), { snapshotBytes, logBytes: bytes });
+    assertEquals(bench.pace.isExceeded, false);
+  }
 });
 
 Deno.test("commands are not throttled until the log reaches half of its bound", () => {

@@ -40,6 +40,7 @@ class Bench {
     this.snapshotter = new Snapshotter({
       maxRaftStateBytes,
       isProportional: false,
+      isElastic: false,
       clock: this.clock,
       node: () => ({
         appliedIndex: this.#appliedIndex,

@@ -44,6 +44,7 @@ class Bench {
     this.snapshotter = new Snapshotter({
       maxRaftStateBytes: 1_000,
       isProportional,
+      isElastic: false,
       clock: this.clock,
       node: () => ({
         appliedIndex: this.appliedIndex,

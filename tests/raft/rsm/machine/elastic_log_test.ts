@@ -1,0 +1,91 @@
+/** How often a node under heavy writes takes snapshots, and how much disk it needs. All sizes are 1/512 of the real ones. */
+import { assert, assertEquals } from "@std/assert";
+import { overrideThresholds } from "../../../../raft/common/hooks/thresholds.ts";
+import { sleep } from "../../../../raft/common/ports/clock.ts";
+import { type DurableState, ReplicatedStateMachine } from "../../../../raft/mod.ts";
+import { Simulation } from "../../../../raft/testing/mod.ts";
+import { slow } from "../../../support/slow.ts";
+
+const mebibyte = 2 * 1024;
+const command = new Uint8Array(2 * mebibyte);
+
+interface Load {
+  readonly stateMebibytes: number;
+  /** The durations of successive snapshots. */
+  readonly snapshotsMs: readonly number[];
+  /** The time between two commands. */
+  readonly intervalMs: number;
+  readonly maxRaftState?: number;
+  readonly durable?: DurableState;
+}
+
+interface Outcome {
+  /** The log between the last two snapshots. */
+  readonly logMebibytes: number;
+  /** How many writes found the disk full. */
+  readonly refusals: number;
+}
+
+/** Writes until all snapshots have started, on a disk of the size that `docs/memory.md` gives for a full store. */
+async function run({ stateMebibytes, snapshotsMs, intervalMs, maxRaftState, durable }: Load): Promise<Outcome> {
+  using _ = overrideThresholds((name) => name === "snapshot.defaultLogBytes" ? 32 * mebibyte : undefined);
+  using simulation = new Simulation({ seed: 1 });
+  const process = simulation.process("n1");
+  const { disk } = process;
+  disk.profile = { ...disk.profile, capacityBytes: (4.5 * stateMebibytes + 256) * mebibyte };
+  const platform = { ...process.start(), walLimits: { segmentBytes: 16 * mebibyte } };
+  const startedAt: number[] = [];
+  let commands = 0;
+  const machine = {
+    durable,
+    commandCodec: { encode: (bytes: Uint8Array) => bytes, decode: (bytes: Uint8Array) => bytes },
+    apply: () => ++commands,
+    restore: () => Promise.resolve(),
+    snapshot() {
+      const durationMs = snapshotsMs[startedAt.length] ?? 0;
+      startedAt.push(commands);
+      return {
+        async *chunks() {
+          await sleep(platform.clock, durationMs);
+          yield new Uint8Array(stateMebibytes * mebibyte);
+        },
+        release() {},
+      };
+    },
+  };
+  return await simulation.run(async () => {
+    const address = "127.0.0.1:7001";
+    const options = { id: "n1", listen: address, peers: { n1: address }, dataDir: "/data", platform, maxRaftState };
+    await using server = await ReplicatedStateMachine.start<Uint8Array, number>({ ...options, machine });
+    // A durable state may be saved before its first reset.
+    startedAt.length = 0;
+    while (startedAt.length <= snapshotsMs.length) {
+      // A command that is throttled for too long is refused.
+      await server.submit(command).catch(() => {});
+      await simulation.sleep(intervalMs);
+    }
+    const [before = 0, last = 0] = startedAt.slice(-2);
+    return { logMebibytes: (last - before) * command.length / mebibyte, refusals: disk.refusals };
+  }, { timeoutMs: 3_600_000 });
+}
+
+const heavy: Load = { stateMebibytes: 100, snapshotsMs: [200, 200, 200], intervalMs: 10 };
+
+slow.test("under heavy writes the pause lasts for a longer log, unless the threshold is given or the state is durable", async () => {
+  const durable = { position: () => null, commit: () => {}, reset: () => {} };
+  const loads = [heavy, { ...heavy, maxRaftState: 32 * mebibyte }, { ...heavy, durable }, {
+    ...heavy,
+    intervalMs: 100,
+  }];
+  const logs: number[] = [];
+  for (const load of loads) logs.push((await run(load)).logMebibytes);
+  assertEquals(logs, [94, 64, 64, 32]);
+});
+
+slow.test("a disk of 4.5 times the quota plus 256 MiB never fills, however slow the snapshots become", async () => {
+  for (const stateMebibytes of [16, 40, 100, 128, 300, 448]) {
+    const snapshotsMs = [10, 10, 10, 20_000, 1_000, 40_000, 200, 200];
+    const { refusals } = await run({ stateMebibytes, snapshotsMs, intervalMs: 5 });
+    assert(refusals === 0, `${refusals} writes were refused with a state of ${stateMebibytes} MiB`);
+  }
+});
