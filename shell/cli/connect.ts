@@ -38,7 +38,7 @@ export const connectCommand: Command<Output> = {
 };
 
 /** Grace period, in milliseconds, for calls that are in flight when the process stops. */
-const drainMs = 1_000;
+export const drainMs = 1_000;
 
 /** Serves until Ctrl-C or SIGTERM, or until the given program exits. Returns the exit code. */
 async function run(output: Output, flags: Flags, words: readonly string[]): Promise<number> {
@@ -63,11 +63,9 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     onWaiting: (state) => output.note(describeReason(state).replace(/^Waiting/, "Calls are waiting")),
   });
   const [program, ...args] = words;
-  const stop = new AbortController();
   const server = serve(listen, {
     hostname: address.host,
     port: address.port,
-    signal: stop.signal,
     onListen: ({ port }) => {
       if (program !== undefined) return;
       output.note(
@@ -78,11 +76,6 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
       );
     },
   }, gateway.handle);
-  const shutDown = (): void => {
-    void server.shutdown();
-    // A watch never finishes by itself, so abort the remaining requests after the grace period.
-    Deno.unrefTimer(setTimeout(() => stop.abort(), drainMs));
-  };
   if (program !== undefined) {
     const env = {
       DENO_KV_DEFAULT_PATH: urlOf(listen, server.addr.port),
@@ -93,13 +86,24 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
       stdinIsFree: true,
       signals: [],
       note: (text) => output.note(text),
-    }).finally(shutDown);
-    await server.finished;
+    }).finally(() => drain(server));
     return code;
   }
-  using _listener = listenForSignals(["SIGINT", "SIGTERM"], shutDown);
-  await server.finished;
+  const stopped = Promise.withResolvers<unknown>();
+  using _listener = listenForSignals(["SIGINT", "SIGTERM"], stopped.resolve);
+  await Promise.race([stopped.promise, server.finished]);
+  await drain(server);
   return exitOk;
+}
+
+/**
+ * Stops accepting calls, and waits at most {@link drainMs} for those in flight. A watch never finishes by itself, and
+ * ends with the process. Do not abort the server instead: after `shutdown()`, Deno throws an uncaught error for that.
+ */
+async function drain(server: Deno.HttpServer): Promise<void> {
+  const expired = Promise.withResolvers<void>();
+  const timer = setTimeout(expired.resolve, drainMs);
+  await Promise.race([server.shutdown(), expired.promise]).finally(() => clearTimeout(timer));
 }
 
 /** Returns the URL for `Deno.openKv`. A wildcard address cannot be connected to, so it is replaced with loopback. */
