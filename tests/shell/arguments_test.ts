@@ -4,6 +4,7 @@
  */
 import { Command as Parser } from "@cliffy/command";
 import { assertEquals, assertThrows } from "@std/assert";
+import { connectCommand } from "../../shell/cli/connect.ts";
 import type { Option } from "../../shell/common/command.ts";
 import { clusterCommands } from "../../shell/commands/table.ts";
 import { addCommands, hideWord, markValues, revealWord, revealWords } from "../../shell/repl/parser.ts";
@@ -13,6 +14,7 @@ import { UsageError } from "../../shell/common/failure.ts";
 const sharedOptions: readonly Option[] = [["--servers <addresses:string>", ""]];
 const root = new Parser();
 addCommands(root, clusterCommands.map((command) => ({ ...command, sharedOptions })), () => {});
+addCommands(root, [connectCommand], () => {});
 
 const mark = (words: readonly string[]): string[] => markValues(readCommandLine(root, words));
 const hidden = hideWord;
@@ -32,6 +34,8 @@ const cases: readonly (readonly [words: readonly string[], expected: readonly st
   [["scan", "--prefix"], ["scan", "--prefix"]],
   [["leader", "transfer", ""], ["leader", "transfer", hidden("")]],
   [["member", "--servers", "a:1", "list", "-x"], ["member", "list", "--servers=a:1", "-x"]],
+  [["connect", "--", "deno", "--help"], ["connect", hidden("deno"), hidden("--help")]],
+  [["member", "list", "--", "-x"], ["member", "list", "--", "-x"]],
 ];
 
 for (const [words, expected] of cases) {

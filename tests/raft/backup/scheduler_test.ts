@@ -1,6 +1,6 @@
 /** Tests which scheduled backups are deleted, and the order of their names. */
 import { assertEquals } from "@std/assert";
-import { saveFile } from "../../../raft/backup/file.ts";
+import { openBackup, saveFile } from "../../../raft/backup/file.ts";
 import { Scheduler } from "../../../raft/backup/scheduler.ts";
 import { type Clock, realRandom } from "../../../raft/common/ports/clock.ts";
 import { mintClusterId } from "../../../raft/members/discovery/bootstrap.ts";
@@ -18,7 +18,12 @@ function clockAt(wallMs: number): Clock {
 }
 
 /** Lets a daily schedule check its directory once on each of the days. Returns the days on which it saved. */
-async function checkOn(days: readonly number[], directory: string, keep: number): Promise<number[]> {
+async function checkOn(
+  days: readonly number[],
+  directory: string,
+  keep: number,
+  betweenChecks = (): void => {},
+): Promise<number[]> {
   const checked = Promise.withResolvers<void>();
   const left = [...days];
   const saved: number[] = [];
@@ -29,6 +34,7 @@ async function checkOn(days: readonly number[], directory: string, keep: number)
       // The timers during a check are shorter than the pause after it.
       if (delayMs > 60_000) {
         left.shift();
+        if (left.length > 0) betweenChecks();
         queueMicrotask(left.length > 0 ? check : checked.resolve);
       }
       return { cancel(): void {} };
@@ -78,6 +84,20 @@ Deno.test("backup schedule: a file from the future does not replace the backup o
   }
   assertEquals(await checkOn([15, 16, 17, 17, 18], folder.path, 2), [15, 16, 17, 18]);
   assertEquals(folder.names(), [17, 18].map(nameOf));
+});
+
+Deno.test("backup schedule: a backup that is overwritten with damage of the same size is saved again", async () => {
+  using folder = new TemporaryFolder();
+  const path = `${folder.path}/${nameOf(today)}`;
+  const damage = (): void => {
+    const bytes = Deno.readFileSync(path);
+    Deno.writeFileSync(path, bytes.map((byte, at) => at === bytes.length - 1 ? byte ^ 1 : byte));
+    // The file system's clock may not have advanced since the save.
+    const laterSeconds = Date.now() / 1000 + 60;
+    Deno.utimeSync(path, laterSeconds, laterSeconds);
+  };
+  assertEquals(await checkOn([today, today], folder.path, 2, damage), [today, today]);
+  await openBackup(path);
 });
 
 Deno.test("backup names: each restore sorts last, also if the same backup is restored twice", () => {

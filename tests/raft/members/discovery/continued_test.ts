@@ -2,7 +2,7 @@
  * Disaster recovery creates a new cluster from one node's data directory. These tests check how a recovered node treats
  * its former cluster.
  */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import { readMeta, writeMeta } from "../../../../raft/storage/meta.ts";
@@ -34,6 +34,7 @@ Deno.test("if a learner had no log when its cluster was recovered on another nod
     await world.until("n3 knows that it must wait", () => (world.status("n3")?.waiting ?? "") !== "");
     const waiting = world.status("n3")?.waiting ?? "";
     assertMatch(waiting, /^n3 waits: these nodes are in two clusters\. .* Start n3 with an empty directory/);
+    assert(!/only copy|return to its data/.test(waiting), `n3 has no data to save or to return to: ${waiting}`);
   });
 });
 

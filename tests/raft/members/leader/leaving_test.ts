@@ -106,6 +106,22 @@ Deno.test("a removal is refused if no majority of the remaining voters is connec
   });
 });
 
+Deno.test("a new leader asks for a retry only while a silent voter may still answer", async () => {
+  const world = new MembersWorld(1);
+  await world.simulation.run(async () => {
+    await world.bootstrap();
+    world.kill(world.leader() ?? "");
+    await world.until("a new leader", () => world.leader() !== null);
+    const leader = world.leader() ?? "";
+    const follower = world.names.find((id) => id !== leader && world.status(id) !== null) ?? "";
+    const replyToRemoval = async (name: string): Promise<string> => (await world.change(leader, "remove", name)).kind;
+    assertEquals(await replyToRemoval("n9"), "refused");
+    assertEquals(await replyToRemoval(follower), "busy");
+    await world.simulation.sleep(1_000);
+    assertEquals(await replyToRemoval(follower), "refused");
+  });
+});
+
 Deno.test("a removed node that restarts with an empty directory waits until an operator adds it again", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {

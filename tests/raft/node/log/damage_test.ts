@@ -138,6 +138,21 @@ testLayer("RaftServer", "read errors at the start never cost a write", alone, as
   assertEquals(await cluster.server("n1").read(), lines);
 });
 
+testLayer("RaftServer", "a read error at the start that does not recur changes no file", alone, async (context) => {
+  const { cluster, simulation, leader } = context;
+  const { disk } = simulation.process("n1");
+  for (const line of lines) await leader.add(line);
+  await cluster.stop("n1");
+  const names = disk.list(dataDir);
+  const log = disk.bytes(dataDir, firstSegment).slice();
+  failReads(context, firstSegment, 1);
+  const error = await assertRejects(() => cluster.start("n1"), StorageError, "Input/output error");
+  assertEquals([error.code, error.message.includes("--accept-loss")], ["io", false]);
+  assertEquals([disk.list(dataDir), disk.bytes(dataDir, firstSegment)], [names, log]);
+  await restart(context, "n1");
+  assertEquals(await cluster.server("n1").read(), lines);
+});
+
 /** Lets a single node meet damage, and closes it at once. Its snapshot awaits `pause` before each byte. */
 async function closeAfterDamage(context: LayerContext, pause: () => Promise<void>): Promise<string[]> {
   const { cluster } = context;

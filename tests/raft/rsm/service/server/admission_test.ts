@@ -242,6 +242,23 @@ Deno.test("admission: after a pause, only an answer near its timeout shrinks the
   assertEquals([await widthAfter(880), await widthAfter(960)], [16, 6]);
 });
 
+Deno.test("admission: a pause does not shrink the window, even if no request waited during it", async () => {
+  const widthAfterStall = async (areLinksClear: boolean): Promise<number> => {
+    const [node, client] = [new Node(), new Client()];
+    node.areLinksClear = areLinksClear;
+    const fillWindow = (): void => {
+      for (let n = 0; n < 16; n++) node.request("", client, { cost: windowThresholds.initial / 16, timeoutMs: 1_000 });
+    };
+    fillWindow();
+    node.clock.advanceNow(800);
+    await node.endAll();
+    fillWindow();
+    return node.running.length;
+  };
+  assertEquals(await widthAfterStall(true), 16);
+  assertEquals(await widthAfterStall(false), 4, "a queue on the links is no pause");
+});
+
 Deno.test("admission: a narrow link's throughput limits the window in a stall, until the lane is idle", async () => {
   const node = new BackloggedNode(Infinity, false);
   node.clock.advanceNow(2_500);
