@@ -136,3 +136,28 @@ test("a node that has stopped ends its backups", {}, async ({ cluster, leader })
   await leader.node.stop();
   await assertRejects(() => Array.fromAsync(view.chunks), Error, "has stopped");
 });
+
+/** Takes a second if it is paced. */
+function largeSnapshotOf(program) {
+  program.hasView = true;
+  return {
+    async *chunks() {
+      await sleep(program.options.platform.clock, 50);
+      yield* Array(17 * 16).fill(new Uint8Array(64 * 1024));
+    },
+    release: () => program.hasView = false,
+  };
+}
+
+slow(test)("a spare snapshot hurries for a backup", { snapshotOf: largeSnapshotOf }, async (context) => {
+  const { cluster, leader, simulation } = context;
+  await leader.add("x".repeat(5_000));
+  await simulation.sleep(119_000);
+  while (!leader.hasView) await Promise.all([leader.add("a"), simulation.sleep(20)]);
+  const startMs = simulation.nowMs;
+  let waitedMs = null;
+  const view = fetchView(cluster.addresses, cluster.platform()).finally(() => waitedMs = simulation.nowMs - startMs);
+  while (waitedMs === null) await Promise.all([leader.add("a"), simulation.sleep(20)]);
+  await view;
+  assertLess(waitedMs, 500);
+});

@@ -21,7 +21,7 @@ class Bench {
   readonly clock = new ManualClock();
   readonly snapshotter: Snapshotter;
   readonly isBusy = false;
-  readonly backups = { revoke: () => {} };
+  readonly backups = { isActive: false, revoke: () => {} };
   readonly shrunkAt = 0;
   readonly stateBytes = Infinity;
   snapshotDue = 0;
