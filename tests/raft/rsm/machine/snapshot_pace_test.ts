@@ -27,6 +27,8 @@ class Bench {
   snapshotDue = 0;
   /** One entry of this size is applied each millisecond; 0 means none. */
   entryBytes = 300;
+  /** When the writes end. */
+  lastEntryMs = Infinity;
   /** How long the disk takes for a chunk. */
   chunkMs = 0;
   unappliedBytes = 0;
@@ -76,7 +78,7 @@ class Bench {
   }
 
   get #appliedIndex(): number {
-    return this.entryBytes === 0 ? 1 : 1 + Math.floor(this.#elapsedMs);
+    return this.entryBytes === 0 ? 1 : 1 + Math.floor(Math.min(this.#elapsedMs, this.lastEntryMs));
   }
 
   async #save(chunks: PacedChunks): Promise<boolean> {
@@ -120,6 +122,11 @@ Deno.test("a snapshot never rests on an idle node, under heavy writes, or on a s
     const { writtenMs, chunkMs } = await busyBench(fields).run();
     assertEquals(writtenMs, (chunkCount + 1) * chunkMs, JSON.stringify(fields));
   }
+});
+
+Deno.test("a snapshot hurries 250 ms after the writes have ended", async () => {
+  const { savedMs } = await busyBench({ lastEntryMs: 100 }).run();
+  assert(savedMs > 350 && savedMs < 370, `${savedMs} ms`);
 });
 
 Deno.test("a snapshot hurries as soon as somebody waits for it", async () => {
