@@ -60,7 +60,9 @@ export function setStateGauges(instruments: NodeInstruments, statistics: StateFi
   instruments.leases.set(statistics?.leases);
   instruments.ttlKeys.set(statistics?.ttlKeys);
   instruments.overdueItems.set(statistics?.overdueItems);
-  instruments.overdueSeconds.set(statistics?.overdueMs === undefined ? undefined : statistics.overdueMs / 1000);
+  // A program of `replicate()` reports `overdueMs` too, but of its jobs.
+  const overdueMs = statistics?.overdueItems === undefined ? undefined : statistics.overdueMs;
+  instruments.overdueSeconds.set(overdueMs === undefined ? undefined : overdueMs / 1000);
   instruments.sessions.set(statistics?.sessions);
   instruments.sessionBytes.set(statistics?.sessionBytes);
   for (const [state, count] of Object.entries(statistics?.shards ?? {})) instruments.shards.set(count, { state });

@@ -81,6 +81,16 @@ Deno.test("recent durations: percentiles are accurate to 10 % and cover the last
   assertEquals(latency.figures(300_000).count, 0);
 });
 
+Deno.test("metrics: overdue jobs of a program do not count as overdue expiry", () => {
+  const exported = (statistics: object) => {
+    const metrics = new NodeMetrics();
+    metrics.onRead((instruments) => setStateGauges(instruments, statistics));
+    return prometheusText(metrics.read()).match(/^balsa_expiry_overdue_seconds.*/gm);
+  };
+  assertEquals(exported({ overdueItems: 1, overdueMs: 7000 }), ["balsa_expiry_overdue_seconds 7"]);
+  assertEquals(exported({ overdueMs: 7000 }), null);
+});
+
 Deno.test("metrics: each statistic of the state is reported by its own gauge", () => {
   const metrics = new NodeMetrics();
   const statistics = { keys: 1, openKvKeys: 2, storeBytes: 3, quotaBytes: 4, fitBytes: 5, sessions: 6 };
