@@ -31,6 +31,11 @@ if (import.meta.main) {
     console.error("Usage: deno task serve [PORT]");
     Deno.exit(2);
   }
-  const server = serveSources(Number(port));
-  console.log(`Serving http://127.0.0.1:${server.addr.port}/mod.ts; press Ctrl-C to stop`);
+  try {
+    const server = serveSources(Number(port));
+    console.log(`Serving http://127.0.0.1:${server.addr.port}/mod.ts; press Ctrl-C to stop`);
+  } catch (error) {
+    console.error(`Cannot listen on port ${port}: ${error}. Choose another with deno task serve PORT`);
+    Deno.exit(1);
+  }
 }
