@@ -182,6 +182,10 @@ class SimulatedFile implements StorageFile {
     });
   }
 
+  hasOneName(): boolean {
+    return true;
+  }
+
   close(): void {
     this.#isClosed = true;
   }
