@@ -6,10 +6,12 @@
  *   before the first byte changes, so no crash leaves a changed file under a snapshot's name.
  * - Old bytes never pass as new ones. The checksum of each record covers the index of its snapshot, and the new file is
  *   cut to its size, synced and verified before it gets its name.
- * - Only a file that nobody else can see is overwritten. The node has no read of it in flight, and it has no second
- *   name, such as an operator's hard link. Files that were set aside as damaged are never retired.
+ * - A file is overwritten only if the node has no read of it in flight, and if it is a plain file without a second name,
+ *   such as an operator's link. Files that were set aside as damaged are never retired. Another program that still has
+ *   the file open reads bytes that fail their checksums.
  * - The file takes the place of the next snapshot, so the peak size of the directory stays the same. It is deleted when
- *   the disk is short of space, a leader's snapshot arrives, or the storage closes. It is not kept if the state has shrunk.
+ *   the disk is short of space, a leader's snapshot arrives, files are written back, or the storage closes. It is not
+ *   kept if the state has shrunk.
  *
  * @module
  */
@@ -56,22 +58,33 @@ export class RetiredFile {
     this.#bytes = bytes;
   }
 
-  /** Opens the file for overwriting. Returns null if the caller must create a new one, which replaces any old one. */
+  /** Opens the file for overwriting. Returns null if the caller must create a new one. */
   async take(): Promise<StorageFile | null> {
     const isKept = this.#bytes > 0;
     this.#bytes = 0;
     await this.#discarding;
     if (!isKept) return null;
-    const file = await this.#fileSystem.open(savingName, { isOverwritten: true }).catch(() => null);
+    const file = await this.#openPlainFile().catch(() => null);
     if (file?.hasOneName?.() === true) return file;
     file?.close();
+    await this.#remove();
     return null;
   }
 
   /** Deletes the file, if one is kept. Never rejects: the next save or open deletes what is left. */
   discard(): Promise<void> {
-    if (this.#bytes > 0) this.#discarding = this.#fileSystem.remove(savingName).catch(() => {});
+    if (this.#bytes > 0) this.#discarding = this.#remove();
     this.#bytes = 0;
     return this.#discarding;
+  }
+
+  /** Returns null for a symbolic link, because the next start would not find a snapshot that is one. */
+  async #openPlainFile(): Promise<StorageFile | null> {
+    if (!(await this.#fileSystem.list()).includes(savingName)) return null;
+    return await this.#fileSystem.open(savingName, { isOverwritten: true });
+  }
+
+  #remove(): Promise<void> {
+    return this.#fileSystem.remove(savingName).catch(() => {});
   }
 }
