@@ -13,6 +13,7 @@
  *
  * @module
  */
+import { isSoleVoter } from "../../core/configuration.ts";
 import type { LogIndex } from "../../core/types.ts";
 import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import { sleep } from "../../common/ports/clock.ts";
@@ -133,9 +134,7 @@ export class SpareSaver {
   get #exposure(): Exposure | null {
     if (this.#ports === null) return null;
     const { id, raft } = this.#node;
-    const { voters, outgoing } = raft.log.configuration;
-    const isSoleVoter = voters.length === 1 && voters[0] === id && outgoing.length === 0;
-    return isSoleVoter ? this.#ports.storage.exposure(this.#appliedIndex()) : null;
+    return isSoleVoter(raft.log.configuration, id) ? this.#ports.storage.exposure(this.#appliedIndex()) : null;
   }
 
   /** Returns null if the state machine is busy. */

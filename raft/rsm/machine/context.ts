@@ -12,7 +12,7 @@ import type { SnapshotPolicy } from "../../node/snapshots/snapshot_threshold.ts"
 export interface LogPolicy extends Pick<SnapshotPolicy, "maxRaftStateBytes"> {
   /**
    * Whether heavy writes may lengthen the log, to save snapshots. They may not if the program has set the threshold, nor
-   * with a `durable` state, which is meant to start at once.
+   * with a `durable` state, which is meant to start at once, nor on a sole voter, whose spare snapshot needs the space.
    */
   readonly isElastic: boolean;
 }

@@ -17,6 +17,7 @@ interface Load {
   readonly intervalMs: number;
   readonly maxRaftState?: number;
   readonly durable?: DurableState;
+  readonly isSoleVoter?: boolean;
 }
 
 interface Outcome {
@@ -27,10 +28,35 @@ interface Outcome {
 }
 
 /** Writes until all snapshots have started, on a disk of the size that `docs/memory.md` gives for a full store. */
-async function run({ stateMebibytes, snapshotsMs, intervalMs, maxRaftState, durable }: Load): Promise<Outcome> {
+async function run(load: Load): Promise<Outcome> {
   using _ = overrideThresholds((name) => name === "snapshot.defaultLogBytes" ? 32 * mebibyte : undefined);
   using simulation = new Simulation({ seed: 1 });
-  const process = simulation.process("n1");
+  const ids = load.isSoleVoter ? ["n1"] : ["n1", "n2"];
+  const peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${7001 + at}`]));
+  return await simulation.run(async () => {
+    await using running = new AsyncDisposableStack();
+    const members = await Promise.all(ids.map((id) => startMember(simulation, id, peers, load)));
+    for (const { server } of members) running.use(server);
+    const leading = () => members.find(({ server }) => server.status().role === "leader");
+    while (leading() === undefined) await simulation.sleep(10);
+    const { server, startedAt } = leading()!;
+    // A durable state may be saved before its first reset.
+    for (const member of members) member.startedAt.length = 0;
+    while (startedAt.length <= load.snapshotsMs.length) {
+      // A command that is throttled for too long is refused.
+      await server.submit(command).catch(() => {});
+      await simulation.sleep(load.intervalMs);
+    }
+    const [before = 0, last = 0] = startedAt.slice(-2);
+    const refusals = members.reduce((sum, { disk }) => sum + disk.refusals, 0);
+    return { logMebibytes: (last - before) * command.length / mebibyte, refusals };
+  }, { timeoutMs: 3_600_000 });
+}
+
+/** `startedAt` has the number of applied commands at the start of each snapshot. */
+async function startMember(simulation: Simulation, id: string, peers: Record<string, string>, load: Load) {
+  const { stateMebibytes, snapshotsMs, maxRaftState, durable } = load;
+  const process = simulation.process(id);
   const { disk } = process;
   disk.profile = { ...disk.profile, capacityBytes: (4.5 * stateMebibytes + 256) * mebibyte };
   const platform = { ...process.start(), walLimits: { segmentBytes: 16 * mebibyte } };
@@ -53,20 +79,8 @@ async function run({ stateMebibytes, snapshotsMs, intervalMs, maxRaftState, dura
       };
     },
   };
-  return await simulation.run(async () => {
-    const address = "127.0.0.1:7001";
-    const options = { id: "n1", listen: address, peers: { n1: address }, dataDir: "/data", platform, maxRaftState };
-    await using server = await ReplicatedStateMachine.start<Uint8Array, number>({ ...options, machine });
-    // A durable state may be saved before its first reset.
-    startedAt.length = 0;
-    while (startedAt.length <= snapshotsMs.length) {
-      // A command that is throttled for too long is refused.
-      await server.submit(command).catch(() => {});
-      await simulation.sleep(intervalMs);
-    }
-    const [before = 0, last = 0] = startedAt.slice(-2);
-    return { logMebibytes: (last - before) * command.length / mebibyte, refusals: disk.refusals };
-  }, { timeoutMs: 3_600_000 });
+  const options = { id, listen: peers[id]!, peers, dataDir: "/data", platform, maxRaftState, machine };
+  return { server: await ReplicatedStateMachine.start<Uint8Array, number>(options), startedAt, disk };
 }
 
 const heavy: Load = { stateMebibytes: 100, snapshotsMs: [200, 200, 200], intervalMs: 10 };
@@ -80,6 +94,10 @@ slow.test("under heavy writes the pause lasts for a longer log, unless the thres
   const logs: number[] = [];
   for (const load of loads) logs.push((await run(load)).logMebibytes);
   assertEquals(logs, [94, 64, 64, 32]);
+});
+
+slow.test("a sole voter's log is not lengthened, because its spare snapshot needs the space", async () => {
+  assertEquals((await run({ ...heavy, isSoleVoter: true })).logMebibytes, 64);
 });
 
 slow.test("a disk of 4.5 times the quota plus 256 MiB never fills, however slow the snapshots become", async () => {
