@@ -52,6 +52,7 @@ export const commits: Readonly<Record<string, string>> = {
   "0.5.0": "cb9e0a87",
   "0.6.0": "3b3e9b68",
   "0.7.0": "de61a00c",
+  "0.8.0": "8e357821",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -124,6 +125,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 10,
     namesHash: "57a450b230c53e2a3b33172df08b6809b56ba3fa5cab38f849ff4c1e9a6459b2",
   },
+  {
+    name: "0.8.0",
+    clusterVersion: 10,
+    namesHash: "2cf3f3a6f1f7af6896241ed3ca805ffd9500f187fe0451d82fcb4c4ba82bd1b7",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
@@ -141,4 +147,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "0.5.0", clusterVersion: 10, hasApi: true },
   { name: "0.6.0", clusterVersion: 10, hasApi: true },
   { name: "0.7.0", clusterVersion: 10, hasApi: true },
+  { name: "0.8.0", clusterVersion: 10, hasApi: true },
 ];
