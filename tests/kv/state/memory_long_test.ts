@@ -7,9 +7,12 @@ import { dataKinds } from "../../support/data_kinds.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import type { Probe } from "./memory_probe.ts";
 
+/** A compilation in the background keeps objects alive, such as those of the previous probe's store. */
+const v8Flags = "--v8-flags=--expose-gc,--no-concurrent-recompilation";
+
 async function measured<Found>(...what: string[]): Promise<Found> {
   const program = new URL("memory_probe.ts", import.meta.url).href;
-  const args = ["run", ...await configFlags(), "--no-check", "--v8-flags=--expose-gc", program, ...what];
+  const args = ["run", ...await configFlags(), "--no-check", v8Flags, program, ...what];
   const { success, stdout } = await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output();
   assert(success);
   return JSON.parse(new TextDecoder().decode(stdout));
@@ -40,7 +43,7 @@ Deno.test("memory: a full store of any kind takes about its quota, also during a
 Deno.test("Store: a string built from 100,000 appends takes little more memory than its length", async () => {
   const script = new URL("../append_memory.ts", import.meta.url).href;
   const { stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["run", "--quiet", "--no-config", "--no-check", "--v8-flags=--expose-gc", script],
+    args: ["run", "--quiet", "--no-config", "--no-check", v8Flags, script],
   }).output();
   const perByte = Number(new TextDecoder().decode(stdout).trim() || NaN);
   assert(perByte > 0.5 && perByte < 1.5, `${perByte} bytes of heap per byte: ${new TextDecoder().decode(stderr)}`);
