@@ -1,7 +1,8 @@
 /** Tests `balsa disk export` on the files of real nodes. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { type Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
+import { KvServer, ShardClerk, ShardController, ShardServer } from "../../../kv/mod.ts";
 import { replicate } from "../../../mod.ts";
+import { parseSnapshotName, parseSpareName, segmentName } from "../../../raft/storage/file_names.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
@@ -71,26 +72,38 @@ Deno.test("disk export: prints the keys before a time or an entry, and changes n
 
 Deno.test("disk export: reaches back to the older snapshot, and refuses an earlier point", () =>
   inDirectory(async (directory) => {
-    const server = await KvServer.start({ ...node(directory), maxRaftState: 4_000 });
-    await using clerk: Clerk = server.clerk();
+    const options = node(directory);
+    const names = () => Array.from(Deno.readDirSync(directory), ({ name }) => name).sort();
+    const snapshotIndexes = () => names().flatMap((name) => parseSnapshotName(name)?.index ?? []);
     const counts = new Map<number, number>();
-    for (let count = 1; count <= 120; count++) {
-      await clerk.put("count", String(count).padStart(100));
-      counts.set(server.status().lastApplied, count);
+    async function putUntil(maxRaftState: number, isDone: () => boolean): Promise<void> {
+      await using server = await KvServer.start({ ...options, maxRaftState });
+      await using clerk = server.clerk();
+      while (!isDone()) {
+        const count = counts.size + 1;
+        await clerk.put("count", String(count).padStart(100));
+        counts.set(server.status().lastApplied, count);
+      }
     }
-    await server[Symbol.asyncDispose]();
+    // Snapshots are saved in the background, so the number of puts before the log's start is deleted varies.
+    await putUntil(4_000, () => !names().includes(segmentName(1)));
+    // These puts are only in the log, so the close saves a spare. It must not shorten the reach.
+    const total = counts.size + 60;
+    await putUntil(1_000_000, () => counts.size === total);
+    assertEquals(names().filter(parseSpareName).length, 1);
 
     const refused = await exported(directory, "--before", "5");
     assertEquals([refused.exitCode, refused.entries], [1, []]);
     const oldest = Number(/reaches from entry (\d+)/.exec(refused.notes)?.[1]);
-    const snapshots = (await filesOf(directory)).flatMap((file) => /^snapshot-(\d+)/.exec(`${file}`)?.[1] ?? []);
-    assertEquals([snapshots.length, Number(snapshots[0])], [2, oldest]);
+    const snapshots = snapshotIndexes();
+    assertEquals([snapshots.length, snapshots[0]], [2, oldest]);
     assertEquals((await exported(directory, "--before", `${oldest}`)).exitCode, 1);
-    const newer = Number(snapshots[1]);
+    const newer = snapshots[1];
     for (const index of [oldest, oldest + 1, newer - 1, newer].filter((index) => counts.has(index))) {
       const { entries } = await exported(directory, "--before", `${index + 1}`);
       assertEquals(Number(entries[0].value), counts.get(index));
     }
+    assertEquals(Number((await exported(directory)).entries[0].value), total);
   }));
 
 Deno.test("disk export: prints the keys of a shard group", () =>
