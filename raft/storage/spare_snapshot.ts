@@ -8,8 +8,8 @@
  *   snapshot. A crash after that leaves the same damage, and the next attempt finds the same state.
  * - A spare holds committed entries of the cluster whose id is hashed into its name. Whatever cuts or rewrites a log
  *   gives the directory a new cluster id, also in earlier releases, so a spare of a discarded history is never used.
- * - A spare is deleted only after a later spare or snapshot is durable, or if it is of a former cluster. If it reaches
- *   beyond the log, it is set aside instead.
+ * - A spare is deleted only after a later spare or snapshot is durable, if it is of a former cluster, or if a regular
+ *   snapshot finds the disk full. If it reaches beyond the log, it is set aside instead.
  *
  * @module
  */

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { inspectDataDirectory, type NodeEvent, salvageDataDirectory, StorageError } from "../../../../raft/mod.ts";
 import { replayDataDirectory } from "../../../../raft/rsm/admin/replay.ts";
+import { snapshotNames } from "../../../../raft/storage/snapshot_store.ts";
 import { spareNames } from "../../../../raft/storage/spare_snapshot.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { type LayerContext, type Program, snapshotLine, testLayer } from "../../../support/layers.ts";
@@ -200,6 +201,26 @@ test("a full disk postpones it, and leaves no file", async (context) => {
   assertEquals(disk.list(dataDir), names);
   disk.profile = profile;
   await context.cluster.until("the spare", () => sparesOf(context).length === 1, 3 * minuteMs);
+});
+
+test("it gives its space to a regular snapshot that finds the disk full", async (context) => {
+  await write(context.leader, 10);
+  await restart(context);
+  assertEquals(sparesOf(context).length, 1);
+  const disk = diskOf(context);
+  disk.profile = { ...disk.profile, capacityBytes: disk.usedBytes + 8_000 };
+  await context.cluster.server("n1").add(snapshotLine);
+  await context.cluster.until("the snapshot", () => snapshotNames(disk.list(dataDir)).length === 1);
+  assert(disk.refusals > 0);
+});
+
+test("it outlasts a regular snapshot that fails with a disk error", async (context) => {
+  await write(context.leader, 10);
+  const warnings = await restart(context, { onStopped: () => {} });
+  diskOf(context).inject({ operation: "write", effect: "error", name: /^snapshot-saving/ });
+  await context.cluster.server("n1").add(snapshotLine).catch(() => {});
+  await context.cluster.until("the failure", () => warnings.some((warning) => warning.includes("Input/output error")));
+  assertEquals(sparesOf(context).length, 1);
 });
 
 test("a disk error postpones it, and the node goes on", async (context) => {
