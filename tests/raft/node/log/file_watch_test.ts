@@ -24,8 +24,8 @@ interface Settings {
 /** A node whose state is a list of lines. */
 interface Lines extends AsyncDisposable {
   readonly warnings: string[];
-  /** Whether the storage retains a snapshot. Its file has its name a moment earlier. */
-  hasSnapshot(): boolean;
+  /** Whether the storage retains a snapshot, and is saving none. A save names, opens and deletes such files. */
+  hasSettledSnapshot(): boolean;
   add(line: string, timeoutMs?: number): Promise<unknown>;
   read(): Promise<readonly string[]>;
 }
@@ -47,7 +47,7 @@ async function start(dataDir: string, settings: Settings = {}): Promise<Lines> {
     });
     return {
       warnings,
-      hasSnapshot: () => server.status().storage.snapshotBytes > 0,
+      hasSettledSnapshot: () => server.status().storage.snapshotBytes > 0,
       add: (line) => server.propose(new TextEncoder().encode(line)),
       read: () => server.readBarrier().then(() => lines),
       [Symbol.asyncDispose]: () => server.close(),
@@ -56,7 +56,7 @@ async function start(dataDir: string, settings: Settings = {}): Promise<Lines> {
   const node = await ReplicatedStateMachine.start({ ...options, maxRaftState, machine: new Journal() });
   return {
     warnings,
-    hasSnapshot: () => node.status().storage.snapshotBytes > 0,
+    hasSettledSnapshot: () => node.status().storage.snapshotBytes > 0 && !node.status().isTakingSnapshot,
     add: (line, timeoutMs = 10_000) => node.submit(line, { timeoutMs }),
     read: () => node.read("all"),
     [Symbol.asyncDispose]: () => node.close(),
@@ -107,7 +107,7 @@ for (const [accident, cause, settings] of accidents) {
       await using node = await start(folder.path, settings);
       warnings = node.warnings;
       await add(node, lines.slice(0, 10));
-      if (settings.maxRaftState) await until("a snapshot", () => node.hasSnapshot());
+      if (settings.maxRaftState) await until("a snapshot", () => node.hasSettledSnapshot());
       cause(folder.path);
       if (!settings.maxRaftState) await add(node, lines.slice(10));
     }
