@@ -46,7 +46,8 @@ async function createFixture(): Promise<Fixture> {
   };
 }
 
-const hour = { everyMs: 3_600_000 };
+/** Backups are due at multiples of the interval since 1970, so a shorter one could end during a test. */
+const once = { everyMs: 1_000 * 365 * 24 * 3_600_000 };
 
 Deno.test("scheduled backups: the newest are kept, and each is intact", async () => {
   await using fixture = await createFixture();
@@ -66,11 +67,11 @@ Deno.test("scheduled backups: the newest are kept, and each is intact", async ()
 Deno.test("scheduled backups: a restarted server finds the newest backup, and does not save it again", async () => {
   await using fixture = await createFixture();
   {
-    await using saving = await fixture.start(hour);
+    await using saving = await fixture.start(once);
     await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
   }
   const before = fixture.backups();
-  await using again = await fixture.start(hour);
+  await using again = await fixture.start(once);
   const timeOf = (): number => {
     const metric = again.server.service.metrics?.read().find(({ name }) => name === "balsa_backup_timestamp_seconds");
     return metric?.kind === "gauge" ? metric.samples[0]?.value ?? 0 : 0;
@@ -81,11 +82,16 @@ Deno.test("scheduled backups: a restarted server finds the newest backup, and do
 
 Deno.test("scheduled backups: a failed backup is reported and retried, and the failure neither stops the server nor deletes a backup", async () => {
   await using fixture = await createFixture();
-  await using saving = await fixture.start({ keep: 1 });
-  await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
-  // Make the next backup fail by creating a directory at the path where it would be written.
-  const partial = `${fixture.directory}/saving-${saving.server.status().clusterId}-n1`;
+  let partial: string;
+  {
+    await using saving = await fixture.start(once);
+    await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
+    partial = `${fixture.directory}/saving-${saving.server.status().clusterId}-n1`;
+  }
+  // Make the next backup fail by creating a directory at the path where it would be written. A running server could
+  // already be writing there.
   await Deno.mkdir(partial);
+  await using saving = await fixture.start({ keep: 1 });
   await until("a failure", () => saving.messagesOf("backupFailed").length > 0);
   assertMatch(
     saving.messagesOf("backupFailed")[0] ?? "",
@@ -104,14 +110,14 @@ Deno.test("scheduled backups: a failed backup is reported and retried, and the f
 Deno.test("scheduled backups: a corrupt backup is reported and replaced, and other files are left alone", async () => {
   await using fixture = await createFixture();
   {
-    await using saving = await fixture.start(hour);
+    await using saving = await fixture.start(once);
     await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
   }
   const [name = ""] = fixture.backups();
   await Deno.truncate(`${fixture.directory}/${name}`, 100);
   const others = [`${name}.old`, "balsa-other-2020-01-01T00-00-00Z", "notes"];
   for (const other of others) await Deno.writeTextFile(`${fixture.directory}/${other}`, "");
-  await using saving = await fixture.start({ ...hour, keep: 1 });
+  await using saving = await fixture.start({ ...once, keep: 1 });
   await until("an intact backup", () => saving.messagesOf("backupSaved").length > 0);
   assertMatch(saving.messagesOf("backupFailed").join(), /it is damaged/);
   await openBackup(`${fixture.directory}/${name}`);
@@ -168,7 +174,7 @@ Deno.test(
   async () => {
     await using fixture = await createFixture();
     {
-      await using saving = await fixture.start(hour);
+      await using saving = await fixture.start(once);
       await until("a backup", () => saving.messagesOf("backupSaved").length > 0);
     }
     await openBackup(`${fixture.directory}/${fixture.backups()[0]}`);
