@@ -74,11 +74,15 @@ Deno.test("shards: a migrated shard is promptly deleted from the disks of all se
   for (let round = 0; round < 5; round++) {
     for (const key of keys) assertEquals((await clerk.get(key)).length, 1_000);
   }
-  const [old, young] = [await largest(1), await largest(2)];
-  assert(
-    old + young <= before + cap,
-    `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
-  );
+  // Nothing is written meanwhile, so the move itself must cause the snapshots.
+  let [old, young] = [0, 0];
+  await until("the snapshots to show the move", async () => {
+    [old, young] = [await largest(1), await largest(2)];
+    return young > cap && old + young <= before + cap;
+  }, {
+    timeoutMs: 10_000,
+    details: () => `the groups store ${old} + ${young} bytes, compared with ${before} before the move`,
+  });
 
   // The disk holds the two newest snapshots. The older one still contains the migrated shards. It is replaced when
   // the log reaches an eighth of `maxRaftState`, so write that much.
