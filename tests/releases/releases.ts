@@ -52,7 +52,7 @@ export const commits: Readonly<Record<string, string>> = {
   "0.5.0": "cb9e0a87",
   "0.6.0": "3b3e9b68",
   "0.7.0": "de61a00c",
-  "0.8.0": "8e357821",
+  "0.8.0": "36b9ae3c",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
