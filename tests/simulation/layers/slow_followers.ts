@@ -4,7 +4,7 @@
  * @module
  */
 import { quorumMin } from "../../../raft/core/configuration.ts";
-import { nameOf } from "../../../raft/core/types.ts";
+import { nameOf, type NodeId } from "../../../raft/core/types.ts";
 import type { Callers } from "./callers.ts";
 import type { LayersCluster } from "./cluster.ts";
 import type { LayersContext } from "./machine.ts";
@@ -26,6 +26,9 @@ export async function checkSlowFollowers(
   const name = cluster.leader() ?? "";
   const leader = cluster.awake(name);
   if (leader === undefined) return;
+  // A member that has lost its disk is down until it has been replaced, and a voter that is down limits no leader.
+  const isUp = (id: NodeId): boolean => cluster.awake(nameOf(id))?.node.id === id;
+  if (!leader.node.status().configuration.voters.every(isUp)) return;
   for (const [id, { machine }] of cluster.programs) machine.applyMs = id === name ? leaderMs : followerMs;
   const endMs = simulation.nowMs + loadMs;
   while (simulation.nowMs < endMs) {
