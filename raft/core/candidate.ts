@@ -59,7 +59,7 @@ function requestVotes(state: RaftState): void {
  * requests and replies may be lost, and an unresponsive voter may come back.
  */
 export function tickCampaign(state: RaftState): void {
-  if (Number.isInteger(Math.log2(state.electionElapsedTicks))) requestVotes(state);
+  if (Number.isInteger(Math.log2(state.electionTimer.elapsedTicks))) requestVotes(state);
 }
 
 /**

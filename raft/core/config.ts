@@ -1,27 +1,7 @@
 /**
  * Settings of the Raft core. The core counts time in ticks, which it gets from its driver (the code that does the I/O).
  *
- * **The election timeout does not depend on latency.** Latency delays all heartbeats alike and does not widen the gaps
- * between them, so the same timeout works within one rack and across three continents. Only steps that take a round
- * trip need more time between distant nodes, and each node measures the round trip when it needs it:
- *
- * - The PreVote phase measures how long a quorum takes to reply. For the RequestVote phase, the candidate adds twice
- *   that time to its election timeout and widens the timeout's random range by the same amount. Otherwise distant
- *   candidates would keep starting new terms before the votes arrive. The measured time is too long if voters were
- *   unreachable for part of the PreVote. So the node caps it at the duration of its fastest successful election. When
- *   an election times out, the node drops this cap: the fastest election may have depended on nearby voters that are
- *   now gone.
- * - The duration of the election predicts how long the first replies to the new leader will take. The new leader gets
- *   that much extra time before CheckQuorum can force it to step down.
- *
- * **Nor does it depend on the disks**, because heartbeats and their replies need none. But a vote needs two writes in a
- * row, the candidate's and the voter's, and no new term may undo them:
- *
- * - While a node writes its vote, its timeout grows by twice the time that passes: once for its own write, and once for
- *   the other node's.
- * - Meanwhile it answers no PreVote. So if a quorum needs its vote, no new term begins, however slow its disk is.
- * - A vote still counts after the candidate's timeout, as long as the term is the same.
- *
+ * Only waits for a round trip or a write grow with distance and slow disks; see `election_timer.ts` and `store_time.ts`.
  * No adjustment changes electionTimeoutTicks, which is always the same on all nodes. This matters for leader
  * leases: after a voter has heard from the leader, it must refuse to vote for electionTimeoutTicks. No measurement or
  * runtime change can shorten that time. The drawback is that leases do not grow with latency: if the quorum is far
@@ -92,6 +72,11 @@ export interface RaftConfig {
 
 /** A longer election or write counts as this many election timeouts in later waits. A disk may hang for hours. */
 export const maxWaitTimeouts = 16;
+
+/** Returns {@link maxWaitTimeouts} in ticks. */
+export function maxWaitTicks({ electionTimeoutTicks }: Pick<RaftConfig, "electionTimeoutTicks">): number {
+  return maxWaitTimeouts * electionTimeoutTicks;
+}
 
 /** Throws for settings with which Raft could not make progress. */
 export function validateConfig(config: RaftConfig): void {

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { maxWaitTimeouts, type RaftConfig } from "./config.ts";
+import { maxWaitTicks, type RaftConfig } from "./config.ts";
 import { isVoter, membersOf } from "./configuration.ts";
+import { ElectionTimer } from "./election_timer.ts";
 import { Eviction } from "./eviction.ts";
 import { invariant } from "./invariant.ts";
 import { RaftLog } from "./log.ts";
@@ -97,7 +98,7 @@ export interface LeaderState {
 export interface Election {
   /** The answers so far. This node's own vote is included once it is durable. */
   readonly votes: Map<NodeId, boolean>;
-  /** Ticks since the election began, up to {@link maxWaitTimeouts} election timeouts. */
+  /** Ticks since the election began, up to {@link maxWaitTicks}. */
   elapsedTicks: number;
 }
 
@@ -119,12 +120,12 @@ export class RaftState {
   role: Role = "follower";
   /** The leader of currentTerm; null if it is not known. */
   leader: NodeId | null = null;
-  /** Ticks since this node last heard from the leader, or since its campaign started; does not grow on a leader. */
-  electionElapsedTicks = 0;
+  /** Decides when this node campaigns. */
+  readonly electionTimer: ElectionTimer;
   /**
    * Ticks since this node last heard from a leader of any term, or since it started. Except in a leadership transfer,
    * the node refuses to vote until this count reaches one election timeout, because the last leader may still hold a
-   * lease. So unlike electionElapsedTicks, the count is not reset by a campaign or a new term.
+   * lease. So unlike the election timer, the count is not reset by a campaign or a new term.
    */
   ticksSinceLeader = 0;
   /**
@@ -141,26 +142,12 @@ export class RaftState {
   unansweredPreVote: PreVote | null = null;
   /** The driver's monotonic time at the latest tick, in milliseconds. Initially -Infinity. */
   tickedAtMs = -Infinity;
-  /**
-   * The node campaigns when electionElapsedTicks reaches this deadline. The deadline is normally a random value between
-   * one and two election timeouts. A follower shortens the deadline when it notices that the leader's process has
-   * exited. An election extends it if the voters are distant or the disk is slow. See `config.ts`.
-   */
-  electionDeadlineTicks = 0;
   /** The lowest term that can have a leader in this cluster; null unless this process has bootstrapped its log. */
   firstElectionTerm: Term | null = null;
   /** The latest term for which this node abandoned its PreVote in favour of a rival; 0 for none. */
   yieldedInTerm: Term = 0;
   /** Whether the current campaign was started by a leadership transfer. */
   leadershipTransfer = false;
-  /**
-   * Duration in ticks of the fastest election that this process has won, not counting elections in which it was the
-   * only node to vote. A candidate estimates its latency to the voters from the duration of its PreVote, and extends
-   * its election timeout accordingly. This value caps the estimate. If a PreVote took longer, the cause was probably
-   * not latency: more likely, the voters were unreachable or had just heard from a leader. The value is Infinity before
-   * the first win, and is reset to Infinity when an election times out.
-   */
-  #minVoteTicks = Infinity;
   /** The answers to the current PreVote, this node's own included. */
   readonly preVotes: Map<NodeId, boolean> = new Map();
   /** This node's open election, or null. Never null on a candidate. */
@@ -182,7 +169,7 @@ export class RaftState {
     const isBehind = initial.hardState.currentTerm < this.log.last.term;
     this.currentTerm = isBehind ? this.log.last.term : initial.hardState.currentTerm;
     this.votedFor = isBehind ? null : initial.hardState.votedFor;
-    this.resetElectionTimer();
+    this.electionTimer = new ElectionTimer(config);
   }
 
   /** Term and vote. */
@@ -199,7 +186,7 @@ export class RaftState {
 
   /** Whether the write of this node's vote has taken so long that its disk must be full or hang. */
   get isVoteStuck(): boolean {
-    return this.#voteWriteTicks >= maxWaitTimeouts * this.config.electionTimeoutTicks;
+    return this.#voteWriteTicks >= maxWaitTicks(this.config);
   }
 
   /**
@@ -224,29 +211,14 @@ export class RaftState {
     return membersOf(this.log.configuration).filter((member) => member !== this.config.id);
   }
 
-  /**
-   * Draws a random election timeout between T and 2T (paper section 5.2), where T is the configured election timeout
-   * plus `extraTicks`.
-   */
-  resetElectionTimer(extraTicks = 0): void {
-    const { electionTimeoutTicks, random } = this.config;
-    const minTicks = electionTimeoutTicks + extraTicks;
-    this.electionElapsedTicks = 0;
-    this.electionDeadlineTicks = minTicks + Math.floor(random() * minTicks);
-  }
-
-  /**
-   * Advances an election by one tick. While this node writes its vote, the tick does not count towards the timeout, and
-   * the other node's write gets one tick too.
-   */
+  /** Advances the election timer, the open election and the write of this node's vote by one tick. */
   tickElection(): void {
-    const maxTicks = maxWaitTimeouts * this.config.electionTimeoutTicks;
-    if (this.election !== null && this.election.elapsedTicks < maxTicks) this.election.elapsedTicks += 1;
-    this.#voteWriteTicks = this.isWritingVote ? this.#voteWriteTicks + 1 : 0;
+    const { election, electionTimer, isWritingVote } = this;
+    electionTimer.tick();
+    if (election !== null && election.elapsedTicks < maxWaitTicks(this.config)) election.elapsedTicks += 1;
+    this.#voteWriteTicks = isWritingVote ? this.#voteWriteTicks + 1 : 0;
     const awaitsOutcome = this.leader === null && this.role !== "preCandidate";
-    if (!awaitsOutcome || !this.isWritingVote) return;
-    const remainingTicks = this.electionDeadlineTicks - this.electionElapsedTicks;
-    this.electionDeadlineTicks += remainingTicks < maxTicks ? 2 : 1;
+    if (awaitsOutcome && isWritingVote) electionTimer.wroteForOneTick();
   }
 
   /**
@@ -270,19 +242,17 @@ export class RaftState {
       this.ticksSincePromise = 0;
       this.election = null;
     }
-    this.resetElectionTimer();
+    this.electionTimer.reset();
   }
 
   /** Starts a PreVote: term and vote stay as they are (thesis section 9.6). */
   becomePreCandidate(): void {
     invariant(this.role !== "leader", "a leader does not campaign");
-    // If this node is still a candidate, its election has timed out. The node may now need votes from more distant
-    // voters than in earlier elections, even if some voters did answer. So forget how fast the earlier elections were.
-    if (this.role === "candidate") this.#minVoteTicks = Infinity;
+    if (this.role === "candidate") this.electionTimer.electionTimedOut();
     this.role = "preCandidate";
     this.leader = null;
     this.preVotes.clear();
-    this.resetElectionTimer();
+    this.electionTimer.reset();
   }
 
   /** Figure 2, "Candidates": raises the term and votes for this node. The vote counts once it is durable. */
@@ -290,15 +260,13 @@ export class RaftState {
     invariant(this.role !== "leader", "a leader does not campaign");
     invariant(this.isPromotable, "only a voter campaigns");
     invariant(this.currentTerm < maxTerm, `currentTerm ${this.currentTerm} is the largest one possible`);
-    const roundTripTicks = this.role === "preCandidate" ? Math.min(this.electionElapsedTicks, this.#minVoteTicks) : 0;
     this.currentTerm += 1;
     this.votedFor = this.config.id;
     this.role = "candidate";
     this.leadershipTransfer = leadershipTransfer;
     this.leader = null;
     this.election = { votes: new Map(), elapsedTicks: 0 };
-    // In a transfer, no PreVote has measured the round trip, so allow for a long one.
-    this.resetElectionTimer(2 * (leadershipTransfer ? this.config.electionTimeoutTicks : roundTripTicks));
+    this.electionTimer.electionStarted(leadershipTransfer);
   }
 
   /** Figure 2, "Leaders": starts the term with a no-op, and probes all followers. */
@@ -312,7 +280,7 @@ export class RaftState {
     log.append({ kind: "noop", index: firstIndex, term: this.currentTerm, clusterTimeMs: 0 });
     this.role = "leader";
     this.leader = this.config.id;
-    if (election.votes.size > 1) this.#minVoteTicks = Math.min(this.#minVoteTicks, election.elapsedTicks);
+    if (election.votes.size > 1) this.electionTimer.electionWon(election.elapsedTicks);
     this.election = null;
     this.leadership = {
       firstIndex,

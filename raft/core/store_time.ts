@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { maxWaitTimeouts, type RaftConfig } from "./config.ts";
+import { maxWaitTicks, type RaftConfig } from "./config.ts";
 import type { LogIndex } from "./types.ts";
 
 /**
@@ -56,18 +56,18 @@ export class StoreTime {
   }
 
   /** Advances by one tick. `answeredRound` is the latest heartbeat round that the follower has answered. */
-  tick(answeredRound: number, { electionTimeoutTicks, heartbeatTicks }: RaftConfig): void {
+  tick(answeredRound: number, config: RaftConfig): void {
     const timed = this.#timed;
     if (timed !== null && answeredRound > timed.afterRound) {
       // The write may have begun one heartbeat interval before the answer that revealed it.
-      const ticks = Math.max(timed.ticks, heartbeatTicks) + 1;
-      timed.ticks = Math.min(ticks, maxWaitTimeouts * electionTimeoutTicks);
+      const ticks = Math.max(timed.ticks, config.heartbeatTicks) + 1;
+      timed.ticks = Math.min(ticks, maxWaitTicks(config));
     }
     this.#ticksToDecay -= 1;
     if (this.#ticksToDecay > 0 || !this.#hasStoredSinceDecay) return;
     this.#longestTicks *= decay;
     this.#secondLongestTicks *= decay;
-    this.#ticksToDecay = electionTimeoutTicks;
+    this.#ticksToDecay = config.electionTimeoutTicks;
     this.#hasStoredSinceDecay = false;
   }
 }

@@ -133,7 +133,7 @@ class Recorder {
   #frameOf(state: RaftState, former: NodeFrame): NodeFrame {
     const { log, role, currentTerm: term, votedFor, config } = state;
     const nowMs = this.#simulation.nowMs;
-    const fromMs = nowMs - state.electionElapsedTicks * config.tickMs;
+    const fromMs = nowMs - state.electionTimer.elapsedTicks * config.tickMs;
     const votes = role === "preCandidate" ? state.preVotes : state.election?.votes ?? [];
     return {
       atMs: nowMs,
@@ -146,7 +146,7 @@ class Recorder {
       last: log.last.index,
       commit: log.commitIndex,
       snapshot: log.snapshot.last.index,
-      timeout: role === "leader" ? null : [fromMs, fromMs + state.electionDeadlineTicks * config.tickMs],
+      timeout: role === "leader" ? null : [fromMs, fromMs + state.electionTimer.deadlineTicks * config.tickMs],
     };
   }
 

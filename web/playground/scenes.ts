@@ -71,7 +71,7 @@ const splitVote: Scene = {
   text:
     "Two nodes campaign at the same moment. Usually one yields when it hears from the other, but here those messages are lost. " +
     "Each gets half of the votes, so this term has no leader. Both pick a new random timeout, and one wins the next election.",
-  source: { file: "raft/core/state.ts", name: "resetElectionTimer" },
+  source: { file: "raft/core/election_timer.ts", name: "reset" },
   world: { nodes: 5, seed: 24 },
   async prepare(world) {
     for (const [name, timeoutJitter] of [["n1", 0], ["n2", 0.2], ["n3", 0.2], ["n4", 1], ["n5", 1]] as const) {

@@ -170,7 +170,7 @@ Deno.test("5.2: election timeouts are chosen randomly from a fixed interval, afr
   const node = startNode({ config: { random: () => (draw++ % 10) / 10 } });
   for (let election = 0; election < 30; election++) {
     node.raft.state.becomeFollower(node.raft.status().currentTerm, null);
-    const ticks = node.raft.state.electionDeadlineTicks;
+    const ticks = node.raft.state.electionTimer.deadlineTicks;
     assert(ticks >= 10 && ticks < 20);
     seen.add(ticks);
   }

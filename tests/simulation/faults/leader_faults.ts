@@ -176,7 +176,7 @@ export function restartConnectedFollowers(context: NemesisContext, recovery: Rec
     }
   };
   const listener: StepListener = ({ name, state }) => {
-    const leftTicks = state.electionDeadlineTicks - state.electionElapsedTicks;
+    const leftTicks = state.electionTimer.deadlineTicks - state.electionTimer.elapsedTicks;
     if (!deaf.includes(name) || state.leadership !== null || leftTicks > 3) return;
     monitor.stepListener = null;
     counters.add("all connected followers restarted");

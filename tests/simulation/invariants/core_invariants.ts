@@ -57,8 +57,8 @@ export function checkBasic(state: RaftState): string[] {
   // Whenever a node hears from a leader, it must also reset its election timer. Otherwise the node could campaign while
   // that leader relies on a lease (thesis section 6.4.1).
   expect(
-    state.ticksSinceLeader >= state.electionElapsedTicks,
-    "ticksSinceLeader was reset, but electionElapsedTicks was not",
+    state.ticksSinceLeader >= state.electionTimer.elapsedTicks,
+    "ticksSinceLeader was reset, but the election timer was not",
   );
   expect(
     state.ticksSincePromise >= state.ticksSinceLeader,

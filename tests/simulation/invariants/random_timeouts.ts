@@ -21,9 +21,9 @@ export function randomTimeouts(): Invariant {
     name: "random-timeouts",
     stepped({ state }, before) {
       if (deadlines.length === draws || state.role !== "preCandidate" || before.role === "preCandidate") return null;
-      deadlines.push(state.electionDeadlineTicks);
+      deadlines.push(state.electionTimer.deadlineTicks);
       if (deadlines.length < draws || new Set(deadlines).size > 1) return null;
-      return `the first ${draws} campaigns all have a timeout of ${state.electionDeadlineTicks} ticks`;
+      return `the first ${draws} campaigns all have a timeout of ${state.electionTimer.deadlineTicks} ticks`;
     },
   };
 }
