@@ -77,6 +77,8 @@ export function countDurableOwnVote(state: RaftState): void {
  * this node a follower.
  */
 export function handlePreVoteReply(state: RaftState, reply: PreVoteReply): void {
+  // A late answer still shows that the voter is alive; see `isSplit`.
+  if (state.role === "candidate") state.preVotes.set(reply.from, reply.voteGranted);
   if (state.role !== "preCandidate") return;
   if (reply.voteGranted && reply.term !== state.currentTerm + 1) return;
   state.preVotes.set(reply.from, reply.voteGranted);
@@ -96,6 +98,13 @@ function countVote(state: RaftState, voter: NodeId, isGranted: boolean): void {
   if (election === null) return;
   election.votes.set(voter, isGranted);
   const result = tally(state, election.votes);
-  if (result === "won") state.becomeLeader();
-  else if (result === "lost" && state.role === "candidate") state.becomeFollower(state.currentTerm, null);
+  if (result === "won") return state.becomeLeader();
+  if (state.role !== "candidate") return;
+  if (result === "lost") state.becomeFollower(state.currentTerm, null);
+  else if (isSplit(state, election.votes)) state.electionTimer.voteSplit();
+}
+
+/** Whether all voters that answered the PreVote have voted, so that the election depends on those that are silent. */
+function isSplit({ leadershipTransfer, preVotes }: RaftState, votes: ReadonlyMap<NodeId, boolean>): boolean {
+  return !leadershipTransfer && [...preVotes.keys()].every((voter) => votes.has(voter));
 }

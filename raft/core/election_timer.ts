@@ -29,6 +29,8 @@ export class ElectionTimer {
   readonly #config: RaftConfig;
   #elapsedTicks = 0;
   #deadlineTicks = 0;
+  /** The random timeout, without any time for writes. */
+  #drawnTicks = 0;
   /**
    * The duration of the fastest election that this process has won with another node's vote; Infinity if it is unknown.
    * It caps the measured round trip. If a PreVote took longer, the cause was probably not latency: more likely, the
@@ -118,11 +120,17 @@ export class ElectionTimer {
     this.#deadlineTicks += remainingTicks < maxWaitTicks(this.#config) ? 2 : 1;
   }
 
+  /** Withdraws the time for another node's write, because nobody is left to write. */
+  voteSplit(): void {
+    this.#deadlineTicks = Math.min(this.#deadlineTicks, this.#elapsedTicks + this.#drawnTicks);
+  }
+
   /** Draws a timeout between T and 2T, where T is the configured election timeout plus `extraTicks`. */
   #draw(extraTicks: number): void {
     const { electionTimeoutTicks, random } = this.#config;
     const minTicks = electionTimeoutTicks + extraTicks;
     this.#elapsedTicks = 0;
-    this.#deadlineTicks = minTicks + Math.floor(random() * minTicks);
+    this.#drawnTicks = minTicks + Math.floor(random() * minTicks);
+    this.#deadlineTicks = this.#drawnTicks;
   }
 }

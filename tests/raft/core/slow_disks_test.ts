@@ -53,6 +53,40 @@ Deno.test("a node does not time out while it writes its vote, and then waits as 
   assertEquals(waitAfter(100_000), 16 * timeoutTicks + 1);
 });
 
+/** Returns a candidate whose vote took 50 ticks to write. Those in `alive` have answered its PreVote. */
+function slowCandidate(...alive: string[]): TestNode {
+  const node = startNode();
+  ticksUntilPreVote(node);
+  for (const from of alive) {
+    node.step({ type: "message", message: { type: "PreVoteReply", from, to: "a", term: 1, voteGranted: true } });
+  }
+  tick(node, 50);
+  collect(node);
+  return node;
+}
+
+Deno.test("after a split vote, a candidate allows for another write only if a live voter has yet to answer", () => {
+  const waitAfterRefusal = (node: TestNode): number => {
+    answer(node, { type: "RequestVoteReply", from: "b", to: "a", term: 1, voteGranted: false });
+    return ticksUntilPreVote(node);
+  };
+  assertEquals(waitAfterRefusal(slowCandidate("b")), timeoutTicks);
+  assertEquals(waitAfterRefusal(slowCandidate("b", "c")), timeoutTicks + 50);
+
+  const late = slowCandidate("b");
+  tick(late, timeoutTicks + 47);
+  assertEquals(waitAfterRefusal(late), 3, "the refusal must not lengthen the wait");
+});
+
+Deno.test("the target of a transfer allows for the voters' writes, although it has asked for no PreVote", () => {
+  const node = startNode();
+  answer(node, appendFrom(1));
+  node.step({ type: "message", message: { type: "TimeoutNow", from: "b", to: "a", term: 1 } });
+  tick(node, 50);
+  collect(node);
+  assertEquals(ticksUntilPreVote(node), 3 * timeoutTicks + 50);
+});
+
 Deno.test("a follower's timeout does not grow while it has a leader, however long its vote takes", () => {
   const node = writingVoter();
   node.step({ type: "message", message: appendFrom(2) });
