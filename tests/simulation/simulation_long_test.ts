@@ -271,3 +271,14 @@ for (
     assertEquals((await runSeed(seed, { focus: "steady" })).violation, null);
   });
 }
+
+for (
+  const [seed, focus, what] of [
+    [3, "rollovers", "an election follows soon after a full disk has split the vote"],
+    [1133, "syncs", "a transfer to a slow disk succeeds right after a snapshot"],
+  ] as const
+) {
+  Deno.test(what, async () => {
+    assertEquals((await runSeed(seed, { focus })).violation, null);
+  });
+}
