@@ -224,7 +224,16 @@ export type PeerMessage = Message | StateDigest;
 /** An input event. Apart from proposals, events are the core's only input. */
 export type RaftEvent =
   /** One tick has passed. `nowMs` is the driver's monotonic time, read at or before the tick. */
-  | { readonly type: "tick"; readonly nowMs: number }
+  | {
+    readonly type: "tick";
+    readonly nowMs: number;
+    /**
+     * Whether messages may be waiting unread, so that the tick does not count as the peers' silence.
+     *
+     * @internal
+     */
+    readonly isDeaf?: boolean;
+  }
   /** A message arrived. */
   | { readonly type: "message"; readonly message: Message }
   /**

@@ -52,6 +52,7 @@ export class Raft {
     switch (event.type) {
       case "tick":
         state.tickedAtMs = event.nowMs;
+        if (event.isDeaf) return state.role === "leader" ? leader.tickHeartbeat(state) : follower.reportAlive(state);
         state.ticksSinceLeader += 1;
         state.ticksSincePromise += 1;
         return state.role === "leader" ? leader.tickLeader(state) : follower.tickFollower(state);
@@ -173,6 +174,12 @@ export class Raft {
   /** Ticks since this node last heard from a leader of any term. */
   get ticksSinceLeader(): number {
     return this.#state.ticksSinceLeader;
+  }
+
+  /** Ticks since this node last heard from those that it depends on: a leader, or as the leader, a quorum. */
+  get silentTicks(): number {
+    const state = this.#state;
+    return state.role === "leader" ? leader.quorumSilentTicks(state) : state.ticksSinceLeader;
   }
 
   /** Ticks until this node sends its next heartbeat; null unless this node is the leader. */

@@ -64,6 +64,8 @@ export interface HealthSample {
    * too.
    */
   readonly slowestWriteMs: number;
+  /** Time since the event loop was last starved, in milliseconds; Infinity if it never was. */
+  readonly sinceStarvedMs: number;
   /** Whether the data directory was deleted, moved or replaced. */
   readonly isDirectoryDeleted: boolean;
   /** Size and free space of the disk; null if unknown. */
@@ -89,6 +91,10 @@ export interface HealthSample {
 
 /** Threshold for a slow write, in milliseconds. A slow disk does not delay heartbeats, but it does delay clients. */
 const slowWriteMs = 500;
+/** A starved event loop is reported until it has been healthy for this long, in milliseconds. */
+const starvedMs = 10_000;
+/** For how long starvation may explain {@link HealthSample.slowestWriteMs}: its minute, and the write itself. */
+const excusedMs = 60_000 + stalledMs;
 /**
  * Minimum fraction of the disk that should be free, because a node needs space to write a whole new snapshot before it
  * deletes an old one.
@@ -104,7 +110,7 @@ const memoryTolerance = 1.05;
 
 /** Returns an event and a message for each condition that may lead to an outage. */
 export function warningsOf(sample: HealthSample): readonly (readonly [EventName, string])[] {
-  const { slowestWriteMs, isDirectoryDeleted, diskSpace, clockOffsetMs: offsetMs, clusterTimeAheadMs } = sample;
+  const { isDirectoryDeleted, diskSpace, clockOffsetMs: offsetMs, clusterTimeAheadMs } = sample;
   const { certificate, certificateProblem, wallMs, store, backup } = sample;
   const warnings: [EventName, string][] = [];
   if (isDirectoryDeleted) {
@@ -116,13 +122,7 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
       "Otherwise, save the state first with `balsa snapshot save FILE`",
     ]);
   }
-  if (slowestWriteMs >= slowWriteMs) {
-    warnings.push([
-      "diskSlow",
-      `A write to the log took ${seconds(slowestWriteMs)}, and callers waited for it; ` +
-      "move the data directory to a faster or less busy disk",
-    ]);
-  }
+  warnings.push(...delayWarnings(sample));
   if (diskSpace !== null && diskSpace.freeBytes < minFreeFraction * diskSpace.totalBytes) {
     const share = (100 * diskSpace.freeBytes / diskSpace.totalBytes).toFixed(1);
     warnings.push([
@@ -165,6 +165,26 @@ export function warningsOf(sample: HealthSample): readonly (readonly [EventName,
     warnings.push([
       "backupOld",
       `${age}, though this node should save one every ${hours(backup.everyMs)}; see the node's log for the reason`,
+    ]);
+  }
+  return warnings;
+}
+
+function delayWarnings({ slowestWriteMs, sinceStarvedMs }: HealthSample): [EventName, string][] {
+  const warnings: [EventName, string][] = [];
+  if (sinceStarvedMs < starvedMs) {
+    warnings.push([
+      "eventLoopStarved",
+      "The event loop is starved: it runs timers, but rarely reads its sockets, so calls are slow. Start Deno with " +
+      "DENO_TOKIO_EVENT_INTERVAL=1 in its environment, or let long work yield with setTimeout instead of setImmediate",
+    ]);
+  }
+  const limitMs = sinceStarvedMs < excusedMs ? stalledMs : slowWriteMs;
+  if (slowestWriteMs >= limitMs) {
+    warnings.push([
+      "diskSlow",
+      `A write to the log took ${seconds(slowestWriteMs)}, and callers waited for it; ` +
+      "move the data directory to a faster or less busy disk",
     ]);
   }
   return warnings;

@@ -209,6 +209,7 @@ export class Monitor implements AsyncDisposable {
     this.#isDirectoryLost = fileSystem.isDeleted?.() ?? false;
     const sample = {
       slowestWriteMs: storage.status().sync.maxMs,
+      sinceStarvedMs: this.#clock.monotonicMs() - (members.node?.status().starvedAtMs ?? -Infinity),
       isDirectoryDeleted: this.#isDirectoryLost,
       diskSpace: this.#diskSpace,
       clockOffsetMs: members.clocks.offsetMs(),

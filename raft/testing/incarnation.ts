@@ -5,6 +5,7 @@
  *
  * @module
  */
+import type { Timer } from "../common/ports/clock.ts";
 import { type CostModel, Processor } from "./processor.ts";
 import type { Scheduler } from "./scheduler.ts";
 
@@ -22,6 +23,11 @@ export class Incarnation {
   readonly #processor: Processor | null;
   #state: LifeState = "running";
   #held: (() => void)[] = [];
+  /** The time between two polls of the sockets, in milliseconds; 0 if they are read at once. */
+  #pollIntervalMs = 0;
+  /** The network events that wait for the next poll. */
+  readonly #unpolled: (() => void)[] = [];
+  #pollTimer: Timer | null = null;
   readonly #onKill: ((reason: KillReason) => void)[] = [];
 
   /** Starts a run. Without `cost`, work takes no time. */
@@ -64,6 +70,33 @@ export class Incarnation {
   #dispatch(callback: () => void): void {
     if (this.#state === "running") callback();
     else if (this.#state === "paused") this.#held.push(callback);
+  }
+
+  /**
+   * Like {@link deliver}, for an event that the process notices only when it polls its sockets.
+   *
+   * @internal
+   */
+  deliverAfterPoll(callback: () => void): void {
+    if (this.#pollTimer === null) this.deliver(callback);
+    else this.#unpolled.push(callback);
+  }
+
+  /**
+   * See `SimulatedProcess.starve`.
+   *
+   * @internal
+   */
+  starve(pollIntervalMs: number): void {
+    this.#pollIntervalMs = pollIntervalMs;
+    this.#pollTimer?.cancel();
+    this.#poll();
+  }
+
+  #poll(): void {
+    const isStarved = this.#pollIntervalMs > 0 && this.isAlive;
+    this.#pollTimer = isStarved ? this.#scheduler.after(this.#pollIntervalMs, () => this.#poll()) : null;
+    for (const callback of this.#unpolled.splice(0)) this.deliver(callback);
   }
 
   /** Defers all events from now on. */

@@ -301,7 +301,7 @@ export class Pipe implements OpenPipe {
     trace.mix(this.#state.number * 2 + (this.#isFromInitiator ? 0 : 1));
     for (const unit of units) if (unit !== null) trace.mixBytes(unit);
     if (trace.recording) this.#recordArrival(units);
-    this.#receiver.incarnation.deliver(() => this.#receiver.receive(units));
+    this.#receiver.incarnation.deliverAfterPoll(() => this.#receiver.receive(units));
   }
 
   #recordArrival(units: readonly Unit[]): void {

@@ -207,6 +207,11 @@ class Endpoint implements Network {
   readonly #machine: NetworkMachine;
   readonly #incarnation: Incarnation;
   readonly #listeners = new Set<Listener>();
+  /** A poll cannot be hastened here, which is the worst case. */
+  readonly poller: Network["poller"] = {
+    afterPoll: (callback) => this.#incarnation.deliverAfterPoll(callback),
+    hasten: () => {},
+  };
   readonly #attempts = new Set<ConnectAttempt>();
 
   constructor(core: NetworkCore, network: SimulatedNetwork, machine: NetworkMachine, incarnation: Incarnation) {

@@ -120,7 +120,7 @@ export class ConnectAttempt {
     const tlsMs = core.chargesForTls ? core.latencyMs(forward) + core.latencyMs(back) : 0;
     const connectedAfterMs = returnMs + tlsMs;
     connectSockets(core, own, theirs, forward, back, core.scheduler.nowMs + connectedAfterMs);
-    port.incarnation.deliver(() => {
+    port.incarnation.deliverAfterPoll(() => {
       // The port may have been closed while its process was paused.
       if (this.#ports.portAt(request.address) === port) port.accept(theirs);
       else theirs.abandon(true);

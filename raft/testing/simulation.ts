@@ -297,6 +297,17 @@ export class SimulatedProcess {
     this.#incarnation?.resume();
   }
 
+  /**
+   * Starves the event loop, as a busy program on Deno does: timers run, but the process accepts connections and reads
+   * bytes only once in `pollIntervalMs`. The fault ends with an interval of 0, or with the process.
+   *
+   * @internal
+   */
+  starve(pollIntervalMs: number): void {
+    this.#note(pollIntervalMs === 0 ? "polls at once" : `polls every ${Math.round(pollIntervalMs)} ms`);
+    this.#incarnation?.starve(pollIntervalMs);
+  }
+
   #note(what: string): void {
     const { trace, scheduler } = this.#world;
     trace.mixText(this.name);

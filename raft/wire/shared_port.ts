@@ -84,6 +84,7 @@ export class SharedPort {
   networkOf(clusterName: string): Network {
     const { network } = this.#options;
     return {
+      poller: network.poller,
       connect: (address, options) => network.connect(address, options),
       ...network.resolve && { resolve: network.resolve.bind(network) },
       listen: (address, accept) => {

@@ -35,6 +35,7 @@ Deno.test("a small swarm finds no violation, and injects every kind of fault", a
       "frames lost",
       "power lost",
       "process paused",
+      "event loop starved",
       "fsync failed",
       "links cut in a healthy cluster",
       "apply awaited",

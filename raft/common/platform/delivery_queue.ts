@@ -8,9 +8,10 @@
  * @module
  */
 import { afterEvents, realTime } from "../ports/host_time.ts";
+import { tasksPerPoll } from "./deno_poll.ts";
 
 /** The runtime polls its sockets at least once in this many turns. */
-const turnsPerPoll = typeof Deno === "undefined" ? 1 : 64;
+const turnsPerPoll = typeof Deno === "undefined" ? 1 : tasksPerPoll;
 /** The series pauses if it has run for this many milliseconds without a certain poll. */
 const sliceMs = 10;
 

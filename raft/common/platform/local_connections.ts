@@ -36,7 +36,7 @@ export function withLocalConnections(network: Network, advertised: () => string)
   const context = new AsyncResource("BalsaNode");
   const deliverInContext = (deliver: () => void): void => deliverLater(() => context.runInAsyncScope(deliver));
 
-  const node: Required<Network> = {
+  const node: Required<Omit<Network, "poller">> = {
     async listen(address, accept, refuse, limits) {
       const listener = await network.listen(address, accept, refuse, limits);
       port = { address: listener.address, accept };

@@ -14,6 +14,7 @@
 import { clearTimeout, setTimeout } from "node:timers";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Socket as TcpSocket } from "node:net";
+import { denoPoller } from "./deno_poll.ts";
 import { isOutOfDescriptors } from "./descriptors.ts";
 import { realClock } from "../ports/clock.ts";
 import { HostConnector } from "./host_connector.ts";
@@ -27,6 +28,7 @@ import {
   type NetworkConnectOptions,
   parseAddress,
   plainBytes,
+  type Poller,
   type Refuse,
   type Resolution,
   type Socket,
@@ -92,6 +94,9 @@ const nodeConnector = new HostConnector({ resolver, clock: realClock, open: open
 
 /** TCP sockets of this machine. */
 export class DenoNetwork implements Network {
+  /** @internal */
+  readonly poller: Poller | undefined = isDenoBefore("2.8") ? undefined : denoPoller;
+
   /** See {@link Network.listen}. */
   async listen(
     address: string,

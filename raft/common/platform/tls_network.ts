@@ -37,6 +37,8 @@ function sharedAdmissions({ cert, key, ca }: TlsOptions, files: TlsFiles): Admis
 
 /** Adds TLS to another network. */
 export class TlsNetwork implements Network {
+  /** @internal */
+  readonly poller: Network["poller"];
   readonly #network: Network;
   readonly #files: TlsFiles;
   readonly #admissions: Admissions;
@@ -52,6 +54,7 @@ export class TlsNetwork implements Network {
       throw new TlsFilesError(`Cannot use certificates: ${found}; run deno upgrade to get version 2.9 or later`);
     }
     this.#network = network;
+    this.poller = network.poller;
     this.#files = new TlsFiles(tls, onProblem);
     this.#admissions = onProblem === undefined ? sharedAdmissions(tls, this.#files) : new Admissions(this.#files);
     filesInUse.set(this, this.#files);

@@ -16,10 +16,17 @@ const setRealImmediate = setImmediate;
 
 const globals: { readonly setTimeout: unknown; readonly setImmediate?: unknown } = globalThis;
 const globalsAtLoad = { setTimeout: globals.setTimeout, setImmediate: globals.setImmediate };
+const dateNowAtLoad = Date.now;
 
 /** In Deno, the fakes of `node:test` also capture the calls of a saved function. */
 function mayBeCaptured(name: keyof typeof globals): boolean {
   return typeof Deno !== "undefined" && globals[name] !== globalsAtLoad[name];
+}
+
+/** Whether a test runner fakes the time. A wrapper of `setTimeout` alone, such as a tracer's, does not count. */
+export function hasFakeTime(): boolean {
+  const hasFakeClock = Date.now !== dateNowAtLoad || performance.now !== real.now;
+  return hasFakeClock && globals.setTimeout !== globalsAtLoad.setTimeout;
 }
 
 /** Calls `callback` in a later turn without any timer, which is slower. */

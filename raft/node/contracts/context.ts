@@ -16,7 +16,7 @@ import type { Timing } from "./timing.ts";
 export interface NodeContext extends
   Pick<
     RaftNodeOptions,
-    "id" | "storage" | "clock" | "applier" | "metrics" | "logQuota" | "members" | "resetGuard"
+    "id" | "storage" | "clock" | "poller" | "applier" | "metrics" | "logQuota" | "members" | "resetGuard"
   > {
   /** The highest cluster version that the node supports. */
   readonly version: number;

@@ -49,6 +49,12 @@ export interface NodeStatus extends RaftStatus {
    * @internal
    */
   readonly isRestoring?: boolean;
+  /**
+   * When the event loop last ran timers without polling for I/O, in monotonic milliseconds.
+   *
+   * @internal
+   */
+  readonly starvedAtMs?: number | undefined;
   /** How long the node has been waiting for the promise of `apply` or `durable.commit`, in milliseconds; else 0. */
   readonly applyingMs?: number;
   /** How far the node's state lags behind the leader's log, in milliseconds. */

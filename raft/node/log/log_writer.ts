@@ -15,7 +15,8 @@
  * new leader could be elected, and the cluster could not even serve reads.
  *
  * Among uneven disks, some other one is often quicker with one batch. So unless the leader's disk is full or hangs, a
- * better disk must also have been {@link betterFactor} times as quick with all its recent batches.
+ * better disk must also have been {@link betterFactor} times as quick with all its recent batches. And the leader's
+ * event loop must not have been starved lately, because it may then notice the end of a write late.
  *
  * @module
  */
@@ -67,6 +68,11 @@ export class LogWriter {
     return this.#writing;
   }
 
+  /** Returns the age of the write in flight, in milliseconds; 0 if there is none. */
+  inFlightMs(nowMs: number): number {
+    return this.#writing === null ? 0 : nowMs - this.#startedMs;
+  }
+
   /** Writes a batch, then sends the messages that had to wait for it. The previous batch must be durable. */
   write(batch: PersistBatch): void {
     invariant(this.#batch === null, "cannot write a batch before the previous one is durable");
@@ -79,22 +85,24 @@ export class LogWriter {
    * Called once per election timeout. Retries a write that failed because the disk is full, and reports a write that
    * hangs. Returns the voters with a healthier disk, if one of them should take over.
    */
-  tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">): NodeId[] {
+  tick({ configuration, progress }: Pick<RaftStatus, "configuration" | "progress">, starvedAtMs = -Infinity): NodeId[] {
     const batch = this.#batch;
     if (batch === null) return [];
     this.#timeouts++;
     if (this.#writing === null) this.#try(batch);
     else this.#reportStall();
     if (!this.#isFull && this.#timeouts < maxWriteTimeouts) return [];
+    const wasStarved = starvedAtMs >= this.#startedMs - stalledMs;
     const isBetter = (voter: NodeId): boolean =>
-      progress.some((follower) => follower.id === voter && this.#hasBetterDisk(follower, batch));
+      progress.some((follower) => follower.id === voter && this.#hasBetterDisk(follower, batch, wasStarved));
     return hasQuorum(configuration, isBetter) ? configuration.voters.filter(isBetter) : [];
   }
 
-  #hasBetterDisk({ matchIndex, storeMs = 0 }: ProgressStatus, batch: PersistBatch): boolean {
+  #hasBetterDisk({ matchIndex, storeMs = 0 }: ProgressStatus, batch: PersistBatch, wasStarved: boolean): boolean {
     if (matchIndex < batch.last.index) return false;
     const tookMs = this.#node.clock.monotonicMs() - this.#startedMs;
-    return this.#isFull || tookMs >= Math.min(betterFactor * storeMs, stalledMs);
+    if (this.#isFull || tookMs >= stalledMs) return true;
+    return !wasStarved && tookMs >= betterFactor * storeMs;
   }
 
   /** Stops the writer. If a write in flight completes later, no messages are sent and the core is not notified. */

@@ -25,6 +25,7 @@ Deno.test("health: a waiting node is alive, and a failed node is not", () => {
 
 const healthy: HealthSample = {
   slowestWriteMs: 20,
+  sinceStarvedMs: Infinity,
   isDirectoryDeleted: false,
   diskSpace: { freeBytes: 50, totalBytes: 100 },
   clockOffsetMs: 3,

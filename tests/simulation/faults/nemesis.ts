@@ -74,6 +74,7 @@ export class Nemesis implements Recovery {
       process.disk.faults.clear();
       process.disk.profile = plan.disk;
       process.time.setRate(1);
+      process.starve(0);
       if (process.state === "paused") process.resume();
       if (plan.faults.upgrades > 0) cluster.install(id, releases.newer);
       if (down.has(id)) cluster.kill(id, { kind: "process" });
@@ -125,6 +126,7 @@ export class Nemesis implements Recovery {
       { ratePerMinute: faults.crashesAtSegment, run: onNode((id) => crashAtSegment(context, this, id)) },
       { ratePerMinute: faults.crashesAtStep, run: () => this.#crashAtStep() },
       { ratePerMinute: faults.pauses, run: onNode((id) => this.#pause(this.#victim(id))) },
+      { ratePerMinute: faults.pauses / 2, run: onNode((id) => this.#starve(this.#victim(id))) },
       { ratePerMinute: faults.clockRates, run: onNode((id) => this.#skewClock(id)) },
       { ratePerMinute: faults.wallJumps, run: onNode((id) => this.#jump(id)) },
       {
@@ -257,6 +259,16 @@ export class Nemesis implements Recovery {
     // `readers.doubt` has started a client that writes through the other nodes. Give that client time to start up.
     if (isShortPause) this.later(0, 100, pause);
     else pause();
+  }
+
+  /** Lets timers run while the sockets are late, on one node or on all. */
+  #starve(picked: NodeId): void {
+    const { plan, cluster, counters, random } = this.#context;
+    counters.add("event loop starved");
+    for (const id of random.chance(0.3) ? cluster.awake : [picked]) {
+      cluster.process(id).starve(random.between(0.3, 4) * electionTimeoutMs(plan.timing));
+      this.later(500, 8_000, () => cluster.process(id).starve(0));
+    }
   }
 
   #skewClock(id: NodeId): void {

@@ -92,7 +92,7 @@ export interface FaultPlan {
   readonly crashesAtIo: number;
   /** Crashes right after the Raft core has processed a critical event; see `step_crashes.ts`. */
   readonly crashesAtStep: number;
-  /** Process pauses. */
+  /** Process pauses, and half as many starved event loops. */
   readonly pauses: number;
   /** Changes of clock rates. */
   readonly clockRates: number;

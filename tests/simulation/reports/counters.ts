@@ -41,6 +41,7 @@ export const faultNames = [
   "crash at a new segment",
   "crash at a step of the core",
   "process paused",
+  "event loop starved",
   "clock at a wrong rate",
   "wall clock jump",
   "client killed",

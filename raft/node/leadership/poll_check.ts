@@ -1,0 +1,93 @@
+/**
+ * Keeps a node that is not listening from blaming its peers or its disk, like the local health of HashiCorp's Lifeguard.
+ *
+ * An event loop is *starved* if it runs timers but does not poll for I/O, as in a Deno program that never rests.
+ * Heartbeats then wait unread while the election timeout runs. So a node that has waited for half that timeout checks
+ * that its runtime polls, and repeats the check every quarter. Until a check returns, its ticks are *deaf*: the core
+ * does not count them as silence. If a check is late, the node reports starvation, and tries to cause a poll.
+ *
+ * - A node that hears its peers, and whose writes are quick, makes no check.
+ * - One silence has at most {@link maxWaitTicks} deaf ticks, 4.8 s by default, even if no check ever returns.
+ * - Deaf ticks only lengthen the time in which a node does not vote, so leases stay valid.
+ *
+ * @module
+ */
+import { maxWaitTicks } from "../../core/config.ts";
+import type { NodeContext } from "../contracts/context.ts";
+
+/**
+ * The event loop is starved if timers have run this often during one check. A healthy check takes up to three turns,
+ * however long these are, so a paused process or a long garbage collection does not count.
+ */
+const starvedWakeUps = 5;
+
+type Context = Pick<NodeContext, "poller" | "clock" | "timing">;
+
+/** Decides which ticks are deaf, and notices a starved event loop. */
+export class PollCheck {
+  /** The length of a wait after which the checks begin. It exceeds the heartbeat interval. */
+  readonly firstCheckTicks: number;
+  readonly #node: Context;
+  /** The check that has not returned, and how often the timer has fired since it began. */
+  #pending: { wakeUps: number } | null = null;
+  #ticksToNextCheck = 0;
+  /** The deaf ticks of the current silence. */
+  #deafTicks = 0;
+  #starvedAtMs: number | undefined;
+
+  constructor(node: Context) {
+    this.#node = node;
+    this.firstCheckTicks = Math.ceil(node.timing.electionTimeoutTicks / 2);
+  }
+
+  /** Whether a check has yet to return. The node must then wake for each tick. */
+  get isPending(): boolean {
+    return this.#pending !== null;
+  }
+
+  /** When the event loop was last found starved, in monotonic milliseconds. */
+  get starvedAtMs(): number | undefined {
+    return this.#starvedAtMs;
+  }
+
+  /** Returns whether this tick is deaf. The arguments are the waits for the peers and for the disk before it. */
+  tick(silentTicks: number, writeMs: number): boolean {
+    const { timing } = this.#node;
+    const awaitsPeers = silentTicks + 1 >= this.firstCheckTicks;
+    const awaitsDisk = writeMs >= this.firstCheckTicks * timing.tickMs;
+    const isDeaf = awaitsPeers && this.isPending && this.#deafTicks < maxWaitTicks(timing);
+    if (isDeaf) this.#deafTicks += 1;
+    if (!awaitsPeers) this.#deafTicks = 0;
+
+    if (awaitsPeers || awaitsDisk) this.#checkIfDue();
+    else this.#stopChecking();
+    return isDeaf;
+  }
+
+  /** Called when the node's timer has fired. */
+  woke(): void {
+    if (this.#pending === null) return;
+    this.#pending.wakeUps += 1;
+    if (this.#pending.wakeUps < starvedWakeUps) return;
+    this.#starvedAtMs = this.#node.clock.monotonicMs();
+    if (this.#pending.wakeUps === starvedWakeUps) this.#node.poller?.hasten();
+  }
+
+  #checkIfDue(): void {
+    const { poller } = this.#node;
+    if (poller === undefined || this.isPending) return;
+    this.#ticksToNextCheck -= 1;
+    if (this.#ticksToNextCheck > 0) return;
+    this.#ticksToNextCheck = Math.ceil(this.firstCheckTicks / 2);
+    const check = { wakeUps: 0 };
+    this.#pending = check;
+    poller.afterPoll(() => {
+      if (this.#pending === check) this.#pending = null;
+    });
+  }
+
+  #stopChecking(): void {
+    this.#pending = null;
+    this.#ticksToNextCheck = 0;
+  }
+}
