@@ -14,6 +14,8 @@ RUN printf '#!/bin/sh\nexec deno run --no-prompt --allow-all %s /balsa.js "$@"\n
 RUN mkdir /data && chown deno:deno /data && chmod 700 /data
 USER deno
 ENV BALSA_DATA=/data/node NO_COLOR=1
+# Makes Deno read its sockets in every turn of a busy event loop.
+ENV DENO_TOKIO_EVENT_INTERVAL=1
 VOLUME /data
 EXPOSE 7001
 ENTRYPOINT ["balsa"]

@@ -6,7 +6,7 @@
  */
 import { eachLine } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
-import { type PipedProcess, spawnDeno } from "./piped_process.ts";
+import { type PipedProcess, spawnDeno, type Variables } from "./piped_process.ts";
 
 /**
  * Grace period between SIGTERM and SIGKILL, in milliseconds. Killing is safe, because acknowledged writes are already
@@ -23,6 +23,8 @@ interface ChildOptions<Settings> {
   readonly settings: Settings;
   /** The arguments of `deno`. */
   readonly args: readonly string[];
+  /** The variables to add to the environment. */
+  readonly env?: Variables;
   /** Path of the log file to which all output of the process is appended. */
   readonly logFile: string;
   /** Called with each line that the process writes to standard output. */
@@ -47,11 +49,11 @@ export class Child<Settings> {
   #isRunning = true;
 
   /** Spawns the process. */
-  constructor({ settings, args, logFile, onOutput = () => {}, onLost = () => {} }: ChildOptions<Settings>) {
+  constructor({ settings, args, env, logFile, onOutput = () => {}, onLost = () => {} }: ChildOptions<Settings>) {
     this.settings = settings;
     this.logFile = logFile;
     const log = openLog(logFile);
-    this.#process = spawnDeno(args);
+    this.#process = spawnDeno(args, env);
     let isListening = false;
     const listening = Promise.withResolvers<void>();
     this.listening = listening.promise;

@@ -250,6 +250,18 @@ export const nodeFlags: readonly string[] = [
   "--no-code-cache",
 ];
 
+/**
+ * Returns the variables to add to a node's environment. By default, a busy Deno polls its sockets only once in 61 turns
+ * of the event loop, so a node's timeouts expire while its peers' answers wait unread.
+ *
+ * The user's own value is kept. So a process that may not read the variable does not set it either.
+ */
+export function nodeEnvironment(): Record<string, string> {
+  const variable = "DENO_TOKIO_EVENT_INTERVAL";
+  const isReadable = Deno.permissions.querySync({ name: "env", variable }).state === "granted";
+  return isReadable && !Deno.env.has(variable) ? { [variable]: "1" } : {};
+}
+
 /** Names of the loopback interface. */
 const loopbackHosts = ["127.0.0.1", "localhost", "[::1]"];
 

@@ -20,7 +20,7 @@ import { parseArgs } from "node:util";
 import { realClock } from "../../raft/mod.ts";
 import { sleep } from "../../raft/common/ports/clock.ts";
 import { eachLine } from "../../raft/common/encoding/text.ts";
-import { nodeFlags } from "../../shell/process/node_settings.ts";
+import { nodeEnvironment, nodeFlags } from "../../shell/process/node_settings.ts";
 
 const maxPauseMs = 50;
 const maxRestartMs = 5_000;
@@ -102,6 +102,7 @@ class NodeProcess implements AsyncDisposable {
   constructor(dataDir: string) {
     this.#process = new Deno.Command(Deno.execPath(), {
       args: ["run", "--no-config", "--no-lock", "--quiet", ...nodeFlags, "-A", import.meta.url, "serve", dataDir],
+      env: nodeEnvironment(),
       stdin: "piped",
       stdout: "piped",
       stderr: "inherit",

@@ -13,6 +13,7 @@ import { join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { realClock } from "../../raft/mod.ts";
 import { sleep } from "../../raft/common/ports/clock.ts";
+import { load } from "./sections/releases.ts";
 import { nodeCommandLine } from "../../shell/process/node_settings.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 
@@ -28,7 +29,9 @@ const keys = Math.round(1e6 * megabytes / putBytes);
 const batchPuts = 500;
 const batchBytes = batchPuts * putBytes;
 
+const { options } = await load("the checkout", checkout);
 await using nodes = ProcessCluster.start({
+  ...options,
   count: 1,
   commandLine: (settings) =>
     nodeCommandLine(settings).map((argument) =>

@@ -4,7 +4,12 @@
  * @module
  */
 import { Clerk, type KvStatus, type Member, MembersClient, realPlatform, type TlsOptions } from "../../mod.ts";
-import { defaultClusterName, nodeCommandLine, type NodeSettings } from "../../shell/process/node_settings.ts";
+import {
+  defaultClusterName,
+  nodeCommandLine,
+  nodeEnvironment,
+  type NodeSettings,
+} from "../../shell/process/node_settings.ts";
 import { freePorts } from "./free_ports.ts";
 import { until } from "./until.ts";
 
@@ -26,6 +31,8 @@ export interface ProcessClusterOptions {
   readonly tls?: TlsOptions | undefined;
   /** Returns the arguments of a node's process. The default is the arguments that `balsa start` uses. */
   readonly commandLine?: (settings: NodeSettings) => string[];
+  /** The variables to add to each node's environment. The default is those that `balsa start` adds. */
+  readonly env?: Readonly<Record<string, string>>;
   /** Returns the path of the executable. It is called each time a node starts. The default is the running Deno. */
   readonly program?: () => string;
   /** The timeout of a client's calls; unlimited by default. */
@@ -98,8 +105,9 @@ export class ProcessCluster implements AsyncDisposable {
   spawn(id: string, command: Deno.CommandOptions): void {
     const { program = Deno.execPath } = this.#options;
     const { stdout = "null", stderr = "piped" } = command;
+    const env = { ...this.#options.env ?? nodeEnvironment(), ...command.env };
     // The nodes of `balsa start` exit when their standard input closes, so the pipe has to stay open.
-    const process = new Deno.Command(program(), { ...command, stdin: "piped", stdout, stderr }).spawn();
+    const process = new Deno.Command(program(), { ...command, env, stdin: "piped", stdout, stderr }).spawn();
     const log = { text: "" };
     const collect = async (stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> => {
       for await (const text of stream.pipeThrough(new TextDecoderStream())) log.text += text;

@@ -69,13 +69,14 @@ export async function load(name: string, directory: string, runtime?: string): P
       throw new Error(`Cannot load ${name} on ${runtime}; set RUNTIME to Node 24 or later, or to Bun\n${found}`);
     }
     const commandLine = (settings: object): string[] => [script, url, JSON.stringify(settings)];
-    return { name, Clerk, options: { program: () => runtime, commandLine } };
+    return { name, Clerk, options: { program: () => runtime, commandLine, env: {} } };
   }
   const settings = ["shell/process/node_settings.ts", "shell/node_settings.ts"].find((path) =>
     existsSync(`${directory}/${path}`)
   );
-  const { nodeCommandLine: commandLine } = await import(pathToFileURL(`${directory}/${settings}`).href);
-  return { name, Clerk, options: { commandLine } };
+  const { nodeCommandLine, nodeEnvironment } = await import(pathToFileURL(`${directory}/${settings}`).href);
+  // Each release runs as it shipped. Up to 0.8, nodes got no variables.
+  return { name, Clerk, options: { commandLine: nodeCommandLine, env: nodeEnvironment?.() ?? {} } };
 }
 
 /** Unpacks a commit into a new directory. Returns null if the history lacks the commit. */
