@@ -193,3 +193,19 @@ Deno.test("KvMachine: a watch from index 0 waits for new changes, and a watch fr
   for (const key of ["c", "d", "e"]) put(key);
   assertEquals(waiting.look({ ...watch, index: 1 }), { kind: "compacted", firstIndex: 2 });
 });
+
+for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {
+  Deno.test(`WatchRegistry: one turn sends ${bytes} bytes to ${atOnce} of 50 watches`, async () => {
+    const { registry, history, clock, wait } = registryWith();
+    for (let at = 0; at < 50; at++) wait(`${at}`, key("a"));
+    history.begin(1);
+    history.changed("a", { value: "v".repeat(bytes), version: 1, bytes, hash: 0 });
+    history.end();
+    // A progress report must not bypass the pacing.
+    registry.reportProgress();
+    await settle();
+    assertEquals(50 - registry.size, atOnce);
+    await clock.advance(0);
+    assertEquals(registry.size, 0);
+  });
+}

@@ -16,7 +16,7 @@ import { Pool } from "../../../common/encoding/cbor_writer.ts";
 import type { Clock, Random } from "../../../common/ports/clock.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
-import { LongPolls } from "../../service/server/long_polls.ts";
+import { byteCost, LongPolls } from "../../service/server/long_polls.ts";
 import { bytesOfChanges, type FeedAnswer, type FeedQuery, type KeptChanges } from "./feed_protocol.ts";
 import type { FrozenState } from "../state/slices.ts";
 import { Transfers } from "./transfers.ts";
@@ -157,7 +157,12 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     return this.#polls.hold({
       waitMs: query.kind === "since" && query.id === this.#id ? waiter.waitMs : 0,
       isWanted: waiter.isWanted,
-      answer: (isClosing) => void waiter.answer(isClosing ? null : this.answer(query)),
+      answer: (isClosing) => {
+        const answer = isClosing ? null : this.answer(query);
+        waiter.answer(answer);
+        const changes = answer?.kind === "changes" ? answer.changes : [];
+        return changes.reduce((cost, item) => cost + byteCost * bytesOfChanges(item), 1);
+      },
     });
   }
 

@@ -14,6 +14,7 @@ import {
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
+import { ManualClock, settle } from "../../../../support/manual_clock.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
 
 /** Returns an answer as a client receives it. */
@@ -153,3 +154,19 @@ Deno.test("feed: a query for an unknown id is answered after the node has caught
 Deno.test("feed: an unknown query is rejected", () => {
   assertThrows(() => feedQueries.read(new CborReader(Uint8Array.of(0x81, 2))), Error, "no query of kind 2");
 });
+
+for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {
+  Deno.test(`feed: one turn sends ${bytes} bytes to ${atOnce} of 50 clients`, async () => {
+    const clock = new ManualClock();
+    const feed = new Feed(clock, realRandom, () => null);
+    feed.publish(1, null);
+    let answers = 0;
+    const waiter = { waitMs: 1_000, isWanted: () => true, answer: () => void answers++ };
+    for (let at = 0; at < 50; at++) feed.wait({ kind: "since", id: 1 }, waiter);
+    feed.publish(2, new Uint8Array(bytes));
+    await settle();
+    assertEquals(answers, atOnce);
+    await clock.advance(0);
+    assertEquals(answers, 50);
+  });
+}

@@ -71,3 +71,14 @@ Deno.test("long polls: a burst shares a few timers, does not time out at once, a
   clock.advanceNow(1_000);
   assertEquals(answers.length, 2_000);
 });
+
+Deno.test("long polls: a timeout leaves woken polls to the pacing", async () => {
+  const { clock, polls, answers, hold } = setUp();
+  for (const name of "abc") polls.wake(hold(name, {}, 1_024)!);
+  hold("idle");
+  clock.advanceNow(100);
+  await settle();
+  assertEquals(answers, ["idle", "a"]);
+  await clock.advance(0);
+  assertEquals(answers, ["idle", "a", "b", "c"]);
+});
