@@ -51,18 +51,28 @@ export class WatchPoller {
   }
 
   /** See `WatchSource.ask`. In a set, the watch waits for changes without a time limit. */
-  async ask(from: WatchPosition, waitMs: number, signal: AbortSignal, scope: ClusterScope): Promise<WatchReading> {
+  ask(from: WatchPosition, waitMs: number, signal: AbortSignal, scope: ClusterScope): Promise<WatchReading> {
     const { shard, isPart, setOf } = this.#placement;
     this.#set ??= setOf();
     const set = this.#set;
     const mayJoin = waitMs > 0 && from.offset === 0 && !this.#wasHandedBack && !signal.aborted;
-    if (mayJoin && set.accepts(scope, isPart)) {
-      this.#member = { ...this.#selection, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
-      const reading = await set.join(this.#member, signal);
+    if (!mayJoin || !set.accepts(scope, isPart)) return this.#pollAlone(set, from, waitMs, signal, scope);
+    const { isPrefix, key } = this.#selection;
+    this.#member = { isPrefix, key, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
+    return set.join(this.#member, signal).then((reading) => {
       this.#member = null;
       this.#wasHandedBack = reading.changes.length === 0;
       return reading;
-    }
+    });
+  }
+
+  async #pollAlone(
+    set: WatchSet,
+    from: WatchPosition,
+    waitMs: number,
+    signal: AbortSignal,
+    scope: ClusterScope,
+  ): Promise<WatchReading> {
     this.#wasHandedBack = false;
     set.ownPolls++;
     try {
@@ -71,7 +81,7 @@ export class WatchPoller {
       const answer = await this.#wait(query, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
       const tookMs = "changes" in answer && answer.changes.length > 0 ? set.clock.monotonicMs() - askedMs : Infinity;
       this.#maxWaitMs = Math.max(minBusyWaitMs, Math.ceil(busyWaitFactor * tookMs));
-      this.#set = setOf();
+      this.#set = this.#placement.setOf();
       return "kind" in answer && answer.kind === "compacted" ? answer : expectAnswer("changes", answer);
     } finally {
       set.ownPolls--;

@@ -54,6 +54,14 @@ export interface Member extends WatchSelection {
 
 type Changes = Extract<WatchReading, { readonly kind: "changes" }>;
 
+/** A member's pending {@link WatchSet.join}. */
+interface Entry {
+  readonly member: Member;
+  readonly resolve: (reading: Changes) => void;
+  readonly signal: AbortSignal;
+  readonly cancel: () => void;
+}
+
 interface WatchSetOptions {
   readonly clock: Clock;
   /** Returns an id that this client has used for no other set of any group. */
@@ -78,7 +86,7 @@ export class WatchSet {
   ownPolls = 0;
   readonly clock: Clock;
   readonly #options: WatchSetOptions;
-  readonly #members = new Map<number, { readonly member: Member; readonly resolve: (reading: Changes) => void }>();
+  readonly #members = new Map<number, Entry>();
   #lastMemberId = 0;
   /** The edits that have not been sent. */
   readonly #added = new Map<number, Member>();
@@ -123,10 +131,10 @@ export class WatchSet {
     const { promise, resolve } = Promise.withResolvers<Changes>();
     const cancel = (): void => this.#cancel(id);
     signal.addEventListener("abort", cancel);
-    this.#members.set(id, { member, resolve });
+    this.#members.set(id, { member, resolve, signal, cancel });
     this.#added.set(id, member);
     this.#scheduleSending();
-    return promise.finally(() => signal.removeEventListener("abort", cancel));
+    return promise;
   }
 
   /** Hands back all members, and accepts none for `forMs` milliseconds. */
@@ -152,7 +160,8 @@ export class WatchSet {
   #settle(id: number, changes: readonly KeyChange[] = [], index = 0, offset = 0): void {
     const entry = this.#members.get(id);
     if (entry === undefined) return;
-    const { member, resolve } = entry;
+    const { member, resolve, signal, cancel } = entry;
+    signal.removeEventListener("abort", cancel);
     this.#members.delete(id);
     this.#added.delete(id);
     member.scope.enter(this.#scope);

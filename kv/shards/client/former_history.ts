@@ -7,7 +7,7 @@
 import type { WatchSource } from "../../client/watch.ts";
 import { clerkWatchBytes } from "../../limits.ts";
 import { kvProtocol } from "../../protocol.ts";
-import type { WatchSelection } from "../../state/watches.ts";
+import type { WatchPosition, WatchReading, WatchSelection } from "../../state/watches.ts";
 import { forShard } from "../protocol.ts";
 import type { ShardRouter } from "./router.ts";
 import { encode } from "../../../raft/common/encoding/layout.ts";
@@ -22,19 +22,20 @@ export function withFormerHistory(
   router: ShardRouter,
 ): WatchSource {
   const { clock, attemptTimeoutMs: timeoutMs } = router.settings;
-  const ask: WatchSource["ask"] = async (from, waitMs, signal) => {
-    const reading = await source.ask(from, waitMs, signal);
-    if (reading.kind === "changes") return reading;
+  const askFormerOwners = (from: WatchPosition, signal: AbortSignal): Promise<WatchReading | null> => {
     const query = encode(kvProtocol.query, { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes });
     const request = forShard(shard, waitRequest(0, query));
-    const found = await router.askFormerOwners(shard, async (server) => {
+    return router.askFormerOwners(shard, async (server) => {
       const outcome = await server.ask(request, itemReader(kvProtocol.answer), { clock, timeoutMs, signal });
       const [answer] = outcome.kind === "reply" && outcome.body.kind === "done" ? outcome.body.done : [];
       if (!answer || !("kind" in answer) || answer.kind !== "changes") return null;
       // A server that lags behind may have nothing new.
       return answer.changes.length > 0 || answer.index > from.index ? answer : null;
     });
-    return found ?? reading;
   };
-  return { ...source, ask };
+  const ask: WatchSource["ask"] = (from, waitMs, signal) =>
+    source.ask(from, waitMs, signal).then(async (reading) =>
+      reading.kind === "changes" ? reading : await askFormerOwners(from, signal) ?? reading
+    );
+  return { ask, readAll: (signal) => source.readAll(signal), progress: () => source.progress() };
 }

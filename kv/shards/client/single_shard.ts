@@ -65,7 +65,7 @@ export class SingleShardClient extends StoreCalls {
       ask: (from, waitMs, signal) =>
         this.isRetired ? Promise.reject(new StoreReplacedError()) : source.ask(from, waitMs, signal).catch(orReplaced),
       readAll: (signal) => source.readAll(signal).catch(orReplaced),
-      progress: source.progress,
+      progress: () => source.progress(),
     };
   }
 

@@ -59,6 +59,8 @@ export class ShardsWatch implements WatchSource {
   #cursors: readonly ShardCursor[] = [];
   /** Cancels the requests in flight. */
   #requests = new AbortController();
+  /** Aborted by `#requests` or by the watch. The shards share it, because a signal takes kilobytes. */
+  #signal: AbortSignal = this.#requests.signal;
   /** Results that were not consumed yet. */
   #received: Received[] = [];
   #wake: () => void = () => {};
@@ -113,10 +115,10 @@ export class ShardsWatch implements WatchSource {
           `Cannot watch from index ${from.index}: the shard is at ${next - 1}; ${advice}`,
         );
       }
-      this.#start(sources, from.index > 0 ? [from] : current);
+      this.#start(sources, from.index > 0 ? [from] : current, signal);
       if (from.index === 0) return this.#reading([]);
     }
-    for (const cursor of this.#cursors) if (!cursor.isBusy) void this.#follow(cursor, signal);
+    for (const cursor of this.#cursors) if (!cursor.isBusy) this.#follow(cursor);
     while (this.#received.length === 0) {
       await new Promise<void>((resolve) => {
         this.#wake = resolve;
@@ -142,7 +144,7 @@ export class ShardsWatch implements WatchSource {
     const sources = await this.#open(signal);
     this.#sources = sources;
     const states = await Promise.all(sources.map((source) => source.readAll(signal)));
-    this.#start(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })));
+    this.#start(sources, states.map(({ index }) => ({ index: index + 1, offset: 0 })), signal);
     const entries = states.flatMap((state) => state.entries).sort((left, right) => left.key < right.key ? -1 : 1);
     return { entries, index: this.#index - 1 };
   }
@@ -157,8 +159,9 @@ export class ShardsWatch implements WatchSource {
     );
   }
 
-  #start(sources: readonly WatchSource[], positions: readonly WatchPosition[]): void {
+  #start(sources: readonly WatchSource[], positions: readonly WatchPosition[], signal: AbortSignal): void {
     this.#requests = new AbortController();
+    this.#signal = anyOf(this.#requests.signal, signal);
     this.#received = [];
     this.#cursors = sources.map((source, at) => ({ source, position: positions[at] ?? fromNow, isBusy: false }));
   }
@@ -168,21 +171,20 @@ export class ShardsWatch implements WatchSource {
   }
 
   /** Waits for the next changes of a shard. */
-  async #follow(cursor: ShardCursor, signal: AbortSignal): Promise<void> {
+  #follow(cursor: ShardCursor): void {
     const requests = this.#requests;
     cursor.isBusy = true;
-    const add = (received: Received): void => {
-      // Ignore the results of cancelled requests.
-      if (requests !== this.#requests || requests.signal.aborted) return;
-      this.#received.push(received);
-      this.#wake();
-    };
-    try {
-      const reading = await nextOf(cursor, anyOf(requests.signal, signal));
-      add({ kind: "reading", cursor, reading });
-    } catch (error) {
-      add({ kind: "failed", error });
-    }
+    nextOf(cursor, this.#signal).then(
+      (reading) => this.#receive(requests, { kind: "reading", cursor, reading }),
+      (error) => this.#receive(requests, { kind: "failed", error }),
+    );
+  }
+
+  #receive(requests: AbortController, received: Received): void {
+    // Ignore the results of cancelled requests.
+    if (requests !== this.#requests || requests.signal.aborted) return;
+    this.#received.push(received);
+    this.#wake();
   }
 }
 
