@@ -115,7 +115,7 @@ export const maxWatchSetEdits = 256;
 /** Maximum number of watches in one answer to the poll of a watch set. */
 export const maxWatchSetReadings = 1_024;
 
-/** Maximum number of watches that can wait for changes on one node. */
+/** Maximum number of watches that can wait for changes on one node; with shards, for each shard. */
 export const maxWaitingWatches = 10_000;
 
 /**

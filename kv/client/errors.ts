@@ -191,7 +191,8 @@ export function callFailure({ outcome, reason, message, cause, refusal }: CallEr
   if (outcome === "notDone") {
     const code = codeOf(reason);
     const limit = code === "tooManyWatches"
-      ? `; at most ${maxWaitingWatches} watches can wait for changes on one node`
+      ? `; at most ${maxWaitingWatches} watches can wait for changes on one node, or with shards as many as fit into ` +
+        "its memory; watch one prefix instead of many keys, and with shards a prefix with a hash tag"
       : "";
     const hint = refusal === "unknownKind" ? upgradeHint : "";
     return withRefusal(new ClerkError(code, `Cannot ${text}: ${message}${limit}${hint}`, options), refusal);

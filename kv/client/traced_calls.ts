@@ -54,6 +54,7 @@ export const isTraced = {
   close: false,
   // Internal methods.
   countLeased: false,
+  countShardsWith: false,
   rangeWithTtls: false,
   write: false,
 } as const;

@@ -9,6 +9,7 @@ import { Problem } from "./replies.ts";
 import type { ServerHealth } from "./health.ts";
 import { Clerk } from "../client/clerk.ts";
 import type { WriteOptions } from "../client/options.ts";
+import type { WatchMemory } from "../machine/watch_memory.ts";
 import type { Value } from "../values.ts";
 
 /** A request that was matched to a route. */
@@ -24,6 +25,8 @@ export interface Call {
   /** The timeout of the Clerk's calls, in milliseconds. */
   readonly timeoutMs: number;
   readonly health: ServerHealth;
+  /** Null unless the store is sharded. */
+  readonly watchMemory: WatchMemory | null;
   /**
    * The options of the request's writes, with its idempotency key. The response must depend only on their results, so
    * that a repeat gets the same one. Several writes need different values of `idempotencyPart`.

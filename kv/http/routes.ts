@@ -69,11 +69,12 @@ async function getStatus({ clerk, health, request }: Call): Promise<Reply> {
   return json({ id, clusterName, clusterVersion, role, term, leader, commitIndex, lastApplied, members });
 }
 
-function watchKeys({ caller, request, query: { key, prefix, after }, timeoutMs }: Call): Promise<Response> {
+function watchKeys(call: Call): Promise<Response> {
+  const { request, query: { key, prefix, after } } = call;
   if (key !== undefined && prefix !== undefined) throw invalid("give either key or prefix, not both");
   const target = key === undefined ? { prefix: prefix ?? "" } : { key };
   // A browser reconnects with its original URL, so `after` may be outdated. `Last-Event-ID` takes precedence.
-  return watchResponse(caller, target, request.header("last-event-id") || after, timeoutMs);
+  return watchResponse(call, target, request.header("last-event-id") || after);
 }
 
 const consistency = "linearizable by default; stale may return an older state";

@@ -12,12 +12,14 @@
  * The stream also ends when the cluster has not answered for the API's timeout, so that the client can move to another
  * node. A keepalive has the current position as its id, so a watcher of quiet keys can resume after any time.
  *
+ * A stream of several shards also ends when the store has grown and needs its memory.
+ *
  * The npm package `eventsource` 4.1 ignores the ids of keepalives, so it may get a `reset` when it resumes a watch of
  * quiet keys.
  *
  * @module
  */
-import type { Caller } from "./callers.ts";
+import type { Call } from "./call.ts";
 import { Problem, safeHeaders, valueField } from "./replies.ts";
 import { invalid } from "./request.ts";
 import { Clerk } from "../client/clerk.ts";
@@ -58,6 +60,8 @@ function event(name: string, { index, skip }: Position, data: object): string {
 interface Feed {
   watch?: Watch;
   start?: Position;
+  /** Whether the watch spans several shards, and so counts in `WatchMemory`. */
+  isWide?: boolean;
 }
 
 /** Returns a keepalive. A block without data moves the last event id of an `EventSource`, and fires no event. */
@@ -66,14 +70,37 @@ function keepalive({ watch, start }: Feed): string {
   return start === undefined || index <= start.index ? ":\n\n" : `:\nid: ${index - 1}\n\n`;
 }
 
+/**
+ * Reserves the memory for a watch of several shards until `signal` is aborted, or throws. Returns false for any other
+ * watch, for which the limit on streams is enough.
+ */
+async function reserveMemory({ clerk, watchMemory }: Call, target: WatchTarget, signal: AbortSignal): Promise<boolean> {
+  if (watchMemory === null || clerk instanceof Clerk || "key" in target) return false;
+  const shards = await clerk.countShardsWith(target.prefix, signal);
+  signal.throwIfAborted();
+  if (shards === 1) return false;
+  if (!watchMemory.takeStream(shards)) {
+    throw new Problem(
+      "tooManyWatches",
+      `Cannot watch the prefix ${quote(target.prefix)}: it spans ${shards} shards, and this node's ` +
+        `${Math.round(watchMemory.limitBytes / 2 ** 20)} MiB for watches are in use; watch a prefix with a hash tag, ` +
+        'such as "users/{ada}/", use another node, or give this one more memory',
+    );
+  }
+  signal.addEventListener("abort", () => watchMemory.releaseStream(shards));
+  return true;
+}
+
 /** Yields the events of a watch. The first event is yielded only once the cluster has authorized the watch. */
 async function* events(
-  { clerk }: Caller,
+  call: Call,
   target: WatchTarget,
   from: Position | null,
   feed: Feed,
   signal: AbortSignal,
 ): AsyncGenerator<string, void> {
+  const { clerk } = call;
+  feed.isWide = await reserveMemory(call, target, signal);
   // "reset" tells the client that it has missed changes.
   let name = from === null ? "start" : "reset";
   while (true) {
@@ -125,15 +152,15 @@ async function* events(
 
 /** Starts a watch after the event `lastId`, or from now. Rejects if the cluster refuses it or does not answer. */
 export async function watchResponse(
-  caller: Caller,
+  call: Call,
   target: WatchTarget,
   lastId: string | undefined,
-  timeoutMs: number,
 ): Promise<Response> {
+  const { caller, timeoutMs, watchMemory } = call;
   const { clock } = caller.clerk;
   const stop = new AbortController();
   const feed: Feed = {};
-  const source = events(caller, target, lastId === undefined ? null : positionAfter(lastId), feed, stop.signal);
+  const source = events(call, target, lastId === undefined ? null : positionAfter(lastId), feed, stop.signal);
   caller.take("streams");
   let timer: Timer = clock.after(timeoutMs, () => stop.abort());
   stop.signal.addEventListener("abort", () => {
@@ -162,8 +189,10 @@ export async function watchResponse(
   const awaitCluster = (stream: ReadableStreamDefaultController): void => {
     if (stop.signal.aborted) return;
     const remainingMs = (feed.watch?.progress.dueMs ?? Infinity) + timeoutMs - clock.monotonicMs();
-    if (remainingMs > 0) watchdog = clock.after(Math.min(remainingMs, keepaliveMs), () => awaitCluster(stream));
-    else {
+    const mustFreeMemory = feed.isWide && watchMemory?.hasTooManyStreams;
+    if (remainingMs > 0 && !mustFreeMemory) {
+      watchdog = clock.after(Math.min(remainingMs, keepaliveMs), () => awaitCluster(stream));
+    } else {
       stop.abort();
       stream.close();
     }

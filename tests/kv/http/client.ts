@@ -190,11 +190,12 @@ export async function withApi(
 /** Runs a test against a handler and a simulated sharded store with the groups 1 and 2. */
 export function withShardedApi(
   test: (client: ApiClient, world: ShardedWorld, simulation: Simulation) => Promise<void>,
+  { hashTags = false, ...options }: HttpApiOptions & { readonly hashTags?: boolean } = {},
 ): Promise<void> {
-  return inWorld({ groups: [1, 2], servers: 1 }, async (world, simulation) => {
+  return inWorld({ groups: [1, 2], servers: 1, hashTags }, async (world, simulation) => {
     await world.controller().join(world.groups(1, 2));
     const { network, clock, random } = simulation.process("api").start();
-    const api = new HttpApi(world.controllers, { sharded: true, network, clock, random });
+    const api = new HttpApi(world.controllers, { sharded: true, network, clock, random, ...options });
     await test(new ApiClient(api), world, simulation);
   });
 }

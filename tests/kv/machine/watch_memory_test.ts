@@ -1,0 +1,68 @@
+/** How a sharded node limits the memory of watches. */
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
+import { watchCapacityFor } from "../../../kv/server/quota.ts";
+import { withShardedApi } from "../http/client.ts";
+import { inWorld } from "../shards/in_world.ts";
+
+const mebibyte = 2 ** 20;
+
+Deno.test("watch memory: the number of streams follows the heap, the memory limit and the store", () => {
+  const streams = (capacityBytes: number, storeBytes = 0): number => {
+    const memory = new WatchMemory(capacityBytes, () => storeBytes);
+    let count = 0;
+    while (memory.takeStream(256)) count++;
+    assert(!memory.hasTooManyStreams && memory.takeWaiting(count * 256 * partBytes.inSet));
+    return count;
+  };
+  const smallHeap = watchCapacityFor({ heapLimitBytes: (512 + 96) * mebibyte });
+  assertEquals([0, 200 * mebibyte, Infinity].map((bytes) => streams(smallHeap, bytes)), [233, 99, 29]);
+  assertEquals(streams(watchCapacityFor({}, () => 512 * mebibyte)), 142);
+  assert(streams(watchCapacityFor({ heapLimitBytes: 4_096 * mebibyte })) > 1_024);
+});
+
+Deno.test("watch memory: HTTP watches of all shards are refused or ended only while they do not fit", () => {
+  const capacityBytes = 400_000;
+  let storeBytes = 0;
+  return withShardedApi(async (client, _, simulation) => {
+    const open = (prefix: string): Promise<Response> => client.open(`GET /v1/watch?prefix=${prefix}`);
+    const responses = await Promise.all(Array.from({ length: 40 }, () => open("users/")));
+    const [first, ...wide] = responses.filter(({ ok }) => ok);
+    const refused = await open("users/");
+    assertEquals(refused.status, 429);
+    assertMatch(await refused.text(), /spans \d+ shards.*hash tag/);
+    const tagged = await open("users/{ada}/");
+    await first?.body?.cancel();
+    wide.push(await open("users/"));
+
+    const running = new Set([tagged, ...wide]);
+    for (const response of running) void response.text().then(() => running.delete(response));
+    await simulation.sleep(40_000);
+    assertEquals(running.size, 1 + wide.length);
+    storeBytes = capacityBytes / 2;
+    await simulation.sleep(15_000);
+    assertEquals([running.has(tagged), running.size], [true, 1 + Math.floor(wide.length / 2)]);
+    assertEquals((await open("users/")).status, 429);
+    storeBytes = 0;
+    assertEquals((await open("users/")).status, 200);
+  }, { hashTags: true, watchMemory: new WatchMemory(capacityBytes, () => storeBytes) });
+});
+
+Deno.test("watch memory: the shards of a node share one limit, and ended watches no longer count", () =>
+  inWorld({ groups: [1], servers: 1, shardCount: 8 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    await clerk.count();
+    const { watchMemory } = world.server(world.namesOf(1)[0]!)!;
+    // Leave space for one and a half watches.
+    assert(watchMemory.takeWaiting(watchMemory.limitBytes - 12 * partBytes.inSet));
+    for (const key of ["a", "b"]) {
+      await using watch = clerk.watch({ prefix: "" });
+      const change = watch.next();
+      await simulation.sleep(1_000);
+      await assertRejects(() => world.clerk().watch({ prefix: "" }).next(), Error, "hash tag");
+      await simulation.sleep(11_000);
+      await clerk.put(key, "");
+      assertEquals((await change).value?.kind, "put");
+    }
+  }));
