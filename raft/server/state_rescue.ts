@@ -5,11 +5,12 @@
  *
  * @module
  */
-import { type SavedState, writeBackup } from "../backup/file.ts";
+import { type SavedState, writeDurably } from "../backup/file.ts";
 import { idleMachineSnapshot, type TakeSource } from "../backup/layers.ts";
 import { crc32 } from "../common/encoding/checksums.ts";
 import { openSnapshot } from "../common/encoding/snapshot_header.ts";
 import { shellWord } from "../common/ports/advice.ts";
+import type { Clock } from "../common/ports/clock.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import type { Fingerprint, ResetGuard, StateRescue } from "../node/contracts/durable_state.ts";
 import { decodePosition } from "../node/apply/position.ts";
@@ -50,7 +51,7 @@ function stateRescue(options: NodeOptions, storage: FileStorage, take: TakeSourc
       // After a crash in `reset`, the state may be incomplete, and still have its position.
       if (!(await fileSystem.list()).includes(name)) {
         const chunks = idleMachineSnapshot(take, position, signal);
-        await writeTemporary(fileSystem, { clusterName, clusterId, chunks });
+        await writeTemporary(fileSystem, { clusterName, clusterId, chunks }, platform.clock);
         await fileSystem.rename(rescuingName, name);
       }
       await fileSystem.syncDirectory();
@@ -79,7 +80,7 @@ async function fingerprintOf(snapshot: AsyncIterable<Uint8Array>, maxBytes = Inf
   return { bytes, checksum };
 }
 
-async function writeTemporary(fileSystem: FileSystem, state: SavedState): Promise<void> {
+async function writeTemporary(fileSystem: FileSystem, state: SavedState, clock: Clock): Promise<void> {
   const file = await fileSystem.open(rescuingName, { create: true });
   let offset = 0;
   const write = async (bytes: Uint8Array): Promise<number> => {
@@ -88,7 +89,7 @@ async function writeTemporary(fileSystem: FileSystem, state: SavedState): Promis
     return bytes.length;
   };
   try {
-    await writeBackup({ write }, state).then(() => file.sync()).finally(() => file.close());
+    await writeDurably({ write, sync: () => file.sync() }, state, clock).finally(() => file.close());
   } catch (error) {
     await fileSystem.remove(rescuingName).catch(() => {});
     throw error;

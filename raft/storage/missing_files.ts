@@ -44,16 +44,12 @@ interface WriteBack {
 export async function writeBack(fileSystem: FileSystem, { source, bytes, temporary, name }: WriteBack): Promise<void> {
   await createFile(fileSystem, temporary, async (file) => {
     const syncs = new SteppedSync(file, realClock);
-    try {
-      for (let offset = 0; offset < bytes; offset += copyBytes) {
-        const chunk = await source.read(offset, Math.min(copyBytes, bytes - offset));
-        await file.write(offset, chunk).catch((error) => Promise.reject(writeFailure(fileSystem.directory, error)));
-        await syncs.wrote(chunk.length);
-      }
-      await syncs.finish();
-    } finally {
-      await syncs.settle();
+    for (let offset = 0; offset < bytes; offset += copyBytes) {
+      const chunk = await source.read(offset, Math.min(copyBytes, bytes - offset));
+      await file.write(offset, chunk).catch((error) => Promise.reject(writeFailure(fileSystem.directory, error)));
+      await syncs.wrote(chunk.length);
     }
+    await syncs.finish();
     file.close();
   });
   await fileSystem.rename(temporary, name);

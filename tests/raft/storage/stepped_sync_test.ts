@@ -4,7 +4,6 @@ import { writeDurably } from "../../../raft/backup/file.ts";
 import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { SteppedSync } from "../../../raft/storage/stepped_sync.ts";
-import { Simulation } from "../../../raft/testing/mod.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { waysToLosePower } from "./crash_run.ts";
@@ -13,65 +12,60 @@ import { batch, collect, commands, inChunks, pattern, sendChunk, snapshotAt, sti
 
 const mebibyte = 1024 * 1024;
 
-/** Writes 100 MiB at 1 MiB a millisecond. Returns the MiB between the starts of syncs, and the time spent waiting. */
-async function writeWithSyncsOf(syncMs, isQuick = () => false) {
-  using simulation = new Simulation({ seed: 1 });
-  const { clock } = simulation;
-  const steps = [0];
-  const sync = () => {
-    steps.push(0);
-    return simulation.sleep(isQuick(steps.length - 2) ? 1 : syncMs);
+/** Writes a file, and returns the MiB that each sync covers. `syncMsOf` receives those, and the number of the sync. */
+async function stepsOf(
+  fileMebibytes: number,
+  syncMsOf: (mebibytes: number, step: number) => number,
+): Promise<number[]> {
+  const steps: number[] = [];
+  let nowMs = 0;
+  let unsynced = 0;
+  const sync = async (): Promise<void> => {
+    await setImmediate(); // A writer that did not wait would get ahead here.
+    nowMs += syncMsOf(unsynced, steps.length);
+    steps.push(unsynced);
+    unsynced = 0;
   };
-  return await simulation.run(async () => {
-    const startMs = clock.monotonicMs();
-    const syncs = new SteppedSync({ sync }, clock);
-    for (let count = 0; count < 100; count++) {
-      await simulation.sleep(1);
-      steps[steps.length - 1]++;
-      await syncs.wrote(mebibyte);
-    }
-    await syncs.finish();
-    return { steps, waitedMs: Math.round(clock.monotonicMs() - startMs - 100) };
-  });
+  const syncs = new SteppedSync({ sync }, { ...stillClock, monotonicMs: () => nowMs });
+  for (let count = 0; count < fileMebibytes; count++) {
+    unsynced++;
+    await syncs.wrote(mebibyte);
+  }
+  await syncs.finish();
+  return steps;
 }
 
-Deno.test("stepped sync: on a fast disk, the writer does not outrun the steps", async () => {
-  const { steps } = await writeWithSyncsOf(5);
-  // The first step runs in the background, so the second is larger.
-  assertEquals(Math.max(...steps.slice(2)), 2);
+Deno.test("stepped sync: steps are smallest on a fast disk, also soon after a stall", async () => {
+  assertEquals(await stepsOf(9, () => 5), [2, 2, 2, 2, 1]);
+  assertEquals(await stepsOf(11, (_, step) => step === 0 ? 1_000 : 5), [2, 4, 2, 2, 1]);
 });
 
-Deno.test("stepped sync: on a slow disk, the writer waits only for the last sync", async () => {
-  const { steps, waitedMs } = await writeWithSyncsOf(20);
-  assertEquals(waitedMs, 20);
-  assert(Math.max(...steps) <= 21, `${steps}`);
+Deno.test("stepped sync: steps stay small where the bytes take the time", async () => {
+  assertEquals(await stepsOf(19, (mebibytes) => 10 + 50 * mebibytes), [2, 4, 2, 4, 2, 4, 1]);
 });
 
-Deno.test("stepped sync: the writer stops waiting for a disk that turns slow, unless it recovers", async () => {
-  const turned = await writeWithSyncsOf(20, (step) => step === 0);
-  assertEquals(turned.waitedMs, (16 + 1) * 20);
-  const recovering = await writeWithSyncsOf(20, (step) => step % 10 === 0);
-  assertEquals(Math.max(...recovering.steps), 2);
+Deno.test("stepped sync: steps double up to a limit where every sync is slow, also after a quick one", async () => {
+  assertEquals(await stepsOf(200, () => 2_000), [2, 4, 8, 16, 32, 64, 64, 10]);
+  assertEquals(await stepsOf(40, (_, step) => step === 0 ? 10 : 2_000), [2, 4, 2, 4, 8, 16, 4]);
 });
 
-Deno.test("stepped sync: steps grow on a slow disk, whose syncs may also hold up the writes", async () => {
-  let nowMs = 0;
-  const syncs = new SteppedSync({ sync: () => Promise.resolve(nowMs += 20) }, { monotonicMs: () => nowMs });
-  for (let count = 0; count < 16 * 2 + 10 * 16; count++) {
-    await syncs.wrote(mebibyte);
-    await syncs.settle();
+Deno.test("stepped sync: no step on a steady disk takes over three times as long as the smallest", async () => {
+  for (const fixedMs of [0, 5, 50, 500]) {
+    for (const msPerMebibyte of [1, 8, 50, 200]) {
+      const syncMsOf = (mebibytes: number): number => fixedMs + msPerMebibyte * mebibytes;
+      const steps = await stepsOf(130, syncMsOf);
+      assert(syncMsOf(Math.max(...steps)) <= 3 * syncMsOf(2), `${fixedMs} + ${msPerMebibyte} ms/MiB: ${steps}`);
+    }
   }
-  assertEquals(nowMs, (16 + 10) * 20);
 });
 
-Deno.test("stepped sync: a step that fails after the last sync has succeeded fails the file", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const outcomes = [simulation.sleep(50).then(() => Promise.reject(new Error("EIO"))), Promise.resolve()];
-    const syncs = new SteppedSync({ sync: () => outcomes.shift() }, stillClock);
-    await syncs.wrote(2 * mebibyte);
-    await assertRejects(() => syncs.finish(), Error, "EIO");
-  });
+Deno.test("stepped sync: a failed step fails the file, although the next sync would succeed", async () => {
+  let count = 0;
+  const sync = () => count++ === 0 ? Promise.reject(new Error("EIO")) : Promise.resolve();
+  const syncs = new SteppedSync({ sync }, stillClock);
+  await assertRejects(() => syncs.wrote(2 * mebibyte), Error, "EIO");
+  await assertRejects(() => syncs.wrote(1), Error, "EIO");
+  await assertRejects(() => syncs.finish(), Error, "EIO");
 });
 
 Deno.test("stepped sync: a backup is synced while it is written, and after its last byte", async () => {
@@ -85,7 +79,7 @@ Deno.test("stepped sync: a backup is synced while it is written, and after its l
     clusterName: "c",
     clusterId: "1",
     chunks,
-  });
+  }, stillClock);
   assertEquals(steps.map((bytes) => Math.floor(bytes / mebibyte)), [2, 2, 1, 0]);
   assertEquals(steps.at(-1), 0);
 });
