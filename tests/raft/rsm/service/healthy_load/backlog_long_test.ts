@@ -52,3 +52,27 @@ for (const bytesPerMs of [400, 2_000]) {
     });
   });
 }
+
+for (const [bytesPerMs, leaseMs] of [[400, 10_000], [1_000, 5_000], [2_000, 3_000]] as const) {
+  Deno.test(`backlog: a sudden burst on disks of ${bytesPerMs} kB/s keeps a lock of ${leaseMs} ms`, async () => {
+    await onDisks({ kind: "throttled", ms: 10, bytesPerMs }, async (cluster) => {
+      const { simulation } = cluster;
+      const clerk = cluster.client();
+      await clerk.put("key", "");
+      const lock = await cluster.client("holder").lock("lock", { leaseMs });
+      const value = new Uint8Array(50_000);
+      const durationMs = 4 * leaseMs;
+      const endMs = simulation.nowMs + durationMs;
+      let writtenBytes = 0;
+      const work = async (): Promise<void> => {
+        while (simulation.nowMs < endMs) {
+          await clerk.put("key", value).then(() => writtenBytes += value.length, () => simulation.sleep(10));
+        }
+      };
+      for (let worker = 0; worker < 200; worker++) void work();
+      await simulation.sleep(durationMs);
+      assert(lock.isHeld, "the lock was lost");
+      assertLess(0.7, writtenBytes / (bytesPerMs * durationMs));
+    });
+  });
+}

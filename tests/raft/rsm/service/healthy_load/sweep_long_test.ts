@@ -41,3 +41,18 @@ Deno.test("healthy load: one client's burst of 6 MB succeeds although only five 
   });
   assertEquals(failed, 0);
 });
+
+Deno.test("healthy load: values of 1 MB succeed on slow fsyncs, although no write can be smaller than one", async () => {
+  const { failed } = await run({
+    seed: "large values",
+    workers: 8,
+    putsPerWorker: 2,
+    spreadMs: 0,
+    clients: 1,
+    valueBytes: 1_000_000,
+    disks: { kind: "steady", ms: 1_500 },
+    sparesLeader: false,
+    peerLink: Infinity,
+  });
+  assertEquals(failed, 0);
+});

@@ -194,14 +194,21 @@ Deno.test("admission: on slow disks, neither a light load nor an answer out of t
 
 /** A node with a backlog of requests. Sixteen of them fill the initial window. */
 class BackloggedNode extends Node {
-  constructor(timeoutMs: number, areLinksClear: boolean, readonly client = new Client()) {
+  constructor(timeoutMs: number, areLinksClear: boolean, count = 400, readonly client = new Client()) {
     super();
     this.areLinksClear = areLinksClear;
-    this.add(400, timeoutMs);
+    this.add(count, timeoutMs);
   }
 
   add(count: number, timeoutMs: number): void {
     for (let n = 0; n < count; n++) this.request("", this.client, { cost: windowThresholds.initial / 16, timeoutMs });
+  }
+
+  /** Lets a tiny request take long. The node must be idle. */
+  async showSlowSync(): Promise<void> {
+    this.request("", this.client, { cost: 1 });
+    this.clock.advanceNow(500);
+    await this.endAll();
   }
 
   /** Returns how many requests are in progress after `ms`. */
@@ -211,14 +218,33 @@ class BackloggedNode extends Node {
   }
 }
 
-Deno.test("admission: each pause doubles the window, up to a limit that follows the timeout", () => {
-  const widths = (timeoutMs: number, areLinksClear: boolean): number[] => {
-    const node = new BackloggedNode(timeoutMs, areLinksClear);
+Deno.test("admission: after a slow fsync, each pause doubles the window, up to a limit that follows the timeout", async () => {
+  const widths = async (timeoutMs: number, areLinksClear: boolean): Promise<number[]> => {
+    const node = new BackloggedNode(timeoutMs, areLinksClear, 0);
+    await node.showSlowSync();
+    node.add(400, timeoutMs);
     return [99, 1, 100, 100, 100].map((ms) => node.widthAfter(ms));
   };
-  assertEquals(widths(Infinity, true), [16, 32, 64, 128, 128]);
-  assertEquals(widths(3_000, true), [16, 32, 48, 48, 48]);
-  assertEquals(widths(10_000, false), [16, 16, 16, 16, 16]);
+  assertEquals(await widths(Infinity, true), [16, 32, 64, 128, 128]);
+  assertEquals(await widths(3_000, true), [16, 32, 48, 48, 48]);
+  assertEquals(await widths(10_000, false), [16, 16, 16, 16, 16]);
+});
+
+Deno.test("admission: a pause that its bytes explain widens nothing, until a smaller write is as slow", async () => {
+  for (const syncMs of [850, 2_000]) {
+    const node = new BackloggedNode(10_000, true);
+    assertEquals(node.widthAfter(syncMs), 16);
+    await node.endAll();
+    assertLess(node.running.length, 8);
+    assertLess(16, node.widthAfter(syncMs));
+  }
+});
+
+Deno.test("admission: one stall of busy disks does not widen the window", async () => {
+  const node = new BackloggedNode(10_000, true);
+  node.clock.advanceNow(320);
+  await node.endAll();
+  assertEquals(node.widthAfter(0), node.widthAfter(2_000));
 });
 
 Deno.test("admission: a node that answers steadily has no pause, so its backlog shrinks the window", async () => {
@@ -264,7 +290,7 @@ Deno.test("admission: a narrow link's throughput limits the window in a stall, u
   node.clock.advanceNow(2_500);
   await node.endAll();
   node.areLinksClear = true;
-  assertEquals(node.widthAfter(1_000), 32);
+  assertEquals(node.widthAfter(2_000), 32);
   while (node.running.length > 0) await node.endAll();
   node.add(400, Infinity);
   assertLess(127, node.widthAfter(1_000));

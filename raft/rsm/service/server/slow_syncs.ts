@@ -1,0 +1,64 @@
+/**
+ * Distinguishes disks with slow fsyncs from disks of low throughput. The former write a larger batch in the same time; on
+ * the latter, it only delays everybody. An fsync is *slow* if a lane waits longer than the bytes of its write explain.
+ *
+ * @module
+ */
+import { pauseMs } from "../window.ts";
+
+/** The lowest throughput that a disk is presumed to have, in cost per millisecond. */
+const minRate = 250;
+/** Disks may fall to this share of their best rate. It exceeds a half, so that one request can be compared with two. */
+const minRateShare = 2 / 3;
+/** A write may contain this much besides the lane's requests: the log's filler, and the entries of other lanes. */
+const otherCost = 64 * 1024;
+/** A slow fsync is recent for this many milliseconds. */
+const recentMs = 10_000;
+
+/** A lane's wait for the disks. */
+interface Pause {
+  readonly sinceMs: number;
+  /** The most that the awaited write can contain. */
+  readonly awaitedCost: number;
+  /** The cost of all requests in progress. */
+  readonly inFlight: number;
+}
+
+/** What the waits of one lane show about the disks. Times are in monotonic milliseconds. */
+export class SlowSyncs {
+  /** The highest cost per millisecond that an answer has shown since the lane was idle, or a wait was unexplained. */
+  #bestRate = 0;
+  /** How long the last write took. */
+  #lastWriteMs = 0;
+  #seenAtMs = -Infinity;
+
+  /** Whether an fsync was slow shortly before `atMs`, or since then. */
+  isRecent(atMs: number): boolean {
+    return atMs - this.#seenAtMs < recentMs;
+  }
+
+  /** Records a pause that has lasted until now. */
+  paused({ sinceMs, awaitedCost, inFlight }: Pause, nowMs: number): void {
+    const rate = Math.max(minRate, minRateShare * this.#bestRate);
+    const explainedMs = (awaitedCost + otherCost) / rate;
+    if (nowMs - sinceMs < explainedMs) return;
+    // Disks that were busy already may only have stalled once, or written a snapshot. Their pause counts if it is
+    // a probe: the load is so much smaller that it should have been quicker than the last.
+    const wereBusy = rate > minRate && this.#lastWriteMs >= pauseMs;
+    const isProbe = inFlight / rate <= this.#lastWriteMs;
+    if (!wereBusy || isProbe) this.#seenAtMs = nowMs;
+    // If the throughput has dropped instead, the old rate would make every later write look like a slow fsync.
+    this.#bestRate = 0;
+  }
+
+  /** Records that the disks have written `cost` within `tookMs`. */
+  wrote(cost: number, tookMs: number): void {
+    this.#bestRate = Math.max(this.#bestRate, cost / Math.max(pauseMs, tookMs));
+    this.#lastWriteMs = tookMs;
+  }
+
+  /** Records that the lane is idle. */
+  idle(): void {
+    this.#bestRate = 0;
+  }
+}
