@@ -12,6 +12,8 @@ const minRate = 250;
 const minRateShare = 2 / 3;
 /** A write may contain this much besides the lane's requests: the log's filler, and the entries of other lanes. */
 const otherCost = 64 * 1024;
+/** A single request that takes this many milliseconds would let a burst time out if the others followed one by one. */
+const slowRequestMs = 600;
 /** A slow fsync is recent for this many milliseconds. */
 const recentMs = 10_000;
 
@@ -31,6 +33,8 @@ export class SlowSyncs {
   /** How long the last write took. */
   #lastWriteMs = 0;
   #seenAtMs = -Infinity;
+  /** Whether a slow fsync was presumed since the lane was idle. */
+  #hasPresumed = false;
 
   /** Whether an fsync was slow shortly before `atMs`, or since then. */
   isRecent(atMs: number): boolean {
@@ -51,6 +55,16 @@ export class SlowSyncs {
     this.#bestRate = 0;
   }
 
+  /**
+   * Records a pause of one request that fills the window. No write can be smaller, so a slow fsync is presumed. Once is
+   * enough, because the larger writes that follow show the throughput.
+   */
+  pausedAlone(sinceMs: number, nowMs: number): void {
+    if (this.#hasPresumed || nowMs - sinceMs < slowRequestMs) return;
+    this.#hasPresumed = true;
+    this.#seenAtMs = nowMs;
+  }
+
   /** Records that the disks have written `cost` within `tookMs`. */
   wrote(cost: number, tookMs: number): void {
     this.#bestRate = Math.max(this.#bestRate, cost / Math.max(pauseMs, tookMs));
@@ -59,6 +73,7 @@ export class SlowSyncs {
 
   /** Records that the lane is idle. */
   idle(): void {
+    this.#hasPresumed = false;
     this.#bestRate = 0;
   }
 }
