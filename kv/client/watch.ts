@@ -234,6 +234,8 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
         this.#at++;
         return { done: false, value: event };
       }
+      // An idle watch must not keep its last values in memory.
+      this.#events = [];
       try {
         await this.#fetch(clerkWatchWaitMs, this.#position);
       } catch (error) {

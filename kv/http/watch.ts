@@ -91,6 +91,45 @@ async function reserveMemory({ clerk, watchMemory }: Call, target: WatchTarget, 
   return true;
 }
 
+/** Turns changes into events. Unlike a loop in a generator, it keeps no value in memory while the watch is idle. */
+class ChangeEvents {
+  readonly #watch: Watch;
+  readonly #start: Position;
+  /** The number of changes of the current command so far. */
+  #count = 0;
+  #event = "";
+
+  constructor(watch: Watch, start: Position) {
+    this.#watch = watch;
+    this.#start = start;
+  }
+
+  /** Waits for the next event. Returns false if the watch has ended. */
+  async advance(): Promise<boolean> {
+    while (true) {
+      const { done, value: change } = await this.#watch.next();
+      if (done) return false;
+      if (change.kind === "snapshot") continue;
+      const { key, index, isLast } = change;
+      this.#count++;
+      const isSent = this.#count <= this.#start.skip && index === this.#start.index;
+      if (isLast) this.#count = 0;
+      if (isSent) continue;
+      const value = change.kind === "put" && { ...valueField(change.value), version: change.version };
+      const position = { index: isLast ? index + 1 : index, skip: this.#count };
+      this.#event = event(change.kind, position, { key, ...value, index });
+      return true;
+    }
+  }
+
+  /** Returns that event, and forgets it. */
+  take(): string {
+    const text = this.#event;
+    this.#event = "";
+    return text;
+  }
+}
+
 /** Yields the events of a watch. The first event is yielded only once the cluster has authorized the watch. */
 async function* events(
   call: Call,
@@ -128,17 +167,8 @@ async function* events(
       }
       Object.assign(feed, { watch, start: position });
       yield `retry: 1000\n${event(name, position, { index: position.index - 1 })}`;
-      let count = 0;
-      for await (const change of watch) {
-        if (change.kind === "snapshot") continue;
-        const { key, index, isLast } = change;
-        count++;
-        const isSent = count <= position.skip && index === position.index;
-        if (isLast) count = 0;
-        if (isSent) continue;
-        const value = change.kind === "put" && { ...valueField(change.value), version: change.version };
-        yield event(change.kind, { index: isLast ? index + 1 : index, skip: count }, { key, ...value, index });
-      }
+      const changes = new ChangeEvents(watch, position);
+      while (await changes.advance()) yield changes.take();
       return;
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
