@@ -240,6 +240,11 @@ Deno.test("admission: a pause that its bytes explain widens nothing, until a sma
   }
 });
 
+Deno.test("admission: a short timeout leaves no time for a probe, so the first pause widens the window", () => {
+  assertEquals(new BackloggedNode(2_000, true).widthAfter(100), 32);
+  assertEquals(new BackloggedNode(3_000, true).widthAfter(100), 16);
+});
+
 Deno.test("admission: one stall of busy disks does not widen the window", async () => {
   const node = new BackloggedNode(10_000, true);
   node.clock.advanceNow(320);
