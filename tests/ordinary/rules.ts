@@ -19,16 +19,25 @@ const negligibleMs = 20;
 /** Under overload, so are smaller differences in percent of the capacity. */
 const negligiblePercent = 2;
 
-function limitOf(metric: string, reference: number): number {
-  if (metric === "unused" || metric === "unknown") return reference + negligiblePercent;
+function limitOf(metric: string, reference: number, slackPercent: number): number {
+  if (metric === "unused" || metric === "unknown") return reference + slackPercent;
   if (/^p\d\d /.test(metric)) return Math.max(tolerance * reference, reference + negligibleMs);
   return metric === "bytes" ? tolerance * reference : reference;
 }
 
 /** Compares the metrics that both sides have. */
-export function compare(rule: string, metrics: Metrics, reference: Metrics): Check[] {
+export function compare(
+  rule: string,
+  metrics: Metrics,
+  reference: Metrics,
+  slackPercent: number = negligiblePercent,
+): Check[] {
   return Object.entries(metrics).filter(([metric]) => metric in reference)
-    .map(([metric, value]) => ({ name: `${rule} ${metric}`, value, limit: limitOf(metric, reference[metric]!) }));
+    .map(([metric, value]) => ({
+      name: `${rule} ${metric}`,
+      value,
+      limit: limitOf(metric, reference[metric]!, slackPercent),
+    }));
 }
 
 function combine(all: readonly Metrics[], pick: (ascending: number[]) => number): Metrics {

@@ -4,7 +4,7 @@
  *
  * In the six cells that are `near` capacity, no call may fail, and the median latency has the tolerance of the main
  * matrix. The others offer `2x` or `4x` the capacity of a link, a disk or a processor. Completed calls and `unknown`
- * outcomes may be worse by 2 % of the capacity. CI omits `4x`.
+ * outcomes may be worse by 2 % of the capacity, and by more with a slow processor. CI omits `4x`.
  *
  * @module
  */
@@ -29,6 +29,12 @@ for (const [name, scenario] of Object.entries(atCapacity)) {
 export const capacityCells: readonly string[] = [...cells.keys()];
 export const capacitySample: readonly string[] = capacityCells.filter((name) => !name.includes("/4x/"));
 
+/**
+ * With a slow processor, the outcome depends on the schedule. Over five values of `--shift`, 0.8.0's own `unknown` at
+ * `2x` ranges from 17 to 34, so that spread is the tolerance, in percent of the capacity.
+ */
+const slowProcessorSlack = 17;
+
 const fileOf = (release: string) => `${release}_capacity`;
 
 /** Runs these cells on one checkout. */
@@ -44,9 +50,10 @@ export class CapacityMatrix {
 
   /** Describes each violation of a rule. */
   async violations(cell: string): Promise<string[]> {
+    const slack = cell.endsWith("x/slow-processor") ? slowProcessorSlack : undefined;
     const violations = await violationsOf(async (seed) => {
       const metrics = await this.#run(cell, seed);
-      return [...compare("release", metrics, this.best(cell)), ...compare("healthy", metrics, { failed: 0 })];
+      return [...compare("release", metrics, this.best(cell), slack), ...compare("healthy", metrics, { failed: 0 })];
     });
     return violations.map(({ name, value, limit }) => `${name} ${value} > ${Math.floor(limit)}`);
   }
