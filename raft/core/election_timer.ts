@@ -12,7 +12,8 @@
  *
  * - While a node writes its vote, its timeout grows by twice the time that passes: once for its own write, and once for
  *   the other node's.
- * - Meanwhile it answers no PreVote. So if a quorum needs its vote, no new term begins, however slow its disk is.
+ * - Meanwhile, and briefly afterwards, it answers no PreVote. So if a quorum needs its vote, no new term begins, however
+ *   slow its disk is.
  * - A vote still counts after the candidate's timeout, as long as the term is the same.
  *
  * The timer concerns liveness only. Leases rely on the quiet period (`lease.ts`), which is counted apart from it.

@@ -212,7 +212,7 @@ export class Raft {
   #receive(message: Message): void {
     const state = this.#state;
     if (message.to !== state.config.id || message.from === state.config.id) return;
-    if (state.isWritingVote && waitsForVote(message, state)) return;
+    if (waitsForVote(message, state)) return;
     if (message.term > state.currentTerm) {
       if (this.#isIgnored(message)) return;
       if (adoptsTerm(message)) {
@@ -331,14 +331,15 @@ function adoptsTerm(message: Message): boolean {
 }
 
 /**
- * Returns whether a node that is writing its vote ignores a message, because its answer could undo that vote. A granted
+ * Returns whether a node ignores a message, because its answer could undo the vote that it is casting. A granted
  * PreVote lets a new term begin. A refusal spreads the current term ahead of the vote requests: it deposes a leader that
  * is transferring its leadership, and lets the others campaign for the next term. All senders repeat their messages.
  *
  * If the write is stuck, the node does refuse a stale leader. Otherwise it could follow no leader until its disk works.
  */
-function waitsForVote({ type, term }: Message, { currentTerm, isVoteStuck }: RaftState): boolean {
-  return type === "PreVote" || (term < currentTerm && !isVoteStuck);
+function waitsForVote({ type, term }: Message, state: RaftState): boolean {
+  if (type === "PreVote") return state.isWritingVote || state.isVoteInTransit;
+  return term < state.currentTerm && state.isWritingVote && !state.isVoteStuck;
 }
 
 // The status that operators and drivers see.

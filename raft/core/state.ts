@@ -154,6 +154,8 @@ export class RaftState {
   election: Election | null = null;
   /** For how many ticks this node has been writing its vote. */
   #voteWriteTicks = 0;
+  /** The remaining ticks of {@link isVoteInTransit}. */
+  #voteTransitTicks = 0;
   /** The leader's state. Null unless this node is the leader. */
   leadership: LeaderState | null = null;
 
@@ -182,6 +184,14 @@ export class RaftState {
     const { currentTerm, votedFor } = this.effects.durableHardState;
     const isDurable = currentTerm === this.currentTerm && votedFor === this.votedFor;
     return this.votedFor !== null && !isDurable;
+  }
+
+  /**
+   * Whether this node has just sent a vote that was slow to write. Others may have timed out meanwhile, and lack only its
+   * PreVote to depose the leader that this vote elects. It lasts as long as the write, up to an election timeout.
+   */
+  get isVoteInTransit(): boolean {
+    return this.#voteTransitTicks > 0 && this.role === "follower" && this.leader === null;
   }
 
   /** Whether the write of this node's vote has taken so long that its disk must be full or hang. */
@@ -217,6 +227,8 @@ export class RaftState {
     electionTimer.tick();
     if (election !== null && election.elapsedTicks < maxWaitTicks(this.config)) election.elapsedTicks += 1;
     this.#voteWriteTicks = isWritingVote ? this.#voteWriteTicks + 1 : 0;
+    if (isWritingVote) this.#voteTransitTicks = Math.min(this.#voteWriteTicks, this.config.electionTimeoutTicks);
+    else if (this.#voteTransitTicks > 0) this.#voteTransitTicks -= 1;
     const awaitsOutcome = this.leader === null && this.role !== "preCandidate";
     if (awaitsOutcome && isWritingVote) electionTimer.wroteForOneTick();
   }
@@ -282,6 +294,7 @@ export class RaftState {
     this.leader = this.config.id;
     if (election.votes.size > 1) this.electionTimer.electionWon(election.elapsedTicks);
     this.election = null;
+    this.#voteTransitTicks = 0;
     this.leadership = {
       firstIndex,
       progress: new Map(this.others.map((member) => [member, new Progress(member, firstIndex)])),

@@ -105,8 +105,21 @@ Deno.test("a node answers PreVotes and stale messages only once its vote is writ
     node.step({ type: "message", message });
     assertEquals(node.takeReady().messages, []);
     node.finishWrite();
+    if (message.type === "PreVote") tick(node, timeoutTicks);
     assertEquals(answer(node, message).length, 1);
   }
+});
+
+Deno.test("a vote that was slow to write gets as long to elect its candidate, up to an election timeout", () => {
+  const ticksUntilAnswer = (writeTicks: number): number => {
+    const node = writingVoter();
+    tick(node, writeTicks);
+    node.finishWrite();
+    let ticks = 0;
+    for (; answer(node, { type: "PreVote", from: "c", to: "a", term: 3, lastLog }).length === 0; ticks++) tick(node, 1);
+    return ticks;
+  };
+  assertEquals([0, 3, 50].map(ticksUntilAnswer), [0, 3, timeoutTicks]);
 });
 
 Deno.test("a node whose vote is stuck refuses a stale leader after all, so that it can follow the next one", () => {
