@@ -82,3 +82,12 @@ Deno.test("long polls: a timeout leaves woken polls to the pacing", async () => 
   await clock.advance(0);
   assertEquals(answers, ["idle", "a", "b", "c"]);
 });
+
+Deno.test("long polls: a poll times out although woken polls have outlasted the same timeout", async () => {
+  const { clock, polls, answers, hold } = setUp();
+  polls.wake(hold("woken")!);
+  clock.advanceNow(100);
+  hold("late", { waitMs: 0 });
+  await clock.advance(1);
+  assertEquals(answers.sort(), ["late", "woken"]);
+});
