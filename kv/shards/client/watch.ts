@@ -20,6 +20,7 @@ import { anyOf } from "../../client/options.ts";
 import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "../../client/watch.ts";
 import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
+import { nodeEventsModule } from "../../../raft/common/platform/builtins.ts";
 
 /** The watch of one shard. */
 interface ShardCursor {
@@ -162,6 +163,7 @@ export class ShardsWatch implements WatchSource {
   #start(sources: readonly WatchSource[], positions: readonly WatchPosition[], signal: AbortSignal): void {
     this.#requests = new AbortController();
     this.#signal = anyOf(this.#requests.signal, signal);
+    allowManyListeners(this.#signal);
     this.#received = [];
     this.#cursors = sources.map((source, at) => ({ source, position: positions[at] ?? fromNow, isBusy: false }));
   }
@@ -185,6 +187,15 @@ export class ShardsWatch implements WatchSource {
     if (requests !== this.#requests || requests.signal.aborted) return;
     this.#received.push(received);
     this.#wake();
+  }
+}
+
+/** Node 22.10 warns of a leak when a signal has more than ten listeners. */
+function allowManyListeners(signal: AbortSignal): void {
+  try {
+    nodeEventsModule().setMaxListeners(Infinity, signal);
+  } catch {
+    // The signals of browsers and of jsdom have no such limit.
   }
 }
 

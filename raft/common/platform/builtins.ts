@@ -16,6 +16,11 @@ export function nodeCrypto(): typeof import("node:crypto") {
   return process.getBuiltinModule("node:crypto");
 }
 
+/** Returns `node:events`. */
+export function nodeEventsModule(): typeof import("node:events") {
+  return process.getBuiltinModule("node:events");
+}
+
 /** Returns `node:http`. */
 export function nodeHttp(): typeof import("node:http") {
   return process.getBuiltinModule("node:http");

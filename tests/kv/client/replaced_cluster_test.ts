@@ -89,3 +89,16 @@ test("a client with the addresses of two clusters watches the cluster that it wr
   }
   assertEquals(warnings.lines.filter((message) => message.includes("addresses from only one cluster")).length, 8);
 });
+
+test("a running watch continues in a rebuilt cluster with a snapshot", async (simulation, machines) => {
+  const clerkOf = (name: string) => new Clerk(machines.addresses, simulation.process(name).start());
+  machines.start("n1");
+  await using watch = clerkOf("watcher").watch({ prefix: "" }, { snapshot: "first" });
+  await watch.next();
+  machines.stop("n1");
+  machines.empty("n1");
+  machines.start("n1");
+  assertEquals((await watch.next()).value?.kind, "snapshot");
+  await clerkOf("writer").put("key", "new");
+  assertEquals((await watch.next()).value?.kind, "put");
+});

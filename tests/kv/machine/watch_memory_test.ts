@@ -1,7 +1,12 @@
 /** How a sharded node limits the memory of watches. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { getMaxListeners } from "node:events";
+import { fromNow, type WatchSource } from "../../../kv/client/watch.ts";
 import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
+import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
+import { nextValue } from "../client/watch_set_cluster.ts";
 import { withShardedApi } from "../http/client.ts";
 import { inWorld } from "../shards/in_world.ts";
 
@@ -66,3 +71,40 @@ Deno.test("watch memory: the shards of a node share one limit, and ended watches
       assertEquals((await change).value?.kind, "put");
     }
   }));
+
+for (const event of ["asks for one too many", "restarts"]) {
+  Deno.test(`watch memory: a client that ${event} keeps the watches that fit`, () =>
+    inWorld({ groups: [1], servers: 1, shardCount: 8 }, async (world, simulation) => {
+      await world.controller().join(world.groups(1));
+      const clerk = world.clerk();
+      await clerk.count();
+      const { watchMemory } = world.server(world.namesOf(1)[0]!)!;
+      // Leave space for four and a half watches.
+      assert(watchMemory.takeWaiting(watchMemory.limitBytes - 36 * partBytes.inSet));
+      const watchAll = (clerk: ShardClerk, length: number): Promise<unknown[]> =>
+        Promise.all(Array.from({ length }, () => nextValue(clerk.watch({ prefix: "" }))));
+      let values = watchAll(clerk, 4);
+      await simulation.sleep(1_000);
+      if (event === "restarts") {
+        await clerk.close();
+        values = watchAll(world.clerk(), 4);
+      } else assertEquals(await watchAll(clerk, 1), ["tooManyWatches"]);
+      await simulation.sleep(11_000);
+      await world.clerk().put("key", "new");
+      assertEquals(await values, Array(4).fill("new"));
+    }));
+}
+
+Deno.test("watch memory: the parts of a watch share one signal, without Node's limit on listeners", async () => {
+  const signals = new Set<AbortSignal>();
+  const ask: WatchSource["ask"] = (_, waitMs, signal) => {
+    if (waitMs === 0) return Promise.resolve({ kind: "changes", changes: [], index: 1, offset: 0, isAll: true });
+    signals.add(signal);
+    return Promise.resolve({ kind: "compacted", firstIndex: 2 });
+  };
+  const watch = new ShardsWatch(() => Promise.resolve(Array(16).fill({ ask, progress: () => ({ index: null }) })));
+  const { signal } = new AbortController();
+  await watch.ask(fromNow, 0, signal);
+  await watch.ask({ index: 1, offset: 0 }, 1, signal);
+  assertEquals([...signals].map((shared) => getMaxListeners(shared)), [Infinity]);
+});

@@ -2,11 +2,14 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
+import { WatchSets } from "../../../kv/server/watch_sets.ts";
 import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
 import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
 import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
 import { heldAt, keysOf, nextValue, started, test, watcherOf } from "../client/watch_set_cluster.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { slow } from "../../support/slow.ts";
 
 slow(test)(
@@ -161,3 +164,30 @@ test("a token's prefix fails only the watch outside it, and a revocation fails a
   await writer.put("k1", "secret");
   assertEquals(await Promise.all(values), ["allowed", "forbidden", "forbidden"]);
 });
+
+for (const [bytes, atOnce] of [[100, 10], [2 ** 20, 4]] as const) {
+  Deno.test(`watch set: one turn sends ${bytes} bytes to ${atOnce} of 10 sets, oldest first`, async () => {
+    const clock = new ManualClock();
+    const { history, watches } = new KvMachine({ clock });
+    const sets = new WatchSets({ clock, registryOf: () => watches, remainingChanges: () => null });
+    const added = [{ id: 1, shard: 0, isPrefix: false, key: "a", index: 1 }];
+    const query = { kind: "watchSet", set: 1, sequence: 0, added, removed: [] } as const;
+    const answered: string[] = [];
+    for (const name of keysOf(10)) {
+      const poll = { query, waitMs: 5_000, respond: () => void answered.push(name), hold: () => {} };
+      // Changes are sent without waiting for the read.
+      sets.handle(poll, { isOpen: true }, {
+        authorize: () => null,
+        read: () => {},
+        refusal: () => ({ kind: "unavailable", message: "unused" }),
+      });
+    }
+    history.begin(1);
+    history.changed("a", { value: "v".repeat(bytes), version: 1, bytes, hash: 0 });
+    history.end();
+    await settle();
+    assertEquals(answered, keysOf(atOnce));
+    await clock.advance(0);
+    assertEquals(answered, keysOf(10));
+  });
+}
