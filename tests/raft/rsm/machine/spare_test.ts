@@ -8,6 +8,7 @@ import { entryPlaces } from "../../../support/entry_damage.ts";
 import { type LayerContext, type Program, snapshotLine, testLayer } from "../../../support/layers.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { slow } from "../../../support/slow.ts";
+import { throttleDisk } from "../../../support/throttled_disk.ts";
 import { crashesAt, Database } from "../../backup/support.ts";
 
 const minuteMs = 60_000;
@@ -313,5 +314,15 @@ slow(test)("a state of 17 MiB pays at a close only if the run has written much o
   assertEquals(sparesOf(context), []);
   await write(context.cluster.server("n1"), 4, 1024 * 1024);
   await context.cluster.stop("n1");
+  assertEquals(sparesOf(context).length, 1);
+});
+
+slow(test)("a close saves 8 MiB within 3 s although each sync takes 0.9 s", async (context) => {
+  const { cluster, leader, simulation } = context;
+  await write(leader, 8, 1024 * 1024);
+  throttleDisk(diskOf(context), () => 900);
+  const startMs = simulation.nowMs;
+  await cluster.stop("n1");
+  assert(simulation.nowMs - startMs <= 3_000, `the close took ${simulation.nowMs - startMs} ms`);
   assertEquals(sparesOf(context).length, 1);
 });
