@@ -241,7 +241,8 @@ Deno.test("admission: a pause that its bytes explain widens nothing, until a sma
 });
 
 Deno.test("admission: a short timeout leaves no time for a probe, so the first pause widens the window", () => {
-  assertEquals(new BackloggedNode(2_000, true).widthAfter(100), 32);
+  // A client rounds the remaining time up.
+  assertEquals(new BackloggedNode(2_001, true).widthAfter(100), 32);
   assertEquals(new BackloggedNode(3_000, true).widthAfter(100), 16);
 });
 
