@@ -51,6 +51,13 @@ export interface DiskProfile {
   readonly sync: DiskLatency;
   /** Size of the disk in bytes. Writes that would exceed this size fail with ENOSPC. */
   readonly capacityBytes: number;
+  /**
+   * Whether processes that start from now on see the free space, and notice missing files, as on a real disk. Off by
+   * default, because a node then reads its log every second, which uses up planned faults and changes a seed's run.
+   *
+   * @internal
+   */
+  readonly isShared?: boolean;
 }
 
 /** A fast solid-state disk of unlimited size. */
