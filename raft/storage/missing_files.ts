@@ -7,6 +7,8 @@
  * |---|---|
  * | the open segment, or a snapshot | *writes it back* from its descriptor, which still has every byte |
  * | `meta`, or the lock file | creates it again |
+ * | an unfinished snapshot | fails that snapshot alone; the node, or its leader, repeats it |
+ * | a segment that is being created | fails, and the node stops |
  * | an older segment, or the content of the open one | reports it as *lost*; the node saves a snapshot from memory |
  * | the directory, or its path leads to another | refuses writes as on a full disk, until the directory is back |
  *

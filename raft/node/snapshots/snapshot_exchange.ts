@@ -8,7 +8,7 @@ import type { InstallSnapshot } from "../../core/message.ts";
 import type { SnapshotSend } from "../../core/ready.ts";
 import { isSameEntry, type NodeId, type SnapshotMeta } from "../../core/types.ts";
 import { defineThresholds } from "../../common/hooks/thresholds.ts";
-import { DiskFullError } from "../../storage/storage.ts";
+import { DiskFullError, VanishedSnapshotError } from "../../storage/storage.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { DamageResponse } from "../log/damage.ts";
 
@@ -74,7 +74,7 @@ export class SnapshotExchange {
 
   /**
    * Stores a snapshot of this node. Resolves to false if the disk is full or the node has stopped. Calls must not
-   * overlap.
+   * overlap. After a {@link VanishedSnapshotError}, the caller may try again.
    */
   async save(snapshot: SnapshotMeta, chunks: AsyncIterable<Uint8Array>): Promise<boolean> {
     invariant(this.#saving === null, "cannot save a snapshot while another one is being saved");
@@ -87,6 +87,10 @@ export class SnapshotExchange {
       return true;
     } catch (error) {
       if (error instanceof AbandonedSnapshotError) throw error;
+      if (error instanceof VanishedSnapshotError) {
+        emit?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
+        throw error;
+      }
       this.#isDiskFull = error instanceof DiskFullError;
       // The node continues without this snapshot; there may be enough space for the next one.
       if (error instanceof DiskFullError) emit?.("snapshotFailed", `Cannot save a snapshot: ${error.message}`);
@@ -146,8 +150,10 @@ export class SnapshotExchange {
       },
       (error) => {
         this.#storing = null;
+        const hasVanished = error instanceof VanishedSnapshotError;
+        if (hasVanished) this.#node.emit?.("snapshotFailed", `Cannot store the leader's snapshot: ${error.message}`);
         // Drops the chunk. The leader sends the snapshot again from the start.
-        if (error instanceof DiskFullError) this.#store();
+        if (hasVanished || error instanceof DiskFullError) this.#store();
         else this.#node.fail(error);
       },
     );
