@@ -43,6 +43,9 @@ Deno.test("a small swarm finds no violation, and injects every kind of fault", a
       "command refused as overloaded",
       "state resumed from its file",
       "state file rebuilt",
+      "deleted file written back",
+      "unfinished snapshot deleted",
+      "spare refused for lack of space",
     ] as const
   ) {
     assert(counters.of(name) > 0, `never happened: ${name}`);
@@ -102,6 +105,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     steady: "backlogs drained under load",
     crossings: "handle closed or aborted",
     syncs: "cluster healed on slow disks",
+    cleanups: "state salvaged from a spare",
   };
   for (const focus of focusNames) {
     const counters = new Counters();

@@ -23,6 +23,7 @@ import {
   type FaultPlan,
   noMistakes,
   type SwarmPlan,
+  withSpares,
 } from "./swarm_plan.ts";
 
 /**
@@ -76,6 +77,7 @@ export const scenarioNames = [
   "crossings",
   "syncs",
   "steady",
+  "cleanups",
 ] as const;
 
 /** The name of a scenario. */
@@ -114,9 +116,10 @@ const otherTime = (1 - focused.share * focused.time) / (1 - focused.share);
  */
 export function drawRun(random: SeededRandom, meanChaosMs: number, focus: PlannedFocus | null = null): SwarmPlan {
   const isFocused = focus !== null || random.chance(focused.share);
-  const plan = isFocused
+  const drawn = isFocused
     ? focusedPlan(random, meanChaosMs * focused.time, focus ?? drawFocus(random))
     : drawPlan(random, meanChaosMs * otherTime);
+  const plan = drawn.nodes === 1 ? withSpares(drawn) : drawn;
   const isProportional = plan.maxRaftState > 0 && random.stream("proportional snapshots").chance(1 / 3);
   if (!isProportional) return plan;
   const thresholds = { ...plan.thresholds, "snapshot.defaultLogBytes": plan.maxRaftState };

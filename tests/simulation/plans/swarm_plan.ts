@@ -275,6 +275,14 @@ export function drawWalLimits(random: SeededRandom): WalLimits {
   return { segmentBytes: random.pick([1_000, 4_000, 20_000]), minimumSegmentBytes: random.pick([200, 1_000]) };
 }
 
+/** Thresholds with which a sole voter saves a spare snapshot a second after a few writes. */
+export const frequentSpares = { "spare.minBytes": 200, "spare.delayMs": 1_000 } as const;
+
+/** Lets a single node protect its only copy: it saves spares, and watches its files and the free space. */
+export function withSpares(plan: SwarmPlan): SwarmPlan {
+  return { ...plan, disk: { ...plan.disk, isShared: true }, thresholds: { ...plan.thresholds, ...frequentSpares } };
+}
+
 /** Draws the clients' workload. */
 export function drawWorkload(random: SeededRandom, kind: RunKind): WorkloadPlan {
   const isHot = kind === "hot";

@@ -173,6 +173,10 @@ export const rareNames = [
   "command refused as overloaded",
   "state resumed from its file",
   "state file rebuilt",
+  "deleted file written back",
+  "unfinished snapshot deleted",
+  "spare refused for lack of space",
+  "state salvaged from a spare",
 ] as const;
 
 /** The name of a fault. */
