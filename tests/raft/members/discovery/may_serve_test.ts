@@ -66,10 +66,16 @@ class World extends KvCluster {
   }
 
   /** Restores n1 on another machine, and starts it. */
-  async restore(machine: string, backup: Backup, peers: typeof this.peers): Promise<void> {
-    await restoreBackup(backup, { id: "n1", peers, dataDir, platform: this.simulation.process(machine).start() });
+  async restore(machine: string, backup: Backup, peers: typeof this.peers, clusterName = "balsa"): Promise<void> {
+    await restoreBackup(backup, {
+      id: "n1",
+      peers,
+      clusterName,
+      dataDir,
+      platform: this.simulation.process(machine).start(),
+    });
     this.kill(machine);
-    await this.start(machine, { id: "n1", listen: peers.n1 ?? "", peers });
+    await this.start(machine, { id: "n1", listen: peers.n1 ?? "", peers, clusterName });
   }
 
   async foreignBackup(): Promise<Backup> {
@@ -97,6 +103,30 @@ test("a restored test cluster runs beside its original", async (world, simulatio
   for (const id of ["n2", "n3"] as const) await world.start(`test ${id}`, { id, listen: peers[id], peers });
   await simulation.sleep(contactMs);
   assertEquals([await world.append("test n3", "y"), await world.append("n1", "b")], ["axy", "ab"]);
+});
+
+for (const others of [[], ["t2", "t3"]]) {
+  test(`a restore as n1 at the address of n3 waits, with ${others.length} other peers`, async (world, simulation) => {
+    const backup = await world.backup();
+    await world.stop("n3");
+    // The leader now dials n3 at its longest interval.
+    await simulation.sleep(10_000);
+    const peers = Object.fromEntries(others.map((name) => [name, world.address(name)]));
+    await world.restore("test", backup, { ...peers, n1: world.address("n3") });
+    await simulation.sleep(contactMs);
+    assertStringIncludes(world.waiting("test"), "is still running");
+    assertEquals(await world.append("n1", "b"), "ab");
+  });
+}
+
+test("a staging cluster with another name may take a stopped member's address", async (world, simulation) => {
+  const peers = { n1: world.address("t1"), n2: world.address("n3") };
+  const backup = await world.backup();
+  await world.stop("n3");
+  await world.restore("t1", backup, peers, "test");
+  await world.start("t2", { id: "n2", listen: peers.n2, join: [peers.n1], clusterName: "test" });
+  await simulation.sleep(contactMs);
+  assertEquals([await world.append("t2", "x"), await world.append("n1", "b")], ["ax", "ab"]);
 });
 
 test("one leftover member of a trial does not disturb a single node", async (world, simulation) => {
