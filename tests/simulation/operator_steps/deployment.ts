@@ -5,6 +5,9 @@
  * @module
  */
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import { hasQuorum } from "../../../raft/core/configuration.ts";
+import { nameOf } from "../../../raft/core/types.ts";
+import { areRelated } from "../../../raft/members/discovery/lineage.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import type { Platform } from "../../../raft/mod.ts";
 import type { Backup } from "../../../raft/rsm/admin/backup.ts";
@@ -29,6 +32,13 @@ function settingsOf(beginning: Beginning): Settings[] {
   return [singleNodeAt(peers.n1), ...joining.map((node) => ({ ...node, join: [peers.n1] }))];
 }
 
+/** Whether the cluster of `one` has a member at the address of `other`. An unrelated cluster must also have its name. */
+function lists(one: Machine, other: Machine): boolean {
+  const members = [...one.program?.node.status().configuration.addresses ?? []];
+  return members.filter(([, address]) => address === other.address)
+    .some(([id]) => areRelated(one, other) || nameOf(id) === other.settings.id);
+}
+
 export class Deployment {
   readonly simulation: Simulation;
   readonly machines: readonly Machine[];
@@ -49,9 +59,13 @@ export class Deployment {
     this.#operator = simulation.process("operator").start();
   }
 
-  /** A node that leads, and does not wait. */
+  /** The nodes that lead, and do not wait. */
+  get leaders(): Machine[] {
+    return this.machines.filter(({ leads, message }) => leads && message === "");
+  }
+
   get leader(): Machine | undefined {
-    return this.machines.find((machine) => machine.leads && machine.message === "");
+    return this.leaders[0];
   }
 
   /** Whether all nodes are voters of one cluster, and have caught up. */
@@ -60,6 +74,26 @@ export class Deployment {
     const { voters = [], outgoing = [] } = leader?.program?.node.status().configuration ?? {};
     return outgoing.length === 0 &&
       machines.every(({ program }) => program !== null && voters.includes(program.node.id) && program.node.hasCaughtUp);
+  }
+
+  /** A cluster of several voters, of which a majority runs and does not wait. */
+  get clusterWithMajority(): string | undefined {
+    const running = this.machines.filter(({ message }) => message === "");
+    return running.find(({ program, clusterId }) => {
+      const configuration = program?.node.status().configuration;
+      if (configuration === undefined || configuration.voters.length < 2) return false;
+      const ids = running.filter((one) => one.clusterId === clusterId).map((one) => one.program?.node.id);
+      return hasQuorum(configuration, (id) => ids.includes(id));
+    })?.clusterId || undefined;
+  }
+
+  /** Whether a restore with settings of its own serves beside another cluster, and neither lists the other. */
+  get hasSeparateClusters(): boolean {
+    const { leaders } = this;
+    return leaders.filter(({ hasUsualSettings }) => !hasUsualSettings).some((restored) => {
+      const others = leaders.filter(({ clusterId }) => clusterId !== restored.clusterId);
+      return others.length > 0 && others.every((other) => !lists(other, restored) && !lists(restored, other));
+    });
   }
 
   async begin(): Promise<void> {

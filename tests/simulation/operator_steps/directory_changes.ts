@@ -8,22 +8,32 @@ import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { adoptDataDirectory, salvageDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import type { Deployment } from "./deployment.ts";
 import { importState } from "./layers.ts";
-import { dataDir, type Machine, textOf } from "./machine.ts";
+import { dataDir, type Machine, type Settings, textOf } from "./machine.ts";
 import type { Change } from "./sequences.ts";
 import { wordPattern } from "./writes.ts";
 
-/** Applies a change to one stopped node. */
-export async function applyChange(deployment: Deployment, change: Change, machine: Machine): Promise<unknown> {
+/** No node ever runs here. */
+const unusedAddress = "127.0.0.1:7011";
+
+/** Applies a change to one stopped node. `id` is the name for a restore; without one, the machine is only emptied. */
+export async function applyChange(
+  deployment: Deployment,
+  change: Change,
+  machine: Machine,
+  id: string | undefined,
+): Promise<unknown> {
   const { writes, oldCopies } = deployment;
   switch (change) {
     case "lose":
+      machine.resetSettings();
       return writes.excuse(() => machine.replaceDirectory());
     case "damage":
       return writes.excuse(() => damage(machine));
     case "revert":
+      machine.resetSettings();
       return writes.excuse(() => machine.replaceDirectory(oldCopies.get(machine)));
     case "restore":
-      return machine.name === "n1" ? await restore(deployment, machine) : machine.moveAside();
+      return id === undefined ? machine.moveAside() : await restore(deployment, machine, id);
     case "import":
       machine.moveAside();
       if (machine.name !== "n1") return;
@@ -48,9 +58,17 @@ export function adopt(machine: Machine): Promise<string> {
 }
 
 /** `balsa snapshot restore`, in place of the present directory. Returns its error message, or "". */
-export function restore({ backup }: Deployment, machine: Machine): Promise<string> {
+export function restore({ backup }: Deployment, machine: Machine, id: string): Promise<string> {
   machine.moveAside();
+  const fitsUsualSettings = machine.name === "n1" && id === "n1";
+  if (!fitsUsualSettings) machine.overrideSettings(separateSettings(machine, id));
   return machine.command((platform) => restoreBackup(backup, asFirstNode(machine, platform)));
+}
+
+/** Returns settings that name no other machine. In place of several `peers`, they have one that does not exist. */
+function separateSettings({ settings: { listen, peers = {} } }: Machine, id: string): Settings {
+  const others = Object.keys(peers).length > 1 ? { unused: unusedAddress } : {};
+  return { id, listen, peers: { [id]: listen, ...others } };
 }
 
 /** A node that was told to `--join` has no `peers` any more. */

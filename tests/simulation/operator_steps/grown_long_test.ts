@@ -1,4 +1,4 @@
-/** Every sequence of two changes to a single node, and to one that has grown to three. */
+/** Every pair of changes to a single node, and to one that has grown to three. */
 import { testPairs } from "./pairs.ts";
 
 testPairs("single");

@@ -20,6 +20,7 @@ export interface Program {
   readonly node: RaftNode;
   append(text: string): Promise<unknown>;
   read(): Promise<string>;
+  close(): PromiseLike<void>;
 }
 
 const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -50,7 +51,7 @@ export function startProgram(layer: LayerName, library: Library, options: Progra
 
 /** Creates a data directory from a state that no cluster has seen. */
 export async function importState({ ReplicatedStateMachine }: Library, options: ProgramOptions): Promise<void> {
-  await ReplicatedStateMachine.importState({ ...options, machine: machineWith("imported") });
+  await ReplicatedStateMachine.importState({ ...options, machine: machineWith("<imported>") });
 }
 
 async function startStore({ KvServer }: Library, options: ProgramOptions): Promise<Program> {
@@ -61,6 +62,7 @@ async function startStore({ KvServer }: Library, options: ProgramOptions): Promi
     node: server.service.node,
     append: (text) => connect().append("log", text),
     read: () => connect().get("log"),
+    close: () => server[Symbol.asyncDispose](),
   };
 }
 
@@ -73,6 +75,7 @@ async function startMachine({ ReplicatedStateMachine }: Library, options: Progra
     node: server.node,
     append: (text) => server.submit(text, { timeoutMs }),
     read: () => server.read(null, { timeoutMs }),
+    close: () => server[Symbol.asyncDispose](),
   };
 }
 

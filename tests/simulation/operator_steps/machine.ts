@@ -16,10 +16,15 @@ export const dataDir = "data";
 
 export type Settings = Pick<NodeOptions, "id" | "listen" | "peers" | "join" | "isSingleNode">;
 
+/** Matches what every state begins with, except that of a cluster which empty nodes have bootstrapped by accident. */
+export const dataPattern = /<write 1>|<imported>/;
+
 export class Machine {
+  /** Also the name of its node, unless a restore has led to another. */
+  readonly name: string;
   readonly process: SimulatedProcess;
   readonly library: Library;
-  /** What the node starts with. Only advice changes it. */
+  /** What the node starts with. Only advice and restores change it. */
   settings: Settings;
   /** Null while the node is down or starting. */
   program: Program | null = null;
@@ -27,19 +32,20 @@ export class Machine {
   clusterId = "";
   /** Why the node refused to start, or stopped by itself. Empty otherwise. */
   failure = "";
+  /** Every cluster in which the node has run. */
+  readonly clusterIds = new Set<string>();
+  /** What {@link resetSettings} returns to; null if these are in use. */
+  #usualSettings: Settings | null = null;
   /** The directories that were moved aside. */
   readonly #aside: DirectoryImage[] = [];
   readonly #layer: LayerName;
 
   constructor(process: SimulatedProcess, layer: LayerName, library: Library, settings: Settings) {
+    this.name = settings.id;
     this.process = process;
     this.#layer = layer;
     this.library = library;
     this.settings = settings;
-  }
-
-  get name(): string {
-    return this.settings.id;
   }
 
   get address(): string {
@@ -53,6 +59,26 @@ export class Machine {
   /** What the node says to its operator. */
   get message(): string {
     return this.program?.node.status().waiting ?? this.failure;
+  }
+
+  /** Whether its directory has the deployment's data, of any age. */
+  get hasData(): boolean {
+    return dataPattern.test(this.text());
+  }
+
+  get hasUsualSettings(): boolean {
+    return this.#usualSettings === null;
+  }
+
+  /** Uses settings that suit only the present directory. */
+  overrideSettings(settings: Settings): void {
+    this.#usualSettings ??= this.settings;
+    this.settings = settings;
+  }
+
+  resetSettings(): void {
+    this.settings = this.#usualSettings ?? this.settings;
+    this.#usualSettings = null;
   }
 
   /** Starts the node, unless it runs. */
@@ -80,6 +106,13 @@ export class Machine {
   /** The lower layers do not report it. */
   async #readClusterId(platform: Platform): Promise<void> {
     this.clusterId = (await readMeta(platform.fileSystem(dataDir))).meta.clusterId;
+    if (this.clusterId !== "") this.clusterIds.add(this.clusterId);
+  }
+
+  /** Stops the node gracefully, so that a leader hands over first. */
+  async close(): Promise<void> {
+    await this.program?.close();
+    this.stop();
   }
 
   stop(kind: "process" | "power" = "process"): void {
@@ -110,6 +143,12 @@ export class Machine {
   moveAside(): void {
     this.#aside.push(this.image());
     this.replaceDirectory();
+    this.resetSettings();
+  }
+
+  /** Returns the content of the files that the node uses. */
+  text(): string {
+    return [...this.image()].filter(([name]) => !name.startsWith("damaged-")).map(([, bytes]) => textOf(bytes)).join();
   }
 
   /** Returns the content of all files, including those that were moved aside. */

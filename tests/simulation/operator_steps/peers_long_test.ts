@@ -1,4 +1,4 @@
-/** Every sequence of two changes to three nodes with `--peers`. */
+/** Every pair of changes to three nodes with `--peers`. */
 import { testPairs } from "./pairs.ts";
 
 testPairs("peers");

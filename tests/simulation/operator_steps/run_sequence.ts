@@ -4,12 +4,16 @@
  * | check | what must hold |
  * |---|---|
  * | `two-clusters` | At most one cluster acknowledges writes. |
- * | `replaced` | A cluster that works is not replaced because a node restarts. |
+ * | `replaced` | A cluster that works is not replaced because a node restarts, or because a new cluster starts. |
+ * | `emptied` | The cluster that remains is no empty one, if an intact directory had the data. |
+ * | `discarded` | It has the writes of each intact directory that was moved aside, unless the advice spoke of a loss. |
  * | `last-copy` | Only a disaster destroys the last copy of an acknowledged write, and a cluster keeps its own writes. |
  * | `advice` | The nodes say what to do, and doing that ends with one cluster of all nodes. |
  *
- * It excludes what no node can know (docs/recovery.md): nodes that are down or cut off, the moment before the first
- * contact, and what an outdated copy lacks once it is adopted.
+ * A directory is *intact* if a node starts on it.
+ *
+ * The search excludes what no node can know (docs/recovery.md): nodes that are down or cut off, the moment before the
+ * first contact, what an outdated copy lacks once it is adopted, and a restore that no other cluster lists.
  *
  * @module
  */
@@ -20,8 +24,8 @@ import { ObedientOperator } from "./advice.ts";
 import { applyChange } from "./directory_changes.ts";
 import { Deployment } from "./deployment.ts";
 import type { Library } from "./layers.ts";
-import type { Machine } from "./machine.ts";
-import { formatSequence, type Sequence, type Step } from "./sequences.ts";
+import { dataPattern, type Machine } from "./machine.ts";
+import { formatSequence, formatStep, type Sequence, type Step } from "./sequences.ts";
 import { writeEveryMs } from "./writes.ts";
 
 /** Time after a start within which the nodes must have found each other, in milliseconds. */
@@ -32,6 +36,9 @@ const restartMs = 3_000;
 
 /** How long a node that starts beside silent machines may take to serve, in milliseconds. */
 const silenceMs = 7_000;
+
+/** How long a majority may take to acknowledge a write, in milliseconds. */
+const resumeMs = 5_000;
 
 export interface RunOptions {
   /** The code of each node; today's by default. */
@@ -50,7 +57,7 @@ export async function runSequence(sequence: Sequence, options: RunOptions = {}):
       await deployment.begin();
       for (const step of [...sequence.steps, { action: "obey", target: "all" } as const]) {
         await run.take(step);
-        options.log?.(`${step.action} ${step.target}\n${deployment.describe()}`);
+        options.log?.(`${formatStep(step)}\n${deployment.describe()}`);
       }
     });
     return null;
@@ -70,16 +77,18 @@ class Run {
     this.#deployment = deployment;
   }
 
-  async take({ action, target }: Step): Promise<void> {
+  async take({ action, target, alias }: Step): Promise<void> {
     const deployment = this.#deployment;
     const machines = deployment.machines.filter(({ name }) => target === "all" || name === target);
     if (action === "obey") return await this.#obey();
     if (action === "start") return await this.#start(machines);
     if (action === "unplug") return this.#unplug(machines);
+    if (action === "close") return void await Promise.all(machines.map((machine) => machine.close()));
     for (const machine of machines) machine.stop();
     if (action === "stop") return;
     for (const machine of machines) {
-      await applyChange(deployment, action, machine);
+      const id = machine === machines[0] ? alias ?? machine.name : undefined;
+      await applyChange(deployment, action, machine, id);
       if (action === "revert") this.#reverted.add(machine);
       if (action === "adopt" && this.#reverted.has(machine)) this.#hasAdoptedOldCopy = true;
     }
@@ -96,26 +105,41 @@ class Run {
   async #start(machines: readonly Machine[]): Promise<void> {
     const deployment = this.#deployment;
     const { simulation, writes } = deployment;
+    const working = deployment.clusterWithMajority;
+    const earlier = deployment.machines.flatMap(({ clusterIds }) => [...clusterIds]);
     for (const machine of machines) {
       machine.start();
       this.#unplugged.delete(machine);
     }
     if (await deployment.until(() => deployment.isWhole, this.#unplugged.size > 0 ? silenceMs : contactMs)) return;
+    // A cluster that has run before may have taken over while this one was down.
+    const hasRival = deployment.machines.some(({ clusterId }) => clusterId !== working && earlier.includes(clusterId));
+    if (working !== undefined && !hasRival && !await this.#acknowledges(working)) {
+      throw new Violation("replaced", `cluster ${working} had a majority until a new cluster started`);
+    }
     const areAllStarted = deployment.machines.every(({ process, failure }) => process.isAlive || failure !== "");
     if (!areAllStarted) return;
     const sinceMs = simulation.nowMs;
     await simulation.sleep(2 * writeEveryMs);
     const serving = writes.clustersSince(sinceMs);
-    if (serving.length > 1) throw new Violation("two-clusters", `${serving.join(" and ")} acknowledge writes`);
+    if (serving.length <= 1 || deployment.hasSeparateClusters) return;
+    throw new Violation("two-clusters", `${serving.join(" and ")} acknowledge writes`);
+  }
+
+  /** Returns whether the cluster acknowledges another write in time. */
+  #acknowledges(clusterId: string): Promise<boolean> {
+    const { simulation: { nowMs }, writes } = this.#deployment;
+    return this.#deployment.until(() => writes.clustersSince(nowMs).includes(clusterId), resumeMs);
   }
 
   async #obey(): Promise<void> {
     const deployment = this.#deployment;
     await this.#start(deployment.machines);
-    await this.#restartEach();
+    if (!deployment.hasSeparateClusters) await this.#restartEach();
+    const intact = deployment.machines.find((machine) => machine.program !== null && machine.hasData);
     await new ObedientOperator(deployment, deployment.simulation.random.chance(0.5)).run();
     deployment.writes.checkFiles();
-    await this.#checkState();
+    await this.#checkState(intact);
   }
 
   /** Restarts the members of the cluster that works, if there is a node that could take over. */
@@ -130,19 +154,24 @@ class Run {
       machine.stop();
       await simulation.sleep(restartMs);
       machine.start();
-      const upMs = simulation.nowMs;
-      const isBack = await deployment.until(() => writes.clustersSince(upMs).includes(working), 5_000);
+      const isBack = await this.#acknowledges(working);
       if (!isBack || writes.clustersSince(sinceMs).length > 1) {
         throw new Violation("replaced", `cluster ${working} worked until ${machine.name} restarted`);
       }
     }
   }
 
-  async #checkState(): Promise<void> {
+  /** `intact` had the data before the operator followed any advice. */
+  async #checkState(intact: Machine | undefined): Promise<void> {
     const { leader, writes, simulation } = this.#deployment;
     const readMs = simulation.nowMs;
     const state = await leader?.program?.read().catch(() => undefined);
     if (leader === undefined || state === undefined) throw new Violation("advice", "the cluster does not serve");
-    if (!this.#hasAdoptedOldCopy) writes.checkState(leader.clusterId, state, readMs);
+    if (intact !== undefined && !dataPattern.test(state)) {
+      throw new Violation("emptied", `an empty cluster remains, although ${intact.name} had the data`);
+    }
+    if (this.#hasAdoptedOldCopy) return;
+    writes.checkState(leader.clusterId, state, readMs);
+    writes.checkDiscarded(state);
   }
 }

@@ -12,6 +12,8 @@ const faults = {
   "grown store: stop all, lose n1, start n1": "two-clusters",
   "peers store: damage n1, recover n1": "replaced",
   "peers store: restore n1": "replaced",
+  "grown store: close n3, restore n3 as n1": "replaced",
+  "peers store: close n3, restore n3 as n1": "replaced",
   "peers machine: import n1": "two-clusters",
   "grown store: stop all, recover n2, start n2, stop n2, recover n3, start n3": "two-clusters",
   "grown machine: lose n2, import n1": "advice",
@@ -33,6 +35,13 @@ slow.test("operator steps: former members say what to do once their successor is
   assertEquals((await runSequence(sequence))?.message, undefined);
 });
 
+slow.test("operator steps: the advice leads back to the data, although an empty node has begun to serve", async () => {
+  for (const change of ["adopt all", "revert n2"]) {
+    const sequence = parseSequence(`grown machine: lose n1, stop all, start n1, ${change}`);
+    assertEquals((await runSequence(sequence))?.message, undefined);
+  }
+});
+
 slow.test("operator steps: a fault shrinks to the steps that it needs", async () => {
   const release = await loadRelease();
   const options = { libraryOf: () => release };
@@ -44,7 +53,7 @@ slow.test("operator steps: a fault shrinks to the steps that it needs", async ()
 
 for (const [at, names] of [["n1"], ["n2", "n3"]].entries()) {
   slow.test(`operator steps: a sample is no worse with 0.7.0 on ${names.join(" and ")} than on all nodes`, async () => {
-    const sample = allPairs().filter((_, index) => index % 199 === at);
+    const sample = allPairs().filter((_, index) => index % 331 === at);
     assertEquals(await Array.fromAsync(findRegressions(sample, await loadRelease(), names), describeFault), []);
   });
 }

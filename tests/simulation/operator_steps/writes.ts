@@ -26,6 +26,10 @@ export class Writes {
   readonly #acknowledged: Write[] = [];
   /** The words whose last copy a disaster has destroyed. */
   readonly #lost = new Set<string>();
+  /** The words of the intact directories that were moved aside without a warning, each with that advice. */
+  readonly #discarded = new Map<string, string>();
+  /** The words that the operator has given up knowingly. */
+  readonly #waived = new Set<string>();
   #count = 0;
 
   constructor(simulation: Simulation, machines: readonly Machine[]) {
@@ -56,6 +60,27 @@ export class Writes {
     this.checkFiles();
     disaster();
     for (const word of this.#missingInFiles()) this.#lost.add(word);
+  }
+
+  /** Records that the operator accepts the loss of what this machine's directory has. */
+  waive(machine: Machine): void {
+    for (const word of machine.text().match(wordPattern) ?? []) this.#waived.add(word);
+  }
+
+  /** Records that the directory is about to be moved aside on its node's advice, which mentions no loss. */
+  discard(machine: Machine): void {
+    for (const word of machine.text().match(wordPattern) ?? []) this.#discarded.set(word, machine.message);
+  }
+
+  /** Throws if `state` lacks a write because of advice that did not say so, since the last call. */
+  checkDiscarded(state: string): void {
+    for (const { word } of this.#acknowledged) {
+      const advice = this.#discarded.get(word);
+      if (advice === undefined || this.#waived.has(word) || state.includes(word)) continue;
+      throw new Violation("discarded", `${word} was given up without a warning: ${advice}`);
+    }
+    this.#discarded.clear();
+    this.#waived.clear();
   }
 
   /** Throws if the last copy of a write is gone, other than by a disaster. */
