@@ -12,7 +12,7 @@
 import { rm, stat } from "node:fs/promises";
 import { createFile } from "../common/platform/nonblocking_files.ts";
 import { isHeld, isMissing } from "../common/platform/operating_system.ts";
-import { lockFile } from "../common/platform/real_file_system.ts";
+import { lockFile } from "../common/platform/file_lock.ts";
 import type { DirectoryLock } from "../common/ports/file_system.ts";
 
 const noLock: DirectoryLock = { [Symbol.dispose](): void {} };

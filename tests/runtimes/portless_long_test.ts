@@ -1,9 +1,10 @@
-/** Tests that a node without a port is private, on this Deno and on the oldest Node and Bun. Needs Linux. */
-import { assertEquals, assertMatch, assertNotEquals } from "@std/assert";
-import { chmodSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
+/** Tests that a node without a port is private and runs only once, on this Deno and on the oldest Node and Bun. Needs Linux. */
+import { assertEquals, assertMatch, assertNotEquals, assertStringIncludes } from "@std/assert";
+import { chmodSync, existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { oldest } from "../../tools/targets.ts";
 import { Subprocess } from "../support/subprocess.ts";
+import { until } from "../support/until.ts";
 import { bundleSuites } from "./bundle_suites.ts";
 
 const directories = ["store", "app", "machine", "log"].flatMap((name) => [name, `${name}-backups`]);
@@ -45,7 +46,7 @@ function succeedsAsNobody(script: string, cwd: string): boolean {
 }
 
 for (const [name, { withoutPort, withPort }] of Object.entries(runtimes)) {
-  Deno.test(`${name}: nodes without a port are private, save backups, and can get a port`, async (test) => {
+  Deno.test(`${name}: nodes without a port are private, run once, save backups, and can get a port`, async (test) => {
     using stack = new DisposableStack();
     const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
     // The nodes' own directories must keep others out.
@@ -76,8 +77,21 @@ for (const [name, { withoutPort, withPort }] of Object.entries(runtimes)) {
       });
     });
 
+    // No busy port keeps a second process out.
+    await whileRunning([...withoutPort, "none"], 2, async () => {
+      const lock = `${cwd}/store/lock`;
+      const holder = readFileSync(lock, "utf8");
+      // Stands for `rm lock` and a start that creates the file before the running node does.
+      Deno.writeTextFileSync(`${cwd}/empty`, "");
+      Deno.renameSync(`${cwd}/empty`, lock);
+      await using second = new Subprocess([...withoutPort, "none"], { cwd, stdin: "null" });
+      assertEquals(await second.exit(), 1, second.printed);
+      assertStringIncludes(second.printed, "directory store: held by a node whose lock file was deleted");
+      await until("the node to lock a new file", () => existsSync(lock) && readFileSync(lock, "utf8") === holder);
+    });
+
     // This run also shows that `addressesOf` finds ports.
-    await whileRunning([...withPort, "127.0.0.1:0"], 2, async (addresses) => {
+    await whileRunning([...withPort, "127.0.0.1:0"], 3, async (addresses) => {
       assertEquals(addresses.length, 4);
       await asSecondAccount("reaches nodes that have a port", () => {
         assertEquals(addresses.filter((port) => succeedsAsNobody(`: <>/dev/tcp/127.0.0.1/${port}`, cwd)), addresses);

@@ -1,10 +1,11 @@
-/** Tests the lock of a reader without write access. `tests/runtimes/contracts.ts` also runs this on Node and Bun. */
-import { assert, assertEquals } from "@std/assert";
+/** Tests the locks on files and directories. `tests/runtimes/contracts.ts` also runs this on Node and Bun. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { lockFile } from "../../../../raft/common/platform/real_file_system.ts";
+import { lockFile } from "../../../../raft/common/platform/file_lock.ts";
+import { RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
 
 async function canLock(path: string, text: string | null): Promise<boolean> {
   using lock = await lockFile(path, text);
@@ -31,3 +32,30 @@ Deno.test("lockFile: a reader and a writer exclude each other, and a reader leav
   assertEquals(readFileSync(path, "utf8"), "first");
   assertEquals(await canLock(path, "third"), true);
 });
+
+if (process.platform !== "win32") {
+  Deno.test("lock: a directory stays locked while its lock file is deleted and replaced", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-lock-"));
+    using _cleanup = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
+    const path = join(directory, "lock");
+    const lock = (fileSystem = new RealFileSystem(directory)) => fileSystem.prepare().then(() => fileSystem.lock());
+    const holder = new RealFileSystem(directory);
+    {
+      using original = await lock(holder);
+      rmSync(path);
+      await assertRejects(() => lock(), Error, "whose lock file was deleted");
+      assert(holder.isMissing("lock"), "the refused start left a lock file that nobody holds");
+      using _replacement = await lock(holder);
+      original[Symbol.dispose]();
+      assertEquals(await canLock(path, ""), false, "an older release could start");
+      rmSync(path);
+      await assertRejects(() => lock(), Error, "whose lock file was deleted");
+      await assertRejects(() => lock(new RealFileSystem(directory, { readOnly: true })), Error, "was deleted");
+    }
+    {
+      using _olderRelease = await lockFile(path, "1234567890\n");
+      await assertRejects(() => lock(), Error, "held by process 1234567890");
+    }
+    using _next = await lock();
+  });
+}

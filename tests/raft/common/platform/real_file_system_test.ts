@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { statfsSync, statSync } from "node:fs";
 import { syncNameOf } from "../../../../raft/rsm/admin/backup.ts";
 import { realClock } from "../../../../raft/common/ports/clock.ts";
@@ -213,3 +214,37 @@ testNeeding("sh")(
       }
     }),
 );
+
+testNeeding("Linux", "sh")(
+  "a write during an fsync succeeds although no descriptor is free",
+  () =>
+    withDirectory(async (directory) => {
+      const source = import.meta.resolve("../../../../raft/common/platform/real_file_system.ts");
+      const program = `
+      import { RealFileSystem } from ${JSON.stringify(source)};
+      const file = await new RealFileSystem(".").open("marker", { create: true });
+      const opened = [];
+      try {
+        while (true) opened.push(Deno.openSync("marker"));
+      } catch {}
+      // The first fsync is always asynchronous.
+      await Promise.all([file.sync(), file.write(0, Uint8Array.of(7))]);
+      for (const one of opened) one.close();`;
+      const args = ["-c", 'ulimit -n 200 && exec "$@"', "sh", Deno.execPath(), "eval", "--no-config", program];
+      const { success, stderr } = await new Deno.Command("sh", { args, cwd: directory }).output();
+      assert(success, new TextDecoder().decode(stderr));
+      assertEquals(await Deno.readFile(`${directory}/marker`), Uint8Array.of(7));
+    }),
+);
+
+Deno.test("where a directory cannot be locked, its lock file alone excludes others", () =>
+  withDirectory(async (directory) => {
+    const { tryLock } = Deno.FsFile.prototype;
+    using _ = stub(Deno.FsFile.prototype, "tryLock", function (this: Deno.FsFile, isExclusive?: boolean) {
+      return this.statSync().isDirectory
+        ? Promise.reject(new Error("No locks available"))
+        : tryLock.call(this, isExclusive);
+    });
+    await using _storage = await open(directory);
+    await assertRejects(() => open(directory), StorageError, `held by process ${Deno.pid}`);
+  }));
