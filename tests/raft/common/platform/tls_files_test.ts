@@ -1,5 +1,6 @@
-/** Tests reading certificates and keys that were reformatted by email, web pages or Windows tools. */
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
+/** Tests reading certificates and keys, also reformatted ones, and reloading them during a rotation. */
+import { assertEquals, assertMatch, assertStringIncludes, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { TlsFiles, TlsFilesError } from "../../../../raft/common/platform/tls_files.ts";
 import { TestCertificates } from "../../../support/certificates.ts";
 import { until } from "../../../support/until.ts";
@@ -74,4 +75,83 @@ test("TLS files: clients with the same files share one TLS context, and others d
   const [first, second, other] = ["client", "client", "node"].map((name) => new TlsFiles(certificates.of(name)));
   const contexts = [first, first, second, other].map((files) => files!.contents.secureContext);
   assertEquals(contexts.map((context) => context === contexts[0]), [true, true, true, false]);
+});
+
+const dayMs = 24 * 60 * 60 * 1000;
+const authority = "basicConstraints=critical,CA:TRUE";
+
+/** Loads the pair "old" (20 days) of the CA "ca" (10 days). The pair "new" (30 days) is of "new-ca" (40 days). */
+async function rotation() {
+  const certificates = await TestCertificates.make();
+  const extensions = "subjectAltName=IP:127.0.0.1";
+  await certificates.add({ name: "old", extensions, days: 20 });
+  await certificates.add({ name: "new-ca", signer: "new-ca", extensions: authority, days: 40 });
+  await certificates.add({ name: "new", signer: "new-ca", extensions, days: 30 });
+  const paths = { ...certificates.of("used"), ca: certificates.path("trusted.crt") };
+  const read = (file: string) => Deno.readTextFileSync(certificates.path(file)).replaceAll("\r", "");
+  const crt = (...names: string[]) => names.map((name) => read(`${name}.crt`)).join("");
+  let changes = 0;
+  const write = (path: string, text: string) => {
+    Deno.writeTextFileSync(path, text);
+    // Two quick writes can get the same time.
+    changes++;
+    Deno.utimeSync(path, changes, changes);
+  };
+  const trust = (...names: string[]) => write(paths.ca, crt(...names));
+  const install = (name: string, ...intermediates: string[]) => {
+    write(paths.cert, crt(name, ...intermediates));
+    write(paths.key, read(`${name}.key`));
+  };
+  trust("ca");
+  install("old");
+  return { certificates, paths, files: new TlsFiles(paths), crt, trust, install };
+}
+
+slow(test)("TLS files: the working pair stays in use until the CA file accepts the new one", async () => {
+  const { files, crt, trust, install } = await rotation();
+  install("new");
+  assertEquals(files.contents.cert, crt("old"));
+  assertMatch(files.problem ?? "", /^No authority in .* the old certificate and key stay in use$/);
+  install("new", "ca");
+  assertEquals(files.contents.cert, crt("old"), "an unrelated certificate counts as an intermediate");
+  install("new");
+  trust("ca", "new-ca");
+  assertEquals([files.contents.cert, files.problem], [crt("new"), null]);
+});
+
+slow(test)("TLS files: keeping a pair does not keep a removed CA", async () => {
+  const { files, crt, trust, install } = await rotation();
+  trust("ca", "new-ca");
+  assertEquals(files.contents.authorities.length, 2);
+  install("new");
+  trust("ca");
+  assertEquals([files.contents.cert, files.contents.ca], [crt("old"), crt("ca")]);
+  install("old");
+  trust("new-ca");
+  assertEquals(files.contents.ca, crt("new-ca"));
+  assertMatch(files.problem ?? "", /^No authority in .* the same cluster$/);
+});
+
+slow(test)("TLS files: without a working pair, one of another CA is used, with a warning", async () => {
+  const { paths, files: expired, crt, install } = await rotation();
+  install("new");
+  const laterMs = Date.now() + 25 * dayMs;
+  using _ = stub(Date, "now", () => laterMs);
+  for (const files of [expired, new TlsFiles(paths)]) {
+    assertEquals(files.contents.cert, crt("new"));
+    assertMatch(files.problem ?? "", /^No authority in .* the same cluster$/);
+  }
+});
+
+slow(test)("TLS files: the expiry follows the CA that has signed the certificate", async () => {
+  const { certificates, files, trust, install } = await rotation();
+  const daysLeft = () => Math.round((files.contents.expiry.expiresMs - Date.now()) / dayMs);
+  trust("ca", "new-ca");
+  assertEquals(daysLeft(), 10);
+  install("new");
+  assertEquals(daysLeft(), 30);
+  await certificates.add({ name: "office", extensions: authority, days: 50 });
+  await certificates.add({ name: "desk", signer: "office", extensions: "extendedKeyUsage=clientAuth", days: 50 });
+  install("desk", "office");
+  assertEquals([daysLeft(), files.problem], [10, null]);
 });

@@ -5,6 +5,7 @@ import { connect, createServer } from "node:tls";
 import { DenoNetwork } from "../../../../raft/common/platform/real_network.ts";
 import { MemoryNetwork } from "../../../../raft/common/platform/memory.ts";
 import type { Network, Socket } from "../../../../raft/common/ports/network.ts";
+import { parseCertificate } from "../../../../raft/common/platform/tls_files.ts";
 import { TlsNetwork } from "../../../../raft/common/platform/tls_network.ts";
 import { TestCertificates } from "../../../support/certificates.ts";
 import { freePorts } from "../../../support/free_ports.ts";
@@ -13,6 +14,7 @@ import { networkContract } from "../ports/network_contract.ts";
 import { until } from "../../../support/until.ts";
 
 const certificates = await TestCertificates.make();
+const ourName = parseCertificate(Deno.readTextFileSync(certificates.path("ca.crt"))).subject.replace("CN=", "");
 const noHosts = "extendedKeyUsage=clientAuth";
 const forThisMachine = "subjectAltName=IP:127.0.0.1,DNS:localhost";
 const authority = "basicConstraints=critical,CA:TRUE";
@@ -68,10 +70,10 @@ const refusals: readonly (readonly [who: string, prepare: () => Promise<string>,
     return "foreign";
   }, 'was signed by "other-ca", which is not a trusted authority here'],
   ["from another authority with the same name as ours", async () => {
-    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
+    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: ourName });
     await certificates.add({ name: "forger", signer: "fake", extensions: `${noHosts}\nauthorityKeyIdentifier=none` });
     return "forger";
-  }, 'was signed by "balsa authority", which is not a trusted authority here'],
+  }, `was signed by "${ourName}", which is not a trusted authority here`],
   ["that has expired", async () => {
     await certificates.add({ name: "late", extensions: noHosts, days: 0 });
     await new Promise((resolve) => setTimeout(resolve, 1_100));
@@ -122,17 +124,17 @@ Deno.test("tls: a client without a certificate, and one without TLS, learn why t
 /** Servers without a valid certificate for their name. `prepare` returns the chain that the server presents. */
 const impostors: readonly (readonly [who: string, prepare: () => Promise<readonly string[]>, complaint: string])[] = [
   ["from another authority", async () => {
-    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
+    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: ourName });
     await certificates.add({ name: "forged", signer: "fake", extensions: forThisMachine });
     return ["forged"];
-  }, 'was signed by "balsa authority", which is not a trusted authority here'],
+  }, `was signed by "${ourName}", which is not a trusted authority here`],
   ["of X.509 version 1, which the TLS library trusts by name alone,", async () => {
-    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
+    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: ourName });
     await certificates.add({ name: "old-server", signer: "fake", commonName: "localhost" });
     return ["old-server"];
   }, "uses X.509 version 1"],
   ["signed by a version 1 certificate, which the TLS library trusts by name alone,", async () => {
-    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: "balsa authority" });
+    await certificates.add({ name: "fake", signer: "fake", extensions: authority, commonName: ourName });
     await certificates.add({ name: "between", signer: "fake" });
     await certificates.add({ name: "behind", signer: "between", extensions: forThisMachine });
     return ["behind", "between"];
