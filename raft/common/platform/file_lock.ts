@@ -61,8 +61,9 @@ async function lockOnDeno(path: string, text: string | null, mode: LockMode): Pr
       return null;
     }
     if (text) {
-      await file.truncate(0);
-      await file.write(new TextEncoder().encode(text));
+      // Truncate last: a file that a crash has left empty would look like a new one.
+      const written = await file.write(new TextEncoder().encode(text));
+      await file.truncate(written);
     }
   } catch (error) {
     file.close();
@@ -90,8 +91,8 @@ async function lockByOpening(path: string, text: string | null, mode: LockMode):
       return null;
     }
     if (text) {
-      fs.ftruncateSync(file);
-      fs.writeSync(file, text, 0);
+      const written = fs.writeSync(file, text, 0);
+      fs.ftruncateSync(file, written);
     }
   } catch (error) {
     fs.closeSync(file);

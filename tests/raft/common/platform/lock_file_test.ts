@@ -4,8 +4,9 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import process from "node:process";
-import { lockFile } from "../../../../raft/common/platform/file_lock.ts";
+import { lockDirectoryItself, lockFile } from "../../../../raft/common/platform/file_lock.ts";
 import { RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
+import { metaName } from "../../../../raft/storage/file_names.ts";
 
 async function canLock(path: string, text: string | null): Promise<boolean> {
   using lock = await lockFile(path, text);
@@ -42,6 +43,7 @@ if (process.platform !== "win32") {
     const holder = new RealFileSystem(directory);
     {
       using original = await lock(holder);
+      writeFileSync(join(directory, metaName), "");
       rmSync(path);
       await assertRejects(() => lock(), Error, "whose lock file was deleted");
       assert(holder.isMissing("lock"), "the refused start left a lock file that nobody holds");
@@ -51,11 +53,29 @@ if (process.platform !== "win32") {
       rmSync(path);
       await assertRejects(() => lock(), Error, "whose lock file was deleted");
       await assertRejects(() => lock(new RealFileSystem(directory, { readOnly: true })), Error, "was deleted");
+      await assertRejects(() => lock(), Error, "whose lock file was deleted");
+      writeFileSync(path, "");
     }
     {
       using _olderRelease = await lockFile(path, "1234567890\n");
       await assertRejects(() => lock(), Error, "held by process 1234567890");
     }
     using _next = await lock();
+    assertEquals(readFileSync(path, "utf8"), `${process.pid}\n`);
+  });
+
+  Deno.test("lock: a program runs, and runs again, under `flock DIRECTORY`", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-lock-"));
+    using _cleanup = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
+    const lock = (fileSystem = new RealFileSystem(directory)) => fileSystem.prepare().then(() => fileSystem.lock());
+    using _wrapper = await lockDirectoryItself(directory, "exclusive");
+    for (let run = 0; run < 2; run++) {
+      const holder = new RealFileSystem(directory);
+      using _original = await lock(holder);
+      writeFileSync(join(directory, metaName), "");
+      rmSync(join(directory, "lock"));
+      await assertRejects(() => lock(), Error, "whose lock file was deleted");
+      using _replacement = await lock(holder);
+    }
   });
 }
