@@ -80,6 +80,10 @@ export class ObedientOperator {
       follow: (machine, [contact = ""]) => this.#rejoin(machine, contact),
     },
     {
+      pattern: /first run: balsa member remove (\S+) --servers (\S+)/,
+      follow: (_, [name = "", contact = ""]) => this.#deployment.changeMember("remove", name, "", [contact]),
+    },
+    {
       pattern: /run: balsa member (add|move) (\S+) (\S+) --servers (\S+)/,
       applies: ({ clusterId, message }) => clusterId === "" || !message.includes("empty directory"),
       follow: (_, [action, name = "", address = "", servers = ""]) =>

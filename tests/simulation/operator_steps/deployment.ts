@@ -119,8 +119,13 @@ export class Deployment {
     return condition();
   }
 
-  /** Runs `balsa member add` or `move`. If that fails, the node repeats its advice. */
-  async changeMember(action: "add" | "move", name: string, address: string, servers: string[]): Promise<void> {
+  /** Runs `balsa member add`, `move` or `remove`. If that fails, the node repeats its advice. */
+  async changeMember(
+    action: "add" | "move" | "remove",
+    name: string,
+    address: string,
+    servers: string[],
+  ): Promise<void> {
     await new MembersClient(servers, { ...this.#operator, timeoutMs: 3_000 })[action](name, address).catch((error) => {
       if (!(error instanceof MembersError)) throw error;
     });

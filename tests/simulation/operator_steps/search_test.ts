@@ -42,6 +42,11 @@ slow.test("operator steps: the advice leads back to the data, although an empty 
   }
 });
 
+slow.test("operator steps: a new node says what to do about a lost member at its address", async () => {
+  const steps = "start all, close n3, restore n3 as n2, start n3, start n2, obey all, lose n3, start all";
+  assertEquals((await runSequence(parseSequence(`peers store: ${steps}`)))?.message, undefined);
+});
+
 slow.test("operator steps: a fault shrinks to the steps that it needs", async () => {
   const release = await loadRelease();
   const options = { libraryOf: () => release };
