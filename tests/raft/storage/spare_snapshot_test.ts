@@ -38,6 +38,7 @@ async function sparesAfter(harm: (context: Context) => unknown): Promise<number>
 
 Deno.test("a full disk deletes the spare if the other files are whole", async () => {
   assertEquals(await sparesAfter(() => {}), 0);
+  assertEquals(await sparesAfter(({ storage }) => storage.readEntries(6, { index: 20, term: 1 })), 0);
 });
 
 const harms: Record<string, (context: Context) => unknown> = {
