@@ -74,6 +74,7 @@ export class Monitor implements AsyncDisposable {
   /** When each warning was last logged, and when the checks began, in monotonic milliseconds. */
   readonly #loggedMs = new Map<EventName, number>();
   #startedMs = 0;
+  #hasCertificateMismatch = false;
   #concerns: readonly string[] = [];
   #timer: Timer | null = null;
 
@@ -202,6 +203,12 @@ export class Monitor implements AsyncDisposable {
     this.#isMeasuringDisk = false;
   }
 
+  /** Warns only once, because a CA file may omit the node's own CA on purpose. */
+  #reportMismatch(mismatch: string | null): void {
+    if (mismatch !== null && !this.#hasCertificateMismatch) this.emit?.("certificateProblem", mismatch);
+    this.#hasCertificateMismatch = mismatch !== null;
+  }
+
   #check(parts: MonitoredParts): void {
     if (this.#parts !== parts) return;
     const { members, clusterClock, fileSystem, storage, tlsFiles } = parts;
@@ -220,6 +227,7 @@ export class Monitor implements AsyncDisposable {
       store: this.#storeSizes(parts),
       backup: this.#backup(),
     };
+    this.#reportMismatch(tlsFiles?.mismatch ?? null);
     const concerns = warningsOf(sample);
     this.#concerns = concerns.map(([, message]) => message);
     const nowMs = this.#clock.monotonicMs();

@@ -9,10 +9,10 @@
 import { clearTimeout, setImmediate, setTimeout } from "node:timers";
 import type { Server, TLSSocket } from "node:tls";
 import type { ListenLimits, Refuse, Socket } from "../ports/network.ts";
-import type { Authority, TlsContents, TlsFiles } from "./tls_files.ts";
+import { type Authority, namesHosts, type TlsContents, type TlsFiles } from "./tls_files.ts";
 import { afterIo } from "./tls_pacing.ts";
 import { describeTlsError, EncryptedStream, TlsSocket } from "./tls_socket.ts";
-import { namesHosts, verifyPeer } from "./tls_verification.ts";
+import { verifyPeer } from "./tls_verification.ts";
 import { nodeCrypto, nodeTls } from "./builtins.ts";
 
 /** Timeout for a connection to begin its handshake, and again to complete it, in milliseconds. */

@@ -7,7 +7,7 @@ import type { X509Certificate } from "node:crypto";
 import type { DetailedPeerCertificate, TLSSocket } from "node:tls";
 import { messageOf } from "../ports/file_system.ts";
 import { isUnspecified } from "../ports/network.ts";
-import { type Authority, nameIn, parseCertificate, problemOf } from "./tls_files.ts";
+import { type Authority, nameIn, namesHosts, parseCertificate, problemOf } from "./tls_files.ts";
 import { nodeTls } from "./builtins.ts";
 
 /**
@@ -76,9 +76,4 @@ export function problemOfHost(certificate: X509Certificate, hostname: string): s
   if (namesHosts(certificate) && checkServerIdentity(hostname, certificate.toLegacyObject()) === undefined) return null;
   const names = (certificate.subjectAltName ?? "").replaceAll(/(DNS|IP Address):/g, "");
   return `is for ${names === "" ? "no host" : names}, not for ${hostname}; create a certificate that names ${hostname}`;
-}
-
-/** Whether a certificate names hosts. Node certificates name hosts, and client certificates do not. */
-export function namesHosts({ subjectAltName }: X509Certificate): boolean {
-  return /(^|, )(DNS|IP Address):/.test(subjectAltName ?? "");
 }

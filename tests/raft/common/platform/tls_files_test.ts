@@ -65,6 +65,7 @@ slow(test)(
       Date.now = now;
     }
     assertStringIncludes(loaded.problem ?? "", "is not valid until");
+    assertEquals(problems, [loaded.problem]);
     await until("the retry", () => loaded.contents.expiry.expiresMs > expiresMs);
     assertEquals([loaded.problem, problems.length], [null, 1]);
   },
@@ -129,7 +130,7 @@ slow(test)("TLS files: keeping a pair does not keep a removed CA", async () => {
   install("old");
   trust("new-ca");
   assertEquals(files.contents.ca, crt("new-ca"));
-  assertMatch(files.problem ?? "", /^No authority in .* the same cluster$/);
+  assertMatch(files.mismatch ?? "", /^No authority in .* the same cluster$/);
 });
 
 slow(test)("TLS files: without a working pair, one of another CA is used, with a warning", async () => {
@@ -139,7 +140,7 @@ slow(test)("TLS files: without a working pair, one of another CA is used, with a
   using _ = stub(Date, "now", () => laterMs);
   for (const files of [expired, new TlsFiles(paths)]) {
     assertEquals(files.contents.cert, crt("new"));
-    assertMatch(files.problem ?? "", /^No authority in .* the same cluster$/);
+    assertMatch(files.mismatch ?? "", /^No authority in .* the same cluster$/);
   }
 });
 
@@ -153,5 +154,30 @@ slow(test)("TLS files: the expiry follows the CA that has signed the certificate
   await certificates.add({ name: "office", extensions: authority, days: 50 });
   await certificates.add({ name: "desk", signer: "office", extensions: "extendedKeyUsage=clientAuth", days: 50 });
   install("desk", "office");
-  assertEquals([daysLeft(), files.problem], [10, null]);
+  assertEquals([daysLeft(), files.mismatch], [10, null]);
+});
+
+slow(test)("TLS files: a node whose CA file omits its own CA renews its certificate", async () => {
+  const { paths, crt, trust, install } = await rotation();
+  trust("new-ca");
+  const files = new TlsFiles(paths);
+  install("node");
+  assertEquals([files.contents.cert, files.problem], [crt("node"), null]);
+});
+
+slow(test)("TLS files: a client changes to a certificate of a CA that only the servers trust", async () => {
+  const { certificates, paths, crt, install } = await rotation();
+  install("client");
+  const files = new TlsFiles(paths);
+  await certificates.add({ name: "desk", signer: "new-ca", extensions: "extendedKeyUsage=clientAuth" });
+  install("desk");
+  assertEquals([files.contents.cert, files.problem], [crt("desk"), null]);
+});
+
+slow(test)("TLS files: a kept certificate keeps its chain", async () => {
+  const { paths, crt, install } = await rotation();
+  install("old", "ca");
+  const files = new TlsFiles(paths);
+  install("new");
+  assertEquals(files.contents.cert, crt("old", "ca"));
 });
