@@ -233,7 +233,7 @@ export class SnapshotReader {
   #attachment(keyField: CborValue | undefined, leaseField: CborValue | undefined): void {
     const key = this.#ascending(keyField, keyLimits, this.#lastAttachedKey);
     const lease = counterFrom(leaseField, 1, "a lease");
-    if (this.#store.entry(key) === undefined) throw new ShapeError("a key that is attached to a lease is missing");
+    if (this.#store.versionOf(key) === 0) throw new ShapeError("a key that is attached to a lease is missing");
     if (!this.#leases.has(lease)) throw new ShapeError(`a key is attached to lease ${lease}, which is missing`);
     if (this.#expiries.expiryOf(key) !== 0) throw new ShapeError("a key has both a lease and a TTL");
     this.#lastAttachedKey = key;

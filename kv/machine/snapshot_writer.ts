@@ -19,7 +19,7 @@ import { maxStoreBytes, snapshotThresholds as thresholds } from "../limits.ts";
 import { type FrozenExpiries, remainingMsOf } from "../state/expiries.ts";
 import type { FrozenLeases } from "../state/leases.ts";
 import type { FrozenLock } from "../state/locks.ts";
-import type { StoreEntry } from "../state/store.ts";
+import { type StoreEntry, writeValue } from "../state/entry.ts";
 import type { SinglePass } from "../../raft/common/collections/ordered_map.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
@@ -55,9 +55,9 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
   yield frame([magic, formatVersion]);
-  yield* entrySlices(writer, state.entries, (batch) => {
+  yield* entrySlices(writer, state.entries, (keys) => {
     if (state.expiries.size === 0) return null;
-    const times = batch.map(([key]) => state.expiries.expiryOf(key));
+    const times = keys.map((key) => state.expiries.expiryOf(key));
     return times.some((timeMs) => timeMs !== 0) ? [expiriesFrame, times, state.clusterTimeMs] : null;
   });
   const locks = yield* lockSlices(frame, state.locks);
@@ -99,9 +99,9 @@ export function* excerptSlices(
     if (!isLive) skipped++;
     return isLive;
   });
-  yield* entrySlices(writer, live, (batch) => {
+  yield* entrySlices(writer, live, (keys) => {
     if (byKey.size + expiries.size === 0) return null;
-    const ttls = batch.flatMap(([key]) => {
+    const ttls = keys.flatMap((key) => {
       const expiresAtMs = expiries.expiryOf(key);
       const ttlMs = expiresAtMs === 0 ? ttlsMs.get(byKey.get(key)) : remainingMsOf(expiresAtMs, nowMs);
       return ttlMs === undefined ? [] : [key, ttlMs];
@@ -113,44 +113,43 @@ export function* excerptSlices(
 }
 
 /**
- * Yields the frames of entries. If `preludeOf` returns an item for a batch of entries, that item is written as an extra
- * frame before the batch. Null means no extra frame.
+ * Yields the frames of entries. If `preludeOf` returns an item for the keys of a frame, that item is written as an
+ * extra frame before it. Null means no extra frame.
  */
 function* entrySlices(
   writer: CborWriter,
   entries: Iterable<readonly [string, StoreEntry]>,
-  preludeOf: (batch: readonly (readonly [string, StoreEntry])[]) => CborValue,
+  preludeOf: (keys: readonly string[]) => CborValue,
 ): IterableIterator<Uint8Array> {
-  let batch: (readonly [string, StoreEntry])[] = [];
+  // Each entry is encoded at once, because it is borrowed. The frame's head comes later, because it has their number.
+  const encoded = new CborWriter();
+  let keys: string[] = [];
   let batchBytes = 0;
   const flush = function* (): IterableIterator<Uint8Array> {
-    const prelude = preludeOf(batch);
+    const prelude = preludeOf(keys);
     if (prelude !== null) yield frameOf(writer, () => writer.value(prelude));
-    yield transientFrameOf(writer, () => writeEntries(writer, batch));
-    batch = [];
+    yield transientFrameOf(writer, () => {
+      writer.array(2);
+      writer.integer(entriesFrame);
+      writer.array(3 * keys.length);
+      writer.raw(encoded.view());
+    });
+    encoded.reset();
+    keys = [];
     batchBytes = 0;
   };
-  for (const pair of entries) {
-    const bytes = pair[0].length + pair[1].bytes + 10;
+  for (const [key, entry] of entries) {
+    const bytes = key.length + entry.bytes + 10;
     // Start a new frame for a large value instead of adding it to a frame that already has many small values.
     if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield* flush();
-    batch.push(pair);
+    encoded.text(key);
+    encoded.integer(entry.version);
+    writeValue(encoded, entry);
+    keys.push(key);
     batchBytes += bytes;
-    if (batch.length === thresholds.frameEntries) yield* flush();
+    if (keys.length === thresholds.frameEntries) yield* flush();
   }
-  if (batch.length > 0) yield* flush();
-}
-
-function writeEntries(writer: CborWriter, batch: readonly (readonly [string, StoreEntry])[]): void {
-  writer.array(2);
-  writer.integer(entriesFrame);
-  writer.array(3 * batch.length);
-  for (const [key, { value, version }] of batch) {
-    writer.text(key);
-    writer.integer(version);
-    if (typeof value === "string") writer.text(value);
-    else writer.bytes(value);
-  }
+  if (keys.length > 0) yield* flush();
 }
 
 type FrameOf = (item: CborValue) => Uint8Array;

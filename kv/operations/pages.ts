@@ -98,12 +98,12 @@ export function readList(store: ReadableKeys, selection: ListSelection, maxBytes
   while (from !== undefined) {
     const [first] = store.entries.range(from, until);
     if (first === undefined) break;
-    const [key, { value, version, bytes: valueBytes }] = first;
+    const [key, entry] = first;
     const folder = folderOf(key);
     const hasValue = !keysOnly && folder === null;
-    bytes += utf8Bytes(folder ?? key) + (hasValue ? valueBytes : 0) + entryOverheadBytes;
+    bytes += utf8Bytes(folder ?? key) + (hasValue ? entry.bytes : 0) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    if (folder === null) entries.push({ key, version, value: keysOnly ? "" : value });
+    if (folder === null) entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
     else entries.push({ key: folder, version: 0, value: "" });
     from = after(key);
   }

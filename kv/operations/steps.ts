@@ -150,7 +150,7 @@ function resultOf(store: Store, { kind, key }: WriteStep, outcome: number): Step
       return { kind, version: outcome };
     case "increment":
     case "incrementWithTtl":
-      return { kind: "increment", value: outcome, version: store.read(key).version };
+      return { kind: "increment", value: outcome, version: store.versionOf(key) };
     case "delete":
       return { kind, existed: outcome === 1 };
     case "expire":

@@ -158,10 +158,11 @@ function transact(state: KvState, it: Branches<Step>, context: CommandContext, r
     } else {
       const entry = store.entry(step.key);
       const lifetime = lifetimeOf(state, step.key);
+      const { changeCount } = store;
       const outcome = byKind.get(step.kind)?.apply(state, step, context) ?? 0;
       if (typeof outcome === "number") results?.wrote(store, step, outcome);
       else if (outcome.kind === "failed") failure = { kind: "operationFailed", position, reason: outcome.reason };
-      if (failure === null) undo.push({ key: step.key, entry, lifetime });
+      if (failure === null) undo.push({ key: step.key, entry, lifetime, isChange: store.changeCount > changeCount });
     }
     if (failure !== null) {
       store.rollBack(savepoint, undo);
@@ -176,8 +177,7 @@ function transact(state: KvState, it: Branches<Step>, context: CommandContext, r
 
 function isTrue({ store, locks }: KvState, comparison: Comparison, { clusterTimeMs }: CommandContext): boolean {
   if (comparison.kind === "lock") return locks.held(comparison.lock, clusterTimeMs)?.token === comparison.token;
+  if (comparison.kind === "version") return store.versionOf(comparison.key) === comparison.version;
   const entry = store.entry(comparison.key);
-  return comparison.kind === "version"
-    ? (entry?.version ?? 0) === comparison.version
-    : entry !== undefined && valuesEqual(entry.value, comparison.value);
+  return entry !== undefined && valuesEqual(entry.value, comparison.value);
 }

@@ -10,7 +10,7 @@
 import { Buffer } from "node:buffer";
 import type { Value } from "../values.ts";
 import { firstWhere, KeyIndex, type WatchSelection } from "./key_index.ts";
-import type { StoreEntry } from "./store.ts";
+import type { StoreEntry } from "./entry.ts";
 
 /** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {

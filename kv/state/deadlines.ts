@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { type ItemCodec, type PackedMap, packedMap } from "./packed/packed_map.ts";
 import { OrderedMap } from "../../raft/common/collections/ordered_map.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
@@ -44,9 +45,14 @@ function dueBound(nowMs: number): string {
  * non-negative integers. No operation takes more than O(log n) per item that it touches.
  */
 export class Deadlines<Item = true> {
-  readonly #entries = new OrderedMap<Item>();
+  readonly #entries: PackedMap<Item>;
   /** A lower bound on the earliest deadline. */
   #firstMs = Infinity;
+
+  /** With a codec, the queue is kept outside the heap. */
+  constructor(codec?: ItemCodec<Item>) {
+    this.#entries = codec === undefined ? new OrderedMap() : packedMap(codec);
+  }
 
   /** Adds an item. */
   add(atMs: number, name: string, item: Item): void {

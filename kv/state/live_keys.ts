@@ -4,7 +4,8 @@
  * @module
  */
 import type { ExpiryTable } from "./expiries.ts";
-import type { Store, StoreEntry } from "./store.ts";
+import type { StoreEntry } from "./entry.ts";
+import type { Store } from "./store.ts";
 
 type Entries = Iterable<readonly [key: string, entry: StoreEntry]>;
 

@@ -13,8 +13,11 @@
  * Keys are ordered by UTF-16 code units, as `<` compares strings. This order is the same on every machine, regardless
  * of locale. For keys outside the Basic Multilingual Plane, it differs from the order of their UTF-8 bytes.
  *
+ * How a leaf stores its entries is up to a `LeafLayout` (`leaf.ts`).
+ *
  * @module
  */
+import { arrayLayout, insertAt, type Leaf, type LeafLayout, lowerBound, type Owner } from "./leaf.ts";
 
 /** An immutable view of an {@link OrderedMap}. */
 export interface OrderedMapView<Item> {
@@ -39,25 +42,14 @@ export interface SinglePass<Item> extends Iterable<readonly [key: string, value:
   readonly size: number;
 }
 
-/** Maximum width of a node. The width is the number of keys in a leaf, or of children in a branch. */
-const maxWidth = 64;
+/** Maximum width of a branch. The *width* of a node is its number of children, or of keys if it is a leaf. */
+const maxBranchWidth = 64;
 
-/** A node with fewer children or keys than this is merged or rebalanced before a deletion descends into it. */
-const minWidth = 16;
+/** A node below this share of its maximum width is merged or rebalanced before a deletion descends into it. */
+const minShare = 1 / 4;
 
-/** Maximum width of a merged node. If two siblings together are wider, they are rebalanced instead of merged. */
-const maxMergedWidth = 48;
-
-/** Identifies the map that may change a node in place. */
-type Owner = Record<never, never>;
-
-/** A node that holds entries. The keys are in ascending order, and `keys[i]` maps to `values[i]`. */
-interface Leaf<Item> {
-  readonly isLeaf: true;
-  readonly owner: Owner;
-  keys: string[];
-  values: Item[];
-}
+/** If two siblings together exceed this share of the maximum width, they are rebalanced instead of merged. */
+const maxMergedShare = 3 / 4;
 
 /**
  * A node that holds child nodes. Keys less than `separators[i]` are in `children[i]` or an earlier child. All other
@@ -76,12 +68,18 @@ interface Branch<Item> {
 /** A leaf or a branch. */
 type Node<Item> = Leaf<Item> | Branch<Item>;
 
+/** The two nodes that replace a node that was too wide, and the key that separates them. */
+interface Split<Item> {
+  readonly left: Node<Item>;
+  readonly separator: string;
+  readonly right: Node<Item>;
+}
+
 /** An ordered map with string keys. `Item` must not include null or undefined. Undefined means "no such key". */
 export class OrderedMap<Item> implements OrderedMapView<Item> {
+  readonly #layout: LeafLayout<Item>;
   #owner: Owner = {};
-  #root: Node<Item> = { isLeaf: true, owner: this.#owner, keys: [], values: [] };
-  /** The separator key between the two halves of the node that was split last. The parent reads the key from here. */
-  #splitKey = "";
+  #root: Node<Item>;
   /** The value that {@link set} replaced. */
   #previous: Item | undefined = undefined;
   /**
@@ -93,9 +91,15 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #foundKey = "";
   #foundAt = 0;
 
+  /** Creates an empty map. */
+  constructor(layout: LeafLayout<Item> = arrayLayout) {
+    this.#layout = layout;
+    this.#root = layout.emptyLeaf(this.#owner);
+  }
+
   /** Number of keys. */
   get size(): number {
-    return sizeOf(this.#root);
+    return this.#root.size;
   }
 
   /** Returns the value of a key, or undefined. */
@@ -109,21 +113,12 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       isOwned &&= child.owner === owner;
       node = child;
     }
-    const at = lowerBound(node.keys, key);
-    const found = node.keys[at];
-    if (found !== key) return undefined;
+    const at = node.search(key);
+    if (at < 0) return undefined;
     this.#foundLeaf = isOwned ? node : null;
-    this.#foundKey = found;
+    this.#foundKey = key;
     this.#foundAt = at;
-    return node.values[at];
-  }
-
-  /**
-   * Returns a string that equals `key`. If {@link get} has just found the key, it is the map's own copy, which costs no
-   * memory to keep.
-   */
-  shared(key: string): string {
-    return key === this.#foundKey ? this.#foundKey : key;
+    return node.itemAt(at);
   }
 
   /**
@@ -155,16 +150,16 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
    */
   singlePass(from = "", until?: string): SinglePass<Item> {
     const size = this.count(from, until);
-    const entries = drain([this.copy().#root], from, until);
+    const view = this.#share(from === "" && until === undefined);
+    const entries = drain([this.#root], view, from, until);
     return { size, [Symbol.iterator]: () => entries };
   }
 
   /** Returns a copy of the map in O(1) time. Later writes to either map copy the nodes that they change. */
   copy(): OrderedMap<Item> {
-    const copy = new OrderedMap<Item>();
+    const copy = new OrderedMap(this.#layout);
     copy.#root = this.#root;
-    this.#owner = {};
-    this.#foundLeaf = null;
+    this.#share(false);
     return copy;
   }
 
@@ -173,15 +168,15 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     const found = this.#foundLeaf;
     this.#foundLeaf = null;
     if (found !== null && key === this.#foundKey) {
-      const replaced = found.values[this.#foundAt];
-      found.values[this.#foundAt] = value;
+      const replaced = found.itemAt(this.#foundAt);
+      found.replace(this.#foundAt, key, value);
       return replaced;
     }
     this.#previous = undefined;
     const root = this.#own(this.#root);
     this.#root = root;
-    const right = root.isLeaf ? this.#setInLeaf(root, key, value, true) : this.#setInBranch(root, key, value, true);
-    if (right !== null) this.#root = this.#newBranch([this.#splitKey], [root, right]);
+    const split = root.isLeaf ? this.#setInLeaf(root, key, value, true) : this.#setInBranch(root, key, value, true);
+    if (split !== null) this.#root = this.#newBranch([split.separator], [split.left, split.right]);
     const previous = this.#previous;
     this.#previous = undefined; // Do not keep a large value alive.
     return previous;
@@ -205,10 +200,19 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       node.size--;
       node = child;
     }
-    const position = lowerBound(node.keys, key);
-    node.keys.splice(position, 1);
-    node.values.splice(position, 1);
+    node.remove(node.search(key));
     return previous;
+  }
+
+  /** Gives up the ownership of all nodes, because a view will share them. See `LeafLayout.addView`. */
+  #share(isFullPass: boolean): number {
+    this.#owner = {};
+    this.#foundLeaf = null;
+    return this.#layout.addView(isFullPass);
+  }
+
+  #maxWidthOf(node: Node<Item>): number {
+    return node.isLeaf ? this.#layout.maxSize : maxBranchWidth;
   }
 
   /**
@@ -218,9 +222,12 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
    */
   #childForDeletion(branch: Branch<Item>, key: string): Node<Item> | null {
     const { separators, children } = branch;
-    const target = children[upperBound(separators, key)];
-    if (target !== undefined && widthOf(target) < minWidth) this.#mergeOrRebalance(branch, upperBound(separators, key));
-    const position = upperBound(separators, key);
+    let position = upperBound(separators, key);
+    const target = children[position];
+    if (target !== undefined && widthOf(target) < Math.max(2, minShare * this.#maxWidthOf(target))) {
+      this.#mergeOrRebalance(branch, position);
+      position = upperBound(separators, key);
+    }
     const shared = children[position];
     if (shared === undefined) return null;
     const child = this.#own(shared);
@@ -236,16 +243,13 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     const right = children[at + 1];
     const separator = separators[at];
     if (left === undefined || right === undefined || separator === undefined) return;
-    const isMerge = widthOf(left) + widthOf(right) <= maxMergedWidth;
+    const isMerge = widthOf(left) + widthOf(right) <= maxMergedShare * this.#maxWidthOf(left);
     const owner = this.#owner;
     if (left.isLeaf && right.isLeaf) {
-      const keys = left.keys.concat(right.keys);
-      const values = left.values.concat(right.values);
-      const cut = isMerge ? keys.length : keys.length >>> 1;
-      const nodes: Leaf<Item>[] = [{ isLeaf: true, owner, keys: keys.slice(0, cut), values: values.slice(0, cut) }];
-      if (!isMerge) nodes.push({ isLeaf: true, owner, keys: keys.slice(cut), values: values.slice(cut) });
-      children.splice(at, 2, ...nodes);
-      separators.splice(at, 1, ...keys.slice(cut, cut + 1));
+      const both = left.concat(right, owner);
+      const leaves = isMerge ? [both] : both.split(both.size >>> 1, owner);
+      children.splice(at, 2, ...leaves);
+      separators.splice(at, 1, ...leaves.slice(1).map((leaf) => leaf.keyAt(0)));
     } else if (!left.isLeaf && !right.isLeaf) {
       const below = left.children.concat(right.children);
       const between = left.separators.concat(separator, right.separators);
@@ -260,44 +264,42 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /** Returns the node if it may be changed in place, otherwise a copy. */
   #own(node: Node<Item>): Node<Item> {
     if (node.owner === this.#owner) return node;
-    return node.isLeaf
-      ? { isLeaf: true, owner: this.#owner, keys: node.keys.slice(), values: node.values.slice() }
-      : this.#newBranch(node.separators.slice(), node.children.slice());
+    return node.isLeaf ? node.copy(this.#owner) : this.#newBranch(node.separators.slice(), node.children.slice());
   }
 
   #newBranch(separators: string[], children: Node<Item>[]): Branch<Item> {
-    const size = children.reduce((sum, child) => sum + sizeOf(child), 0);
+    const size = children.reduce((sum, child) => sum + child.size, 0);
     return { isLeaf: false, owner: this.#owner, separators, children, size };
   }
 
-  /**
-   * Sets a key in an owned leaf. Returns the new right sibling if the leaf was split. `isLast` is whether the leaf is
-   * the rightmost one of the tree.
-   */
-  #setInLeaf(leaf: Leaf<Item>, key: string, value: Item, isLast: boolean): Leaf<Item> | null {
-    const { keys, values } = leaf;
-    const position = isLast && isAfter(keys, key) ? keys.length : lowerBound(keys, key);
-    if (keys[position] === key) {
-      this.#previous = values[position];
-      values[position] = value;
+  /** Sets a key in an owned leaf. `isLast` is whether the leaf is the rightmost one of the tree. */
+  #setInLeaf(leaf: Leaf<Item>, key: string, value: Item, isLast: boolean): Split<Item> | null {
+    const { size } = leaf;
+    const isGreatest = isLast && size > 0 && key > leaf.keyAt(size - 1);
+    const found = isGreatest ? ~size : leaf.search(key);
+    if (found >= 0) {
+      this.#previous = leaf.itemAt(found);
+      leaf.replace(found, key, value);
       return null;
     }
-    insertAt(keys, position, key);
-    insertAt(values, position, value);
-    if (keys.length <= maxWidth) return null;
+    const isFull = size >= this.#layout.maxSize;
     // Keys are often inserted in ascending order, as during a restore. So if the new key is the greatest of the map,
     // split just before it, which leaves the left leaf full. In any other leaf, that would give each of a series of
     // descending keys a leaf of its own.
-    const at = isLast && position === maxWidth ? position : keys.length >>> 1;
-    // Copy both halves, because an array that shrinks in place keeps its capacity.
-    leaf.keys = keys.slice(0, at);
-    leaf.values = values.slice(0, at);
-    this.#splitKey = keys[at] ?? "";
-    return { isLeaf: true, owner: this.#owner, keys: keys.slice(at), values: values.slice(at) };
+    if (isFull && isGreatest) {
+      const right = this.#layout.emptyLeaf(this.#owner);
+      right.insert(0, key, value);
+      // A copy drops the capacity that arrays gain as they grow.
+      return { left: leaf.copy(this.#owner), separator: key, right };
+    }
+    leaf.insert(~found, key, value);
+    if (!isFull) return null;
+    const [left, right] = leaf.split(leaf.size >>> 1, this.#owner);
+    return { left, separator: right.keyAt(0), right };
   }
 
-  /** Sets a key below an owned branch. Returns the new right sibling if the branch was split. */
-  #setInBranch(branch: Branch<Item>, key: string, value: Item, isLast: boolean): Branch<Item> | null {
+  /** Sets a key below an owned branch. */
+  #setInBranch(branch: Branch<Item>, key: string, value: Item, isLast: boolean): Split<Item> | null {
     const { separators, children } = branch;
     const position = isLast && isAfter(separators, key) ? separators.length : upperBound(separators, key);
     const shared = children[position];
@@ -305,21 +307,22 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     const child = this.#own(shared);
     children[position] = child;
     const isLastChild = isLast && position === separators.length;
-    const right = child.isLeaf
+    const split = child.isLeaf
       ? this.#setInLeaf(child, key, value, isLastChild)
       : this.#setInBranch(child, key, value, isLastChild);
     if (this.#previous === undefined) branch.size++;
-    if (right === null) return null;
-    insertAt(separators, position, this.#splitKey);
-    insertAt<Node<Item>>(children, position + 1, right);
-    if (children.length <= maxWidth) return null;
+    if (split === null) return null;
+    children[position] = split.left;
+    insertAt(separators, position, split.separator);
+    insertAt(children, position + 1, split.right);
+    if (children.length <= maxBranchWidth) return null;
     const at = isLastChild ? children.length - 1 : children.length >>> 1;
     const rightChildren = children.splice(at);
     const rightSeparators = separators.splice(at);
-    this.#splitKey = separators.pop() ?? "";
+    const separator = separators.pop() ?? "";
     const sibling = this.#newBranch(rightSeparators, rightChildren);
     branch.size -= sibling.size;
-    return sibling;
+    return { left: branch, separator, right: sibling };
   }
 }
 
@@ -329,11 +332,14 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
  */
 function* drain<Item>(
   pending: Node<Item>[],
+  view: number,
   from: string,
   until: string | undefined,
 ): IterableIterator<readonly [string, Item]> {
   for (let leaf = nextLeaf(pending, from, until); leaf !== undefined; leaf = nextLeaf(pending, from, until)) {
-    yield* walk(leaf, from, until);
+    const end = endIn(leaf, until);
+    for (let at = startIn(leaf, from); at < end; at++) yield [leaf.keyAt(at), leaf.itemAt(at)];
+    leaf.release(view);
   }
 }
 
@@ -362,16 +368,15 @@ function trimmedRoot<Item>(root: Node<Item>): Node<Item> {
   return node;
 }
 
-/** Returns the index of the first element >= `key`. */
-function lowerBound(keys: readonly string[], key: string): number {
-  let low = 0;
-  let high = keys.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((keys[middle] ?? "") < key) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+/** Returns the position of the first key >= `from`. */
+function startIn<Item>(leaf: Leaf<Item>, from: string): number {
+  const found = from === "" ? 0 : leaf.search(from);
+  return found < 0 ? ~found : found;
+}
+
+/** Returns the position after the last key < `until`. */
+function endIn<Item>(leaf: Leaf<Item>, until: string | undefined): number {
+  return until === undefined ? leaf.size : startIn(leaf, until);
 }
 
 /**
@@ -394,18 +399,6 @@ function isAfter(keys: readonly string[], key: string): boolean {
   return keys.length > 0 && key > (keys[keys.length - 1] ?? "");
 }
 
-/** Inserts an item in place. */
-function insertAt<T>(array: T[], position: number, item: T): void {
-  // A loop over at most 65 slots is several times as fast here as splice or copyWithin.
-  let moved = item;
-  for (let slot = position; slot < array.length; slot++) {
-    const pushedOut = array[slot] ?? item;
-    array[slot] = moved;
-    moved = pushedOut;
-  }
-  array.push(moved);
-}
-
 /** Returns the value of a key, or undefined. */
 function find<Item>(root: Node<Item>, key: string): Item | undefined {
   let node = root;
@@ -414,8 +407,8 @@ function find<Item>(root: Node<Item>, key: string): Item | undefined {
     if (child === undefined) return undefined;
     node = child;
   }
-  const position = lowerBound(node.keys, key);
-  return node.keys[position] === key ? node.values[position] : undefined;
+  const position = node.search(key);
+  return position < 0 ? undefined : node.itemAt(position);
 }
 
 /** Yields the entries with `from <= key < until`, ascending. */
@@ -436,12 +429,10 @@ function* walk<Item>(
       stack.push({ branch: current, next: first + 1 });
       current = child;
     }
-    const { keys, values } = current;
-    for (let position = lowerBound(keys, start); position < keys.length; position++) {
-      const key = keys[position];
-      const value = values[position];
-      if (key === undefined || value === undefined || (until !== undefined && key >= until)) return;
-      yield [key, value];
+    for (let position = startIn(current, start); position < current.size; position++) {
+      const key = current.keyAt(position);
+      if (until !== undefined && key >= until) return;
+      yield [key, current.itemAt(position)];
     }
     start = ""; // Read the leaves to the right from their start.
     current = undefined;
@@ -470,12 +461,10 @@ function* walkBack<Item>(
       stack.push({ branch: current, next: last - 1 });
       current = child;
     }
-    const { keys, values } = current;
-    for (let position = (end === undefined ? keys.length : lowerBound(keys, end)) - 1; position >= 0; position--) {
-      const key = keys[position];
-      const value = values[position];
-      if (key === undefined || value === undefined || key < from) return;
-      yield [key, value];
+    for (let position = endIn(current, end) - 1; position >= 0; position--) {
+      const key = current.keyAt(position);
+      if (key < from) return;
+      yield [key, current.itemAt(position)];
     }
     end = undefined; // Read the leaves to the left from their end.
     current = undefined;
@@ -489,11 +478,8 @@ function* walkBack<Item>(
 
 /** Returns the number of keys with `from <= key < until`. */
 function countKeys<Item>(node: Node<Item>, from: string, until: string | undefined): number {
-  if (from === "" && until === undefined) return sizeOf(node);
-  if (node.isLeaf) {
-    const end = until === undefined ? node.keys.length : lowerBound(node.keys, until);
-    return Math.max(0, end - lowerBound(node.keys, from));
-  }
+  if (from === "" && until === undefined) return node.size;
+  if (node.isLeaf) return Math.max(0, endIn(node, until) - startIn(node, from));
   const first = upperBound(node.separators, from);
   const last = until === undefined ? node.children.length - 1 : upperBound(node.separators, until);
   let count = 0;
@@ -505,14 +491,9 @@ function countKeys<Item>(node: Node<Item>, from: string, until: string | undefin
   return count;
 }
 
-/** Returns the number of keys in or below a node. */
-function sizeOf<Item>(node: Node<Item>): number {
-  return node.isLeaf ? node.keys.length : node.size;
-}
-
 /** Returns the number of children of a branch, or of keys of a leaf. */
 function widthOf<Item>(node: Node<Item>): number {
-  return node.isLeaf ? node.keys.length : node.children.length;
+  return node.isLeaf ? node.size : node.children.length;
 }
 
 /** Returns the number of nodes in a tree. */

@@ -1,0 +1,168 @@
+/**
+ * The entries of the store, as objects and as items of a packed map (`packed/packed_map.ts`).
+ *
+ * @module
+ */
+import type { Value } from "../values.ts";
+import { valueMemory } from "./memory.ts";
+import type { ItemCodec } from "./packed/packed_map.ts";
+import { readInt32, readInteger, readUint16, writeInt32, writeInteger, writeUint16 } from "./packed/record.ts";
+import type { Slab } from "./packed/slab.ts";
+import type { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { decodeAscii } from "../../raft/common/encoding/latin1.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+
+const thresholds = defineThresholds("kvEntry", {
+  /** Maximum size of a value in a slab. Few larger values fit into the quota, and repacks would copy them often. */
+  packedBytes: { normal: 8 * 1024, tiny: 8 },
+});
+
+/** A key's value. Immutable. */
+export interface StoreEntry {
+  /** The value. Do not mutate the bytes. */
+  readonly value: string | Uint8Array;
+  /**
+   * The key's version, which each write increments. It is at least 1, and greater than any version that the key had
+   * before it was deleted.
+   */
+  readonly version: number;
+  /** The size of the value in bytes (UTF-8 for a string), at most `maxValueBytes`. */
+  readonly bytes: number;
+  /** The hash of the value; see `continueHash`. */
+  readonly hash: number;
+}
+
+/**
+ * A class, because V8 allocates the objects of a literal in the old generation once many of them have survived, as they
+ * do while a store fills. From then on, even a short-lived entry and its value would wait for a major collection.
+ */
+export class Entry implements StoreEntry {
+  declare readonly value: Value;
+  declare readonly version: number;
+  declare readonly bytes: number;
+  declare readonly hash: number;
+
+  constructor(value: Value, version: number, bytes: number, hash: number) {
+    this.value = value;
+    this.version = version;
+    this.bytes = bytes;
+    this.hash = hash;
+  }
+}
+
+/** The result of an append. It stays an object, so that the next append need not copy its value. */
+export class AppendedEntry extends Entry {}
+
+// The offsets of an item's fields. A string value is in UTF-8.
+const versionField = 0;
+const hashField = 8;
+const memoryField = 12;
+const kindField = 14;
+const valueField = 15;
+
+const asciiKind = 0;
+const textKind = 1;
+const binaryKind = 2;
+
+/** Up to this length, a loop copies ASCII faster than the encoder. */
+const maxLoopLength = 48;
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/**
+ * An entry in a slab. Writes, snapshots and lists of keys do not need its value, so that is decoded on demand, and only
+ * until the slab changes. The other fields stay valid.
+ */
+class BorrowedEntry implements StoreEntry {
+  readonly version: number;
+  readonly bytes: number;
+  readonly hash: number;
+  readonly memory: number;
+  readonly kind: number;
+  readonly #slab: Slab;
+  readonly #generation: number;
+  readonly #start: number;
+
+  constructor(slab: Slab, start: number, end: number) {
+    const { bytes } = slab;
+    this.version = readInteger(bytes, start + versionField);
+    this.bytes = end - start - valueField;
+    this.hash = readInt32(bytes, start + hashField);
+    this.memory = readUint16(bytes, start + memoryField);
+    this.kind = bytes[start + kindField] ?? 0;
+    this.#slab = slab;
+    this.#generation = slab.generation;
+    this.#start = start + valueField;
+  }
+
+  /** A new copy of the value. */
+  get value(): Value {
+    const source = this.#source();
+    const start = this.#start;
+    const end = start + this.bytes;
+    if (this.kind === asciiKind) return decodeAscii(source, start, end);
+    return this.kind === textKind ? decoder.decode(source.subarray(start, end)) : source.slice(start, end);
+  }
+
+  writeValue(writer: CborWriter): void {
+    const type = this.kind === binaryKind ? "bytes" : "text";
+    writer.encodedString(type, this.#source(), this.#start, this.#start + this.bytes);
+  }
+
+  #source(): Uint8Array {
+    if (this.#generation === this.#slab.generation) return this.#slab.bytes;
+    throw new Error("Cannot read a value: the store has changed since its entry was found; report this bug");
+  }
+}
+
+/** Packs entries. The entries that it reads are borrowed; see {@link owned}. */
+export const entryCodec: ItemCodec<StoreEntry> = {
+  sizeOf(entry) {
+    return entry.bytes > thresholds.packedBytes || entry instanceof AppendedEntry ? null : valueField + entry.bytes;
+  },
+  write({ value, version, bytes, hash }, target, start) {
+    writeInteger(target, start + versionField, version);
+    writeInt32(target, start + hashField, hash);
+    writeUint16(target, start + memoryField, valueMemory(value, bytes));
+    target[start + kindField] = kindOf(value, bytes);
+    encodeValue(value, bytes, target, start + valueField);
+  },
+  read: (slab, start, end) => new BorrowedEntry(slab, start, end),
+};
+
+function kindOf(value: Value, bytes: number): number {
+  if (typeof value !== "string") return binaryKind;
+  return value.length === bytes ? asciiKind : textKind;
+}
+
+function encodeValue(value: Value, bytes: number, target: Uint8Array, start: number): void {
+  if (typeof value !== "string") return target.set(value, start);
+  const isShortAscii = value.length === bytes && bytes <= maxLoopLength;
+  if (!isShortAscii) encoder.encodeInto(value, target.subarray(start, start + bytes));
+  else for (let at = 0; at < bytes; at++) target[start + at] = value.charCodeAt(at);
+}
+
+/** Returns an equal entry that stays valid whatever happens to the store. */
+export function owned(entry: StoreEntry): StoreEntry {
+  return entry instanceof BorrowedEntry ? new Entry(entry.value, entry.version, entry.bytes, entry.hash) : entry;
+}
+
+// These functions do not decode the value.
+
+/** Returns the quota's charge for an entry's value. */
+export function memoryOf(entry: StoreEntry): number {
+  return entry instanceof BorrowedEntry ? entry.memory : valueMemory(entry.value, entry.bytes);
+}
+
+/** Whether an entry's value is bytes. */
+export function isBinary(entry: StoreEntry): boolean {
+  return entry instanceof BorrowedEntry ? entry.kind === binaryKind : typeof entry.value !== "string";
+}
+
+/** Writes an entry's value as CBOR. */
+export function writeValue(writer: CborWriter, entry: StoreEntry): void {
+  if (entry instanceof BorrowedEntry) entry.writeValue(writer);
+  else if (typeof entry.value === "string") writer.text(entry.value);
+  else writer.bytes(entry.value);
+}

@@ -1,0 +1,335 @@
+/**
+ * A leaf that keeps its entries in a slab. `packed_map.ts` has the layout and the invariants.
+ *
+ * @module
+ */
+import {
+  compareKey,
+  itemOffset,
+  keyedSizeOf,
+  maxRecordBytes,
+  readKey,
+  recordSize,
+  setRecordSize,
+  writeKey,
+} from "./record.ts";
+import { Slab, type Views } from "./slab.ts";
+import { insertAt, type Leaf, type Owner, searchKeys } from "../../../raft/common/collections/leaf.ts";
+
+/** Converts between items and their bytes in a record. */
+export interface ItemCodec<Item> {
+  /** Returns the number of bytes that {@link write} needs, or null if the item should stay an object. */
+  sizeOf(item: Item): number | null;
+  write(item: Item, bytes: Uint8Array, start: number): void;
+  read(slab: Slab, start: number, end: number): Item;
+}
+
+/** What the leaves of a map share. */
+export interface Packing<Item> extends Views {
+  readonly codec: ItemCodec<Item>;
+  /** The size of a full leaf. */
+  readonly maxSize: number;
+}
+
+/** The offset of a record, or the key of a loose entry. */
+type Slot = number | string;
+
+/** Consecutive entries of a leaf. */
+interface Part<Item> {
+  readonly slots: readonly Slot[];
+  readonly loose: readonly (Item | undefined)[] | null;
+  readonly bytes: Uint8Array;
+  readonly from: number;
+  readonly until: number;
+}
+
+/**
+ * Returns the maximum of dead and spare bytes in a slab. Memory may exceed the quota's charge by an eighth
+ * (`kv/state/memory.ts`), and a record needs at least 64 bytes less than the overhead that it is charged.
+ */
+function allowedWaste(liveBytes: number, recordCount: number): number {
+  return (liveBytes >>> 3) + 64 * recordCount;
+}
+
+/** While a repack is deferred, this share of the entries may be loose, and this share of the slab more may be dead. */
+const deferredShare = 1 / 4;
+
+const noBytes = new Uint8Array(0);
+
+/** See {@link Leaf}. */
+export class PackedLeaf<Item> implements Leaf<Item> {
+  readonly isLeaf = true;
+  readonly owner: Owner;
+  readonly #packing: Packing<Item>;
+  /** The number of views that were taken before this leaf was created. */
+  readonly #olderViews: number;
+  #slots: Slot[] = [];
+  /** The items of the loose entries. Unless it is null, it is as long as `#slots`. */
+  #loose: (Item | undefined)[] | null = null;
+  /** Null until the leaf is full for the first time. */
+  #slab: Slab | null = null;
+  /** The number and total size of the records that `#slots` refers to. */
+  #recordCount = 0;
+  #liveBytes = 0;
+  /** Whether an entry was left loose for lack of space. */
+  #needsSpace = false;
+
+  /** Creates an empty leaf. */
+  constructor(packing: Packing<Item>, owner: Owner) {
+    this.owner = owner;
+    this.#packing = packing;
+    this.#olderViews = packing.viewCount;
+  }
+
+  get size(): number {
+    return this.#slots.length;
+  }
+
+  search(key: string): number {
+    const slots = this.#slots;
+    if (this.#recordCount === 0) return searchKeys(slots as string[], key);
+    const { bytes } = this.#slab as Slab;
+    let low = 0;
+    let high = slots.length;
+    // `key` shares at least this many code units with each bound. All keys between them share the lesser number.
+    let lowPrefix = 0;
+    let highPrefix = 0;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      const slot = slots[middle] as Slot;
+      const order = typeof slot === "number"
+        ? compareKey(bytes, slot, key, Math.min(lowPrefix, highPrefix))
+        : compareStrings(slot, key);
+      if (order === 0) return middle;
+      if (order < 0) {
+        low = middle + 1;
+        lowPrefix = -order - 1;
+      } else {
+        high = middle;
+        highPrefix = order - 1;
+      }
+    }
+    return ~low;
+  }
+
+  keyAt(position: number): string {
+    const slot = this.#slots[position] as Slot;
+    return typeof slot === "string" ? slot : readKey((this.#slab as Slab).bytes, slot);
+  }
+
+  itemAt(position: number): Item {
+    const slot = this.#slots[position] as Slot;
+    if (typeof slot === "string") return this.#loose?.[position] as Item;
+    const slab = this.#slab as Slab;
+    return this.#packing.codec.read(slab, itemOffset(slab.bytes, slot), slot + recordSize(slab.bytes, slot));
+  }
+
+  replace(position: number, key: string, item: Item): void {
+    const slot = this.#slots[position] as Slot;
+    if (typeof slot === "string") this.#place(position, slot, item);
+    else if (!this.#overwrite(slot, item)) {
+      this.#dropRecord(slot);
+      this.#place(position, key, item);
+    }
+    this.repackIfDue();
+  }
+
+  insert(position: number, key: string, item: Item): void {
+    insertAt(this.#slots, position, 0);
+    if (this.#loose !== null) insertAt(this.#loose, position, undefined);
+    this.#place(position, key, item);
+    this.repackIfDue();
+  }
+
+  remove(position: number): void {
+    const [slot] = this.#slots.splice(position, 1);
+    this.#loose?.splice(position, 1);
+    if (typeof slot === "number") this.#dropRecord(slot);
+    this.repackIfDue();
+  }
+
+  copy(owner: Owner): Leaf<Item> {
+    const copy = new PackedLeaf(this.#packing, owner);
+    copy.#slots = this.#slots.slice();
+    copy.#loose = this.#loose?.slice() ?? null;
+    copy.#slab = this.#slab;
+    copy.#recordCount = this.#recordCount;
+    copy.#liveBytes = this.#liveBytes;
+    copy.#needsSpace = this.#needsSpace;
+    this.#slab?.handOver(copy);
+    return copy;
+  }
+
+  concat(right: this, owner: Owner): Leaf<Item> {
+    const both = this.#leafOf([this.#part(), right.#part()], owner);
+    this.#slab?.retire();
+    right.#slab?.retire();
+    return both;
+  }
+
+  split(position: number, owner: Owner): readonly [Leaf<Item>, Leaf<Item>] {
+    const left = this.#leafOf([this.#part(0, position)], owner);
+    const right = this.#leafOf([this.#part(position)], owner);
+    this.#slab?.retire();
+    return [left, right];
+  }
+
+  release(view: number): void {
+    this.#slab?.release(view);
+  }
+
+  /** Restores invariants 3 and 4. It changes no entry or position, so views may share this leaf. */
+  repackIfDue(): void {
+    if (!this.#isRepackDue()) return;
+    const slab = this.#slab;
+    const isGrowing = slab === null || this.#needsSpace;
+    this.#pack([this.#part()], isGrowing);
+    slab?.retire();
+  }
+
+  #isRepackDue(): boolean {
+    const slab = this.#slab;
+    if (slab === null) return this.size >= this.#packing.maxSize;
+    const capacity = slab.bytes.length;
+    const excessBytes = capacity - this.#liveBytes - allowedWaste(this.#liveBytes, this.#recordCount);
+    if (!slab.awaitsPass) return this.#needsSpace || excessBytes > 0;
+    if (excessBytes > deferredShare * capacity) return true;
+    return this.#needsSpace && this.size - this.#recordCount > deferredShare * this.size;
+  }
+
+  /** Replaces the item of a record in place. Returns false if it does not fit, or if a view may read the record. */
+  #overwrite(record: number, item: Item): boolean {
+    const { codec } = this.#packing;
+    const slab = this.#slab as Slab;
+    const itemBytes = codec.sizeOf(item);
+    if (itemBytes === null) return false;
+    const start = itemOffset(slab.bytes, record);
+    const size = start - record + itemBytes;
+    const freedBytes = recordSize(slab.bytes, record) - size;
+    if (freedBytes < 0 || !slab.beginOverwrite()) return false;
+    setRecordSize(slab.bytes, record, size);
+    codec.write(item, slab.bytes, start);
+    this.#liveBytes -= freedBytes;
+    return true;
+  }
+
+  /** Stores an entry at a position that has no record: in the spare space if possible, and otherwise loose. */
+  #place(position: number, key: string, item: Item): void {
+    const slab = this.#slab;
+    const size = slab === null ? 0 : this.#recordSizeOf(key, item);
+    if (slab === null || size === 0) return this.#placeLoose(position, key, item);
+    const record = slab.allocate(size);
+    if (record < 0) {
+      this.#needsSpace = true;
+      return this.#placeLoose(position, key, item);
+    }
+    setRecordSize(slab.bytes, record, size);
+    writeKey(slab.bytes, record, key);
+    this.#packing.codec.write(item, slab.bytes, itemOffset(slab.bytes, record));
+    this.#addRecord(position, record, size);
+    if (this.#loose !== null) this.#loose[position] = undefined;
+  }
+
+  #placeLoose(position: number, key: string, item: Item): void {
+    this.#slots[position] = key;
+    this.#loose ??= new Array<Item | undefined>(this.size);
+    this.#loose[position] = item;
+  }
+
+  #addRecord(position: number, record: number, size: number): void {
+    this.#slots[position] = record;
+    this.#recordCount++;
+    this.#liveBytes += size;
+  }
+
+  #dropRecord(record: number): void {
+    this.#recordCount--;
+    this.#liveBytes -= recordSize((this.#slab as Slab).bytes, record);
+  }
+
+  /** Returns the size of the record for an entry, or 0 if the entry must stay loose. */
+  #recordSizeOf(key: string, item: Item): number {
+    const itemBytes = this.#packing.codec.sizeOf(item);
+    if (itemBytes === null) return 0;
+    const size = keyedSizeOf(key) + itemBytes;
+    return size <= maxRecordBytes ? size : 0;
+  }
+
+  #part(from = 0, until: number = this.size): Part<Item> {
+    return { slots: this.#slots, loose: this.#loose, bytes: this.#slab?.bytes ?? noBytes, from, until };
+  }
+
+  #leafOf(parts: readonly Part<Item>[], owner: Owner): Leaf<Item> {
+    const leaf = new PackedLeaf(this.#packing, owner);
+    leaf.#pack(parts, true);
+    return leaf;
+  }
+
+  /** Replaces the entries with those of `parts`, in a new slab. */
+  #pack(parts: readonly Part<Item>[], hasSpare: boolean): void {
+    const slab = new Slab(this.#capacityFor(parts, hasSpare), this, this.#packing, this.#olderViews);
+    this.#slab = slab;
+    this.#slots = new Array<Slot>(parts.reduce((sum, { from, until }) => sum + until - from, 0));
+    this.#loose = null;
+    this.#recordCount = 0;
+    this.#liveBytes = 0;
+    this.#needsSpace = false;
+    let first = 0;
+    for (const part of parts) {
+      this.#copyRecords(part, slab, first);
+      this.#copyLoose(part, first);
+      first += part.until - part.from;
+    }
+  }
+
+  #capacityFor(parts: readonly Part<Item>[], hasSpare: boolean): number {
+    let liveBytes = 0;
+    let recordCount = 0;
+    for (const { slots, loose, bytes, from, until } of parts) {
+      for (let at = from; at < until; at++) {
+        const slot = slots[at] as Slot;
+        const size = typeof slot === "number" ? recordSize(bytes, slot) : this.#recordSizeOf(slot, loose?.[at] as Item);
+        liveBytes += size;
+        if (size > 0) recordCount++;
+      }
+    }
+    // The other half of the allowance is left for deletions.
+    return hasSpare ? liveBytes + (allowedWaste(liveBytes, recordCount) >>> 1) : liveBytes;
+  }
+
+  /** Copies the records of a part whose first entry gets the position `first`. Adjacent records take one call. */
+  #copyRecords({ slots, bytes, from, until }: Part<Item>, slab: Slab, first: number): void {
+    let runStart = 0;
+    let runEnd = 0;
+    let target = 0;
+    for (let at = from; at < until; at++) {
+      const source = slots[at];
+      if (typeof source !== "number") continue;
+      const size = recordSize(bytes, source);
+      const record = slab.allocate(size);
+      this.#addRecord(first + at - from, record, size);
+      if (source !== runEnd || runStart === runEnd) {
+        slab.bytes.set(bytes.subarray(runStart, runEnd), target);
+        runStart = source;
+        target = record;
+      }
+      runEnd = source + size;
+    }
+    slab.bytes.set(bytes.subarray(runStart, runEnd), target);
+  }
+
+  /** Like `#copyRecords`, for the loose entries. They become records if they can. */
+  #copyLoose({ slots, loose, from, until }: Part<Item>, first: number): void {
+    if (loose === null) return;
+    for (let at = from; at < until; at++) {
+      const key = slots[at];
+      if (typeof key === "string") this.#place(first + at - from, key, loose[at] as Item);
+    }
+  }
+}
+
+/** Like `compareKey`, but claims no common prefix. */
+function compareStrings(left: string, right: string): number {
+  if (left < right) return -1;
+  return left === right ? 0 : 1;
+}

@@ -1,0 +1,135 @@
+/**
+ * The leaves of an `OrderedMap`: what the tree requires of them, and the default layout, which is two arrays.
+ *
+ * @module
+ */
+
+/** Identifies the map that may change a node in place. */
+export type Owner = Record<never, never>;
+
+/** A node that holds entries, in ascending order of their keys. Positions count from 0. */
+export interface Leaf<Item> {
+  readonly isLeaf: true;
+  readonly owner: Owner;
+  /** Number of entries. */
+  readonly size: number;
+  /** Returns the position of a key. If the key is missing, returns `~position` of the place where it belongs. */
+  search(key: string): number;
+  keyAt(position: number): string;
+  itemAt(position: number): Item;
+  /** Replaces the item of `key`, which is at `position`. */
+  replace(position: number, key: string, item: Item): void;
+  insert(position: number, key: string, item: Item): void;
+  remove(position: number): void;
+
+  // The results of these three methods replace their sources in the map. Views may still read the sources.
+  copy(owner: Owner): Leaf<Item>;
+  concat(right: this, owner: Owner): Leaf<Item>;
+  split(position: number, owner: Owner): readonly [left: Leaf<Item>, right: Leaf<Item>];
+
+  /** Called when a single pass has finished with this leaf. `view` is the result of {@link LeafLayout.addView}. */
+  release(view: number): void;
+}
+
+/** Creates the leaves of one map. */
+export interface LeafLayout<Item> {
+  /** Maximum number of entries in a leaf; at least 4. */
+  readonly maxSize: number;
+  emptyLeaf(owner: Owner): Leaf<Item>;
+  /** Called when a view starts to share all leaves. Returns a number for it. A *full pass* will release all of them. */
+  addView(isFullPass: boolean): number;
+}
+
+/** The default layout: keys and items are ordinary objects. */
+export const arrayLayout = {
+  maxSize: 64,
+  emptyLeaf: <Item>(owner: Owner): Leaf<Item> => new ArrayLeaf<Item>(owner, [], []),
+  addView: (): number => 0,
+};
+
+class ArrayLeaf<Item> implements Leaf<Item> {
+  readonly isLeaf = true;
+  readonly owner: Owner;
+  readonly #keys: string[];
+  readonly #items: Item[];
+
+  constructor(owner: Owner, keys: string[], items: Item[]) {
+    this.owner = owner;
+    this.#keys = keys;
+    this.#items = items;
+  }
+
+  get size(): number {
+    return this.#keys.length;
+  }
+
+  search(key: string): number {
+    return searchKeys(this.#keys, key);
+  }
+
+  keyAt(position: number): string {
+    return this.#keys[position] as string;
+  }
+
+  itemAt(position: number): Item {
+    return this.#items[position] as Item;
+  }
+
+  replace(position: number, _key: string, item: Item): void {
+    this.#items[position] = item;
+  }
+
+  insert(position: number, key: string, item: Item): void {
+    insertAt(this.#keys, position, key);
+    insertAt(this.#items, position, item);
+  }
+
+  remove(position: number): void {
+    this.#keys.splice(position, 1);
+    this.#items.splice(position, 1);
+  }
+
+  copy(owner: Owner): Leaf<Item> {
+    return this.#slice(0, this.size, owner);
+  }
+
+  concat(right: this, owner: Owner): Leaf<Item> {
+    return new ArrayLeaf(owner, this.#keys.concat(right.#keys), this.#items.concat(right.#items));
+  }
+
+  split(position: number, owner: Owner): readonly [Leaf<Item>, Leaf<Item>] {
+    return [this.#slice(0, position, owner), this.#slice(position, this.size, owner)];
+  }
+
+  release(): void {}
+
+  #slice(from: number, until: number, owner: Owner): Leaf<Item> {
+    return new ArrayLeaf(owner, this.#keys.slice(from, until), this.#items.slice(from, until));
+  }
+}
+
+/** Like {@link Leaf.search}, for an ascending array. */
+export function searchKeys(keys: readonly string[], key: string): number {
+  const position = lowerBound(keys, key);
+  return position < keys.length && keys[position] === key ? position : ~position;
+}
+
+/** Returns the index of the first element >= `key`. */
+export function lowerBound(keys: readonly string[], key: string): number {
+  let low = 0;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] ?? "") < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Inserts an element in place. */
+export function insertAt<Element>(array: Element[], position: number, element: Element): void {
+  // For the width of a node, a loop is several times as fast as splice or copyWithin.
+  array.push(element);
+  for (let slot = array.length - 1; slot > position; slot--) array[slot] = array[slot - 1] as Element;
+  array[position] = element;
+}
