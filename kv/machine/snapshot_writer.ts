@@ -55,11 +55,9 @@ export function* snapshotSlices(state: FrozenState): IterableIterator<Uint8Array
   const writer = new CborWriter(2 * thresholds.frameBytes);
   const frame = (item: CborValue): Uint8Array => frameOf(writer, () => writer.value(item));
   yield frame([magic, formatVersion]);
-  yield* entrySlices(writer, state.entries, (keys) => {
-    if (state.expiries.size === 0) return null;
-    const times = keys.map((key) => state.expiries.expiryOf(key));
-    return times.some((timeMs) => timeMs !== 0) ? [expiriesFrame, times, state.clusterTimeMs] : null;
-  });
+  const preludeOf: PreludeOf = (_, times) =>
+    times.some((timeMs) => timeMs !== 0) ? [expiriesFrame, times, state.clusterTimeMs] : null;
+  yield* entrySlices(writer, state, 0, preludeOf);
   const locks = yield* lockSlices(frame, state.locks);
   yield* leaseSlices(frame, state.leases);
   for (const fields of state.idempotency) yield frame([idempotencyFrame, fields]);
@@ -93,40 +91,37 @@ export function* excerptSlices(
   yield frameOf(writer, () => writer.value([magic, formatVersion]));
   const ttlsMs = new Map<number | undefined, number | undefined>();
   for (let at = 0; at < numbers.length; at += 3) ttlsMs.set(numbers[at], numbers[at + 1]);
-  let skipped = 0;
-  const live = expiredByMs === 0 ? entries : Iterator.from(entries).filter(([key]) => {
-    const isLive = (expiries.expiryOf(key) || Infinity) > expiredByMs;
-    if (!isLive) skipped++;
-    return isLive;
-  });
-  yield* entrySlices(writer, live, (keys) => {
-    if (byKey.size + expiries.size === 0) return null;
-    const ttls = keys.flatMap((key) => {
-      const expiresAtMs = expiries.expiryOf(key);
+  const count = yield* entrySlices(writer, { entries, expiries }, expiredByMs, (keys, times) => {
+    if (byKey.size === 0 && times.every((timeMs) => timeMs === 0)) return null;
+    const ttls = keys.flatMap((key, at) => {
+      const expiresAtMs = times[at] ?? 0;
       const ttlMs = expiresAtMs === 0 ? ttlsMs.get(byKey.get(key)) : remainingMsOf(expiresAtMs, nowMs);
       return ttlMs === undefined ? [] : [key, ttlMs];
     });
     return ttls.length > 0 ? [ttlsFrame, ttls] : null;
   });
-  yield frameOf(writer, () => writer.value([lastFrame, entries.size - skipped]));
+  yield frameOf(writer, () => writer.value([lastFrame, count]));
   yield endFrame;
 }
 
-/**
- * Yields the frames of entries. If `preludeOf` returns an item for the keys of a frame, that item is written as an
- * extra frame before it. Null means no extra frame.
- */
+/** Returns the item of an extra frame before the entries with these keys and expiry times, or null for none. */
+type PreludeOf = (keys: readonly string[], times: readonly number[]) => CborValue;
+
+/** Yields the frames of the entries that have not expired by `expiredByMs`, and returns the number of those entries. */
 function* entrySlices(
   writer: CborWriter,
-  entries: Iterable<readonly [string, StoreEntry]>,
-  preludeOf: (keys: readonly string[]) => CborValue,
-): IterableIterator<Uint8Array> {
+  { entries, expiries }: Pick<FrozenState, "entries" | "expiries">,
+  expiredByMs: number,
+  preludeOf: PreludeOf,
+): Generator<Uint8Array, number> {
   // Each entry is encoded at once, because it is borrowed. The frame's head comes later, because it has their number.
   const encoded = new CborWriter();
   let keys: string[] = [];
+  let times: number[] = [];
   let batchBytes = 0;
+  let count = 0;
   const flush = function* (): IterableIterator<Uint8Array> {
-    const prelude = preludeOf(keys);
+    const prelude = preludeOf(keys, times);
     if (prelude !== null) yield frameOf(writer, () => writer.value(prelude));
     yield transientFrameOf(writer, () => {
       writer.array(2);
@@ -135,10 +130,14 @@ function* entrySlices(
       writer.raw(encoded.view());
     });
     encoded.reset();
+    count += keys.length;
     keys = [];
+    times = [];
     batchBytes = 0;
   };
   for (const [key, entry] of entries) {
+    const expiresAtMs = expiries.expiryOf(key);
+    if (expiresAtMs !== 0 && expiresAtMs <= expiredByMs) continue;
     const bytes = key.length + entry.bytes + 10;
     // Start a new frame for a large value instead of adding it to a frame that already has many small values.
     if (batchBytes > 0 && batchBytes + bytes > thresholds.frameBytes) yield* flush();
@@ -146,10 +145,12 @@ function* entrySlices(
     encoded.integer(entry.version);
     writeValue(encoded, entry);
     keys.push(key);
+    times.push(expiresAtMs);
     batchBytes += bytes;
     if (keys.length === thresholds.frameEntries) yield* flush();
   }
   if (keys.length > 0) yield* flush();
+  return count;
 }
 
 type FrameOf = (item: CborValue) => Uint8Array;

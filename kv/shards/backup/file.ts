@@ -105,7 +105,7 @@ export function* entriesOfShard(
   { store: { state } }: HostedShard,
   { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
 ): Generator<SnapshotEntry> {
-  for (const [key, { value, version }] of state.store.view().range(prefix, endOfPrefix(prefix))) {
+  for (const [key, { value, version }] of state.store.singlePass(prefix, endOfPrefix(prefix))) {
     const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, state.clusterTimeMs)) : 0;
     yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
   }

@@ -13,8 +13,9 @@ import {
   setRecordSize,
   writeKey,
 } from "./record.ts";
-import { Slab, type Views } from "./slab.ts";
+import { Slab } from "./slab.ts";
 import { insertAt, type Leaf, type Owner, searchKeys } from "../../../raft/common/collections/leaf.ts";
+import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 /** Converts between items and their bytes in a record. */
 export interface ItemCodec<Item> {
@@ -24,12 +25,10 @@ export interface ItemCodec<Item> {
   read(slab: Slab, start: number, end: number): Item;
 }
 
-/** What the leaves of a map share. */
-export interface Packing<Item> extends Views {
-  readonly codec: ItemCodec<Item>;
-  /** The size of a full leaf. */
-  readonly maxSize: number;
-}
+const thresholds = defineThresholds("kvPackedMap", {
+  /** Maximum number of entries in a leaf. Wider leaves mean fewer objects, but longer repacks. */
+  leafSize: { normal: 128, tiny: 4 },
+});
 
 /** The offset of a record, or the key of a loose entry. */
 type Slot = number | string;
@@ -51,7 +50,7 @@ function allowedWaste(liveBytes: number, recordCount: number): number {
   return (liveBytes >>> 3) + 64 * recordCount;
 }
 
-/** While a repack is deferred, this share of the entries may be loose, and this share of the slab more may be dead. */
+/** While its slab is pinned, a leaf tolerates this share of loose entries, of further waste, and of further keys. */
 const deferredShare = 1 / 4;
 
 const noBytes = new Uint8Array(0);
@@ -60,9 +59,7 @@ const noBytes = new Uint8Array(0);
 export class PackedLeaf<Item> implements Leaf<Item> {
   readonly isLeaf = true;
   readonly owner: Owner;
-  readonly #packing: Packing<Item>;
-  /** The number of views that were taken before this leaf was created. */
-  readonly #olderViews: number;
+  readonly #codec: ItemCodec<Item>;
   #slots: Slot[] = [];
   /** The items of the loose entries. Unless it is null, it is as long as `#slots`. */
   #loose: (Item | undefined)[] | null = null;
@@ -75,14 +72,17 @@ export class PackedLeaf<Item> implements Leaf<Item> {
   #needsSpace = false;
 
   /** Creates an empty leaf. */
-  constructor(packing: Packing<Item>, owner: Owner) {
+  constructor(codec: ItemCodec<Item>, owner: Owner) {
     this.owner = owner;
-    this.#packing = packing;
-    this.#olderViews = packing.viewCount;
+    this.#codec = codec;
   }
 
   get size(): number {
     return this.#slots.length;
+  }
+
+  get maxSize(): number {
+    return this.#slab?.isPinned ? (1 + deferredShare) * thresholds.leafSize : thresholds.leafSize;
   }
 
   search(key: string): number {
@@ -121,7 +121,7 @@ export class PackedLeaf<Item> implements Leaf<Item> {
     const slot = this.#slots[position] as Slot;
     if (typeof slot === "string") return this.#loose?.[position] as Item;
     const slab = this.#slab as Slab;
-    return this.#packing.codec.read(slab, itemOffset(slab.bytes, slot), slot + recordSize(slab.bytes, slot));
+    return this.#codec.read(slab, itemOffset(slab.bytes, slot), slot + recordSize(slab.bytes, slot));
   }
 
   replace(position: number, key: string, item: Item): void {
@@ -149,7 +149,7 @@ export class PackedLeaf<Item> implements Leaf<Item> {
   }
 
   copy(owner: Owner): Leaf<Item> {
-    const copy = new PackedLeaf(this.#packing, owner);
+    const copy = new PackedLeaf(this.#codec, owner);
     copy.#slots = this.#slots.slice();
     copy.#loose = this.#loose?.slice() ?? null;
     copy.#slab = this.#slab;
@@ -174,11 +174,19 @@ export class PackedLeaf<Item> implements Leaf<Item> {
     return [left, right];
   }
 
-  release(view: number): void {
-    this.#slab?.release(view);
+  pin(): void {
+    this.#slab?.pin();
   }
 
-  /** Restores invariants 3 and 4. It changes no entry or position, so views may share this leaf. */
+  unpin(): void {
+    this.#slab?.unpin();
+  }
+
+  settle(): void {
+    this.#slab?.settle();
+  }
+
+  /** Restores invariants 3 and 4. It changes no entry or position. */
   repackIfDue(): void {
     if (!this.#isRepackDue()) return;
     const slab = this.#slab;
@@ -189,26 +197,25 @@ export class PackedLeaf<Item> implements Leaf<Item> {
 
   #isRepackDue(): boolean {
     const slab = this.#slab;
-    if (slab === null) return this.size >= this.#packing.maxSize;
+    if (slab === null) return this.size >= this.maxSize;
     const capacity = slab.bytes.length;
     const excessBytes = capacity - this.#liveBytes - allowedWaste(this.#liveBytes, this.#recordCount);
-    if (!slab.awaitsPass) return this.#needsSpace || excessBytes > 0;
+    if (!slab.isPinned) return this.#needsSpace || excessBytes > 0;
     if (excessBytes > deferredShare * capacity) return true;
     return this.#needsSpace && this.size - this.#recordCount > deferredShare * this.size;
   }
 
-  /** Replaces the item of a record in place. Returns false if it does not fit, or if a view may read the record. */
+  /** Replaces the item of a record in place. Returns false if it does not fit, or if a pass may read the record. */
   #overwrite(record: number, item: Item): boolean {
-    const { codec } = this.#packing;
     const slab = this.#slab as Slab;
-    const itemBytes = codec.sizeOf(item);
+    const itemBytes = this.#codec.sizeOf(item);
     if (itemBytes === null) return false;
     const start = itemOffset(slab.bytes, record);
     const size = start - record + itemBytes;
     const freedBytes = recordSize(slab.bytes, record) - size;
     if (freedBytes < 0 || !slab.beginOverwrite()) return false;
     setRecordSize(slab.bytes, record, size);
-    codec.write(item, slab.bytes, start);
+    this.#codec.write(item, slab.bytes, start);
     this.#liveBytes -= freedBytes;
     return true;
   }
@@ -225,7 +232,7 @@ export class PackedLeaf<Item> implements Leaf<Item> {
     }
     setRecordSize(slab.bytes, record, size);
     writeKey(slab.bytes, record, key);
-    this.#packing.codec.write(item, slab.bytes, itemOffset(slab.bytes, record));
+    this.#codec.write(item, slab.bytes, itemOffset(slab.bytes, record));
     this.#addRecord(position, record, size);
     if (this.#loose !== null) this.#loose[position] = undefined;
   }
@@ -249,7 +256,7 @@ export class PackedLeaf<Item> implements Leaf<Item> {
 
   /** Returns the size of the record for an entry, or 0 if the entry must stay loose. */
   #recordSizeOf(key: string, item: Item): number {
-    const itemBytes = this.#packing.codec.sizeOf(item);
+    const itemBytes = this.#codec.sizeOf(item);
     if (itemBytes === null) return 0;
     const size = keyedSizeOf(key) + itemBytes;
     return size <= maxRecordBytes ? size : 0;
@@ -260,14 +267,14 @@ export class PackedLeaf<Item> implements Leaf<Item> {
   }
 
   #leafOf(parts: readonly Part<Item>[], owner: Owner): Leaf<Item> {
-    const leaf = new PackedLeaf(this.#packing, owner);
+    const leaf = new PackedLeaf(this.#codec, owner);
     leaf.#pack(parts, true);
     return leaf;
   }
 
   /** Replaces the entries with those of `parts`, in a new slab. */
   #pack(parts: readonly Part<Item>[], hasSpare: boolean): void {
-    const slab = new Slab(this.#capacityFor(parts, hasSpare), this, this.#packing, this.#olderViews);
+    const slab = new Slab(this.#capacityFor(parts, hasSpare), this);
     this.#slab = slab;
     this.#slots = new Array<Slot>(parts.reduce((sum, { from, until }) => sum + until - from, 0));
     this.#loose = null;

@@ -18,62 +18,29 @@
  * deferred (invariant 4), or if its leaf has never been full. So a small map has no slab.
  *
  * Invariants:
- * 1. **A slab has one writer**: the newest copy of its leaf. Splits and merges create new slabs, so a view reaches a
- *    slab through at most one leaf.
- * 2. **Bytes that a view can read never change.** A record is overwritten only if every view that could reach the slab
- *    has released it. Only a single pass releases slabs. Any other view, or an abandoned pass, costs each leaf that is
- *    written one more repack, and leaves the old slab to the garbage collector.
+ * 1. **A slab has one writer**: the newest copy of its leaf. Splits and merges create new slabs.
+ * 2. **Bytes that a pass can read never change.** A single pass, the only kind of view, *pins* the slabs of its range
+ *    until it has read them, or is garbage. A pinned slab is written only in its spare space.
  * 3. **Dead and spare bytes are bounded in each leaf** (`allowedWaste`). The write or deletion that exceeds the bound
  *    repacks the leaf, so deleted data is freed without further writes.
- * 4. **A few writes to each leaf do not double the map during a snapshot.** A repack would keep two slabs while a full
- *    pass has yet to read the old one. So it is deferred until the pass releases the slab, or a part of the leaf
- *    (`deferredShare`) has changed. If the pass is abandoned, the next one takes its place.
- * 5. **A replaced slab is freed as soon as no view can read it**, without waiting for a garbage collection.
+ * 4. **A few writes to each leaf do not double the map during a pass.** Replacing a pinned slab keeps both alive. So
+ *    repacks and splits are deferred until a part of the leaf has changed (`deferredShare`). The last pass that reads
+ *    the slab triggers the deferred repack. If that pass is abandoned, the next write or pass does.
+ * 5. **A replaced slab is freed as soon as it is not pinned**, without waiting for a garbage collection.
  * 6. **An item that refers to its slab is borrowed.** It is valid until the map is written or a pass advances; an item
  *    of a pass is valid until that pass advances. Keys are copies.
  *
  * @module
  */
-import { type ItemCodec, PackedLeaf, type Packing } from "./packed_leaf.ts";
-import type { Leaf, LeafLayout, Owner } from "../../../raft/common/collections/leaf.ts";
+import { type ItemCodec, PackedLeaf } from "./packed_leaf.ts";
 import { OrderedMap } from "../../../raft/common/collections/ordered_map.ts";
-import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 export type { ItemCodec };
 
-const thresholds = defineThresholds("kvPackedMap", {
-  /** Maximum number of entries in a leaf. Wider leaves mean fewer objects, but longer repacks. */
-  leafSize: { normal: 128, tiny: 4 },
-});
-
-/** It has no `copy`, because of invariant 1. */
-export type PackedMap<Item> = Omit<OrderedMap<Item>, "copy">;
+/** The omitted methods would break invariants 1 and 2. */
+export type PackedMap<Item> = Omit<OrderedMap<Item>, "copy" | "snapshotView">;
 
 /** Creates an empty map. */
 export function packedMap<Item>(codec: ItemCodec<Item>): PackedMap<Item> {
-  return new OrderedMap(new PackedLayout(codec));
-}
-
-class PackedLayout<Item> implements LeafLayout<Item>, Packing<Item> {
-  readonly codec: ItemCodec<Item>;
-  viewCount = 0;
-  lastFullPass = 0;
-
-  constructor(codec: ItemCodec<Item>) {
-    this.codec = codec;
-  }
-
-  get maxSize(): number {
-    return thresholds.leafSize;
-  }
-
-  emptyLeaf(owner: Owner): Leaf<Item> {
-    return new PackedLeaf(this, owner);
-  }
-
-  addView(isFullPass: boolean): number {
-    this.viewCount++;
-    if (isFullPass) this.lastFullPass = this.viewCount;
-    return this.viewCount;
-  }
+  return new OrderedMap((owner) => new PackedLeaf(codec, owner));
 }

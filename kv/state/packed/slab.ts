@@ -4,14 +4,6 @@
  * @module
  */
 
-/** The views of a map, which are numbered from 1. */
-export interface Views {
-  /** The number of views that were ever taken. */
-  readonly viewCount: number;
-  /** The newest single pass over all entries, or 0. */
-  readonly lastFullPass: number;
-}
-
 /** The leaf that writes to a slab. */
 interface Writer {
   repackIfDue(): void;
@@ -20,26 +12,17 @@ interface Writer {
 /** The space for the records of a leaf. Copies of the leaf share it. */
 export class Slab {
   readonly bytes: Uint8Array<ArrayBuffer>;
-  readonly #views: Views;
   /** Null once the map has replaced the slab. */
   #writer: Writer | null;
   /** Where the spare space starts. */
   #usedBytes = 0;
   #generation = 0;
-  /** The number of views that cannot read the slab: they are older than its leaf, or have released it. */
-  #settledViews: number;
-  /** The newest full pass that is older than the slab, or has released it. */
-  #settledPass: number;
-  /** The number of views when the map replaced the slab, or -1. Later views cannot reach it. */
-  #finalViewCount = -1;
+  /** The number of single passes that have yet to read the slab. */
+  #pins = 0;
 
-  /** `olderViews` is the number of views that were taken before `writer` was created. */
-  constructor(capacity: number, writer: Writer, views: Views, olderViews: number) {
+  constructor(capacity: number, writer: Writer) {
     this.bytes = new Uint8Array(capacity);
     this.#writer = writer;
-    this.#views = views;
-    this.#settledViews = olderViews;
-    this.#settledPass = views.lastFullPass;
   }
 
   /** Changes whenever records are overwritten or freed, so that a borrowed item can detect that it is stale. */
@@ -47,9 +30,8 @@ export class Slab {
     return this.#generation;
   }
 
-  /** Whether the newest full pass has yet to release the slab. */
-  get awaitsPass(): boolean {
-    return this.#settledPass < this.#views.lastFullPass;
+  get isPinned(): boolean {
+    return this.#pins > 0;
   }
 
   /** Takes bytes from the spare space. Returns their offset, or -1 if there are too few. */
@@ -60,9 +42,9 @@ export class Slab {
     return offset;
   }
 
-  /** Returns false if a view may read the slab. Otherwise, the caller may now overwrite a record. */
+  /** Returns false if a pass may read the slab. Otherwise, the caller may now overwrite a record. */
   beginOverwrite(): boolean {
-    if (this.#settledViews !== this.#views.viewCount) return false;
+    if (this.isPinned) return false;
     this.#generation++;
     return true;
   }
@@ -75,20 +57,25 @@ export class Slab {
   /** Called when the map has replaced the slab. */
   retire(): void {
     this.#writer = null;
-    this.#finalViewCount = this.#views.viewCount;
     this.#freeIfUnreachable();
   }
 
-  /** Called at most once for each view, when it will not read the slab again. */
-  release(view: number): void {
-    this.#settledViews++;
-    if (view === this.#views.lastFullPass) this.#settledPass = view;
-    if (this.#writer === null) this.#freeIfUnreachable();
-    else this.#writer.repackIfDue();
+  pin(): void {
+    this.#pins++;
+  }
+
+  unpin(): void {
+    this.#pins--;
+    this.#freeIfUnreachable();
+  }
+
+  /** Lets the writer do a deferred repack. While the slab is pinned, a pass may share the writer, so it must not. */
+  settle(): void {
+    if (!this.isPinned) this.#writer?.repackIfDue();
   }
 
   #freeIfUnreachable(): void {
-    if (this.#settledViews !== this.#finalViewCount) return;
+    if (this.isPinned || this.#writer !== null) return;
     this.#generation++;
     // Detaching frees the memory now. As garbage, it would wait for a major collection, and also provoke one.
     this.bytes.buffer.transfer(0);

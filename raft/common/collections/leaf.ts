@@ -1,5 +1,5 @@
 /**
- * The leaves of an `OrderedMap`: what the tree requires of them, and the default layout, which is two arrays.
+ * The leaves of an `OrderedMap`: what the tree requires of them, and the default kind, which is two arrays.
  *
  * @module
  */
@@ -13,6 +13,8 @@ export interface Leaf<Item> {
   readonly owner: Owner;
   /** Number of entries. */
   readonly size: number;
+  /** The size beyond which an insertion splits the leaf; at least 4. */
+  readonly maxSize: number;
   /** Returns the position of a key. If the key is missing, returns `~position` of the place where it belongs. */
   search(key: string): number;
   keyAt(position: number): string;
@@ -27,25 +29,18 @@ export interface Leaf<Item> {
   concat(right: this, owner: Owner): Leaf<Item>;
   split(position: number, owner: Owner): readonly [left: Leaf<Item>, right: Leaf<Item>];
 
-  /** Called when a single pass has finished with this leaf. `view` is the result of {@link LeafLayout.addView}. */
-  release(view: number): void;
+  /** Called when a single pass is created that will read this leaf. */
+  pin(): void;
+  /** Called when that pass will not read the leaf again. */
+  unpin(): void;
+  /** Does the work that the leaf deferred while it was pinned. It changes no entry. */
+  settle(): void;
 }
 
-/** Creates the leaves of one map. */
-export interface LeafLayout<Item> {
-  /** Maximum number of entries in a leaf; at least 4. */
-  readonly maxSize: number;
-  emptyLeaf(owner: Owner): Leaf<Item>;
-  /** Called when a view starts to share all leaves. Returns a number for it. A *full pass* will release all of them. */
-  addView(isFullPass: boolean): number;
+/** Returns an empty leaf whose keys and items are ordinary objects. */
+export function arrayLeaf<Item>(owner: Owner): Leaf<Item> {
+  return new ArrayLeaf<Item>(owner, [], []);
 }
-
-/** The default layout: keys and items are ordinary objects. */
-export const arrayLayout = {
-  maxSize: 64,
-  emptyLeaf: <Item>(owner: Owner): Leaf<Item> => new ArrayLeaf<Item>(owner, [], []),
-  addView: (): number => 0,
-};
 
 class ArrayLeaf<Item> implements Leaf<Item> {
   readonly isLeaf = true;
@@ -61,6 +56,10 @@ class ArrayLeaf<Item> implements Leaf<Item> {
 
   get size(): number {
     return this.#keys.length;
+  }
+
+  get maxSize(): number {
+    return 64;
   }
 
   search(key: string): number {
@@ -101,7 +100,9 @@ class ArrayLeaf<Item> implements Leaf<Item> {
     return [this.#slice(0, position, owner), this.#slice(position, this.size, owner)];
   }
 
-  release(): void {}
+  pin(): void {}
+  unpin(): void {}
+  settle(): void {}
 
   #slice(from: number, until: number, owner: Owner): Leaf<Item> {
     return new ArrayLeaf(owner, this.#keys.slice(from, until), this.#items.slice(from, until));

@@ -13,11 +13,11 @@
  * Keys are ordered by UTF-16 code units, as `<` compares strings. This order is the same on every machine, regardless
  * of locale. For keys outside the Basic Multilingual Plane, it differs from the order of their UTF-8 bytes.
  *
- * How a leaf stores its entries is up to a `LeafLayout` (`leaf.ts`).
+ * How a leaf stores its entries is up to the leaf (`leaf.ts`).
  *
  * @module
  */
-import { arrayLayout, insertAt, type Leaf, type LeafLayout, lowerBound, type Owner } from "./leaf.ts";
+import { arrayLeaf, insertAt, type Leaf, lowerBound, type Owner } from "./leaf.ts";
 
 /** An immutable view of an {@link OrderedMap}. */
 export interface OrderedMapView<Item> {
@@ -77,7 +77,7 @@ interface Split<Item> {
 
 /** An ordered map with string keys. `Item` must not include null or undefined. Undefined means "no such key". */
 export class OrderedMap<Item> implements OrderedMapView<Item> {
-  readonly #layout: LeafLayout<Item>;
+  readonly #emptyLeaf: (owner: Owner) => Leaf<Item>;
   #owner: Owner = {};
   #root: Node<Item>;
   /** The value that {@link set} replaced. */
@@ -92,9 +92,9 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   #foundAt = 0;
 
   /** Creates an empty map. */
-  constructor(layout: LeafLayout<Item> = arrayLayout) {
-    this.#layout = layout;
-    this.#root = layout.emptyLeaf(this.#owner);
+  constructor(emptyLeaf: (owner: Owner) => Leaf<Item> = arrayLeaf) {
+    this.#emptyLeaf = emptyLeaf;
+    this.#root = emptyLeaf(this.#owner);
   }
 
   /** Number of keys. */
@@ -146,20 +146,23 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
   /**
    * Returns the current entries with `from <= key < until`, for a single iteration. This can need less memory than a
    * view. A view keeps all its values alive, even values that the map has overwritten since. A single pass releases the
-   * entries as it yields them, so that they can be freed. The call takes O(log n) time.
+   * entries as it yields them, so that they can be freed. The call visits each leaf of the range, but no entry.
    */
   singlePass(from = "", until?: string): SinglePass<Item> {
     const size = this.count(from, until);
-    const view = this.#share(from === "" && until === undefined);
-    const entries = drain([this.#root], view, from, until);
+    this.#share();
+    const unread: Leaf<Item>[] = [];
+    pinLeaves(this.#root, from, until, unread);
+    const entries = drain(unread, from, until);
+    abandonedPasses.register(entries, unread);
     return { size, [Symbol.iterator]: () => entries };
   }
 
   /** Returns a copy of the map in O(1) time. Later writes to either map copy the nodes that they change. */
   copy(): OrderedMap<Item> {
-    const copy = new OrderedMap(this.#layout);
+    const copy = new OrderedMap(this.#emptyLeaf);
     copy.#root = this.#root;
-    this.#share(false);
+    this.#share();
     return copy;
   }
 
@@ -204,15 +207,10 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     return previous;
   }
 
-  /** Gives up the ownership of all nodes, because a view will share them. See `LeafLayout.addView`. */
-  #share(isFullPass: boolean): number {
+  /** Gives up the ownership of all nodes, because a view will share them. */
+  #share(): void {
     this.#owner = {};
     this.#foundLeaf = null;
-    return this.#layout.addView(isFullPass);
-  }
-
-  #maxWidthOf(node: Node<Item>): number {
-    return node.isLeaf ? this.#layout.maxSize : maxBranchWidth;
   }
 
   /**
@@ -224,7 +222,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     const { separators, children } = branch;
     let position = upperBound(separators, key);
     const target = children[position];
-    if (target !== undefined && widthOf(target) < Math.max(2, minShare * this.#maxWidthOf(target))) {
+    if (target !== undefined && widthOf(target) < Math.max(2, minShare * maxWidthOf(target))) {
       this.#mergeOrRebalance(branch, position);
       position = upperBound(separators, key);
     }
@@ -243,7 +241,7 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
     const right = children[at + 1];
     const separator = separators[at];
     if (left === undefined || right === undefined || separator === undefined) return;
-    const isMerge = widthOf(left) + widthOf(right) <= maxMergedShare * this.#maxWidthOf(left);
+    const isMerge = widthOf(left) + widthOf(right) <= maxMergedShare * maxWidthOf(left);
     const owner = this.#owner;
     if (left.isLeaf && right.isLeaf) {
       const both = left.concat(right, owner);
@@ -282,12 +280,12 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
       leaf.replace(found, key, value);
       return null;
     }
-    const isFull = size >= this.#layout.maxSize;
+    const isFull = size >= leaf.maxSize;
     // Keys are often inserted in ascending order, as during a restore. So if the new key is the greatest of the map,
     // split just before it, which leaves the left leaf full. In any other leaf, that would give each of a series of
     // descending keys a leaf of its own.
     if (isFull && isGreatest) {
-      const right = this.#layout.emptyLeaf(this.#owner);
+      const right = this.#emptyLeaf(this.#owner);
       right.insert(0, key, value);
       // A copy drops the capacity that arrays gain as they grow.
       return { left: leaf.copy(this.#owner), separator: key, right };
@@ -327,34 +325,39 @@ export class OrderedMap<Item> implements OrderedMapView<Item> {
 }
 
 /**
- * Yields the entries of the subtrees on the stack `pending`, starting with the subtree on top. Keeps no reference to a
- * node after visiting it, so that the node can be freed.
+ * Unpins what a single pass has left unread, once the pass is garbage. Settling all these leaves at once would block the
+ * event loop, so that is left to the next write or pass.
  */
+const abandonedPasses = new FinalizationRegistry((unread: readonly Leaf<unknown>[]) => {
+  for (const leaf of unread) leaf.unpin();
+});
+
+/** Pins the leaves that overlap a range, and adds them to `leaves` in descending order. */
+function pinLeaves<Item>(node: Node<Item>, from: string, until: string | undefined, leaves: Leaf<Item>[]): void {
+  if (node.isLeaf) {
+    node.pin();
+    leaves.push(node);
+    return;
+  }
+  const { separators, children } = node;
+  const first = upperBound(separators, from);
+  const last = until === undefined ? separators.length : upperBound(separators, until);
+  for (let at = last; at >= first; at--) pinLeaves(children[at] as Node<Item>, from, until, leaves);
+}
+
+/** Yields the entries of a stack of pinned leaves. Removes each leaf after reading it, so that it can be freed. */
 function* drain<Item>(
-  pending: Node<Item>[],
-  view: number,
+  unread: Leaf<Item>[],
   from: string,
   until: string | undefined,
 ): IterableIterator<readonly [string, Item]> {
-  for (let leaf = nextLeaf(pending, from, until); leaf !== undefined; leaf = nextLeaf(pending, from, until)) {
+  for (let leaf = unread.at(-1); leaf !== undefined; leaf = unread.at(-1)) {
     const end = endIn(leaf, until);
     for (let at = startIn(leaf, from); at < end; at++) yield [leaf.keyAt(at), leaf.itemAt(at)];
-    leaf.release(view);
+    unread.pop();
+    leaf.unpin();
+    leaf.settle();
   }
-}
-
-/**
- * Pops nodes from the stack `pending` until it finds a leaf, and returns that leaf. When it pops a branch, it pushes
- * those children of the branch that overlap the range.
- */
-function nextLeaf<Item>(pending: Node<Item>[], from: string, until: string | undefined): Leaf<Item> | undefined {
-  let node = pending.pop();
-  for (; node !== undefined && !node.isLeaf; node = pending.pop()) {
-    const { separators, children } = node;
-    const last = until === undefined ? separators.length : upperBound(separators, until);
-    pending.push(...children.slice(upperBound(separators, from), last + 1).reverse());
-  }
-  return node;
 }
 
 /** Skips branches with a single child at the top of the tree. */
@@ -494,6 +497,10 @@ function countKeys<Item>(node: Node<Item>, from: string, until: string | undefin
 /** Returns the number of children of a branch, or of keys of a leaf. */
 function widthOf<Item>(node: Node<Item>): number {
   return node.isLeaf ? node.size : node.children.length;
+}
+
+function maxWidthOf<Item>(node: Node<Item>): number {
+  return node.isLeaf ? node.maxSize : maxBranchWidth;
 }
 
 /** Returns the number of nodes in a tree. */

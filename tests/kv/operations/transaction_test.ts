@@ -154,7 +154,7 @@ Deno.test("transaction: random transactions are atomic, and match the same write
     };
     for (let round = 0; round < 100; round++) {
       const entries = (): { key: string; value: Value; version: number }[] =>
-        [...store.view().range()].map(([key, { value, version }]) => ({ key, value, version }));
+        [...store.entries.range()].map(([key, { value, version }]) => ({ key, value, version }));
       const before = entries();
       const hash = store.hash();
       const writes = Array.from({ length: pick(8) }, write);

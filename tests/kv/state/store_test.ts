@@ -106,7 +106,7 @@ Deno.test("Store: deletePrefix deletes the first keys with the prefix, and no ot
   const store = new Store();
   const keys = ["a", "ab", "ab\uffff", "ab\uffff\uffff!", "abc", "ac", "b", "\uffff", "\uffff\uffff"];
   for (const key of keys) store.put(key, "v");
-  const left = (): string[] => [...store.view().range()].map(([key]) => key);
+  const left = (): string[] => [...store.entries.range()].map(([key]) => key);
   assertEquals(store.deletePrefix("ab", 2), 2);
   assertEquals(left(), ["a", "ab\uffff", "ab\uffff\uffff!", "ac", "b", "\uffff", "\uffff\uffff"]);
   assertEquals(store.deletePrefix("ab", 100), 2);
@@ -201,7 +201,7 @@ Deno.test("Store: contents, sizes and hashes agree with a naive model under rand
     assertEquals(store.bytes, bytes, `seed ${seed}`);
     assertEquals(rebuilt.bytes, bytes, `seed ${seed}`);
     assertEquals(rebuilt.hash(), store.hash(), `seed ${seed}`);
-    assertEquals([...store.view().range()].map(([key]) => key), [...model.keys()].sort());
+    assertEquals([...store.entries.range()].map(([key]) => key), [...model.keys()].sort());
   }
 });
 
