@@ -30,8 +30,11 @@ export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
   return left.index === right.index ? left.offset < right.offset : left.index < right.index;
 }
 
-/** Values up to this length are joined. A longer one costs more to copy than to collect. */
-const maxJoinedLength = 256;
+/** Values up to this length are joined. A longer one is an object in the store too (`entry.ts`). */
+const maxJoinedLength = 8 * 1024;
+
+/** Above this average length, a call of the encoder for each value costs less than concatenating them first. */
+const minChunkLength = 256;
 
 // The places of a change's numbers. `size` is what the change counts for in the history's limit.
 const indexField = 0;
@@ -113,8 +116,12 @@ export class ChangeBlock {
       this.#values[slot] = length;
       length += value.length;
     }
-    if (length > this.#joined.length) this.#joined = Buffer.allocUnsafeSlow(length + (length >>> 4));
-    encoder.encodeInto(parts.join(""), this.#joined);
+    // Without the second bound, occasional long values would in time enlarge the buffer of every block.
+    const isReusable = length <= this.#joined.length && length >= this.#joined.length / 2;
+    if (!isReusable) this.#joined = Buffer.allocUnsafeSlow(length + (length >>> 4));
+    const chunks = length > minChunkLength * parts.length ? parts : [parts.join("")];
+    let written = 0;
+    for (const chunk of chunks) written += encoder.encodeInto(chunk, this.#joined.subarray(written)).written;
   }
 
   keyAt(slot: number): string {
