@@ -6,20 +6,24 @@ import { launcherOf, measureLibrary } from "./peers/programs.ts";
 Deno.test("bench: every mix and every steady load has a result", async () => {
   const json = await Deno.makeTempFile();
   try {
-    const parts = "--only=mixes,steady,steady-single,steady-bulk";
-    const tiny = [parts, "--keys=300", "--seconds=0.05", "--trials=1", `--json=${json}`];
+    const parts = "--only=mixes,steady,steady-single,steady-bulk,steady-recovery";
+    const tiny = [parts, "--keys=300", "--value-bytes=100", "--seconds=0.05", "--trials=1", `--json=${json}`];
     await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
-    const [mixes, steady, single, bulk] = JSON.parse(await Deno.readTextFile(json)).sections.map(({ tables }) =>
-      tables[0].rows
-    );
+    const [mixes, steady, single, bulk, recovery] = JSON.parse(await Deno.readTextFile(json)).sections.map((
+      { tables },
+    ) => tables[0].rows);
     for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
-    assertEquals([steady[0], ...single, ...bulk].map(([name]) => name), [
+    assertEquals([steady[0], ...single, ...bulk, ...recovery].map(([name]) => name), [
       "Balsa",
       "Balsa",
       "Balsa, during a backup",
       "Balsa, during a catch-up",
+      "Balsa, undisturbed",
+      "Balsa, a killed leader returns",
+      "Balsa, a new member catches up",
     ]);
-    for (const row of [...mixes, ...steady, ...single, ...bulk]) {
+    assert(Number(recovery[1].at(-1)) >= 1, "the election after the kill is counted");
+    for (const row of [...mixes, ...steady, ...single, ...bulk, ...recovery]) {
       assert(parseFloat(row[2]) > 0 && parseFloat(row[3]) > 0, row.join());
     }
   } finally {

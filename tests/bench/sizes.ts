@@ -15,6 +15,10 @@ export interface Sizes {
   readonly entries: number;
   /** The maximum number of keys in a store. */
   readonly keys: number;
+  /** The size of a value in the "steady" parts; 0 for the usual record of 1 kB. */
+  readonly valueBytes: number;
+  /** The TTL of each of Balsa's keys in those parts, in seconds; 0 for none. */
+  readonly ttlSeconds: number;
   /** The maximum number of concurrent Clerks. The part "reconnects" has twice as many. */
   readonly clerks: number;
   /** The number of ten-byte appends to one key. The maximum is 100,000. */
@@ -37,6 +41,8 @@ export const defaultSizes: Sizes = {
   puts: 1_000_000,
   entries: 1_000_000,
   keys: 100_000,
+  valueBytes: 0,
+  ttlSeconds: 0,
   clerks: 1000,
   appends: 100_000,
   members: [3, 5, 7],
@@ -52,6 +58,8 @@ export const quickSizes: Sizes = {
   puts: 20_000,
   entries: 20_000,
   keys: 3_000,
+  valueBytes: 0,
+  ttlSeconds: 0,
   clerks: 50,
   appends: 5_000,
   members: [3, 5],
@@ -78,8 +86,9 @@ deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] 
 Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.
 The variable RUNTIME names a Node or Bun for the nodes of the part "releases",
 and RELEASE another commit than the last release to compare with.
-The parts "mixes", "steady", "steady-single" and "steady-bulk" store --keys records of 1 kB,
-and also run RELEASE if it is set.`;
+The parts "mixes", "steady", "steady-single", "steady-bulk" and "steady-recovery" store --keys records of 1 kB,
+and also run RELEASE if it is set. The "steady" parts take --value-bytes N, and --ttl-seconds N, which omits the peers.
+With DENO_TOKIO_EVENT_INTERVAL=61, nodes poll their sockets as Deno does by default.`;
 
 /** The parsed command line. */
 export interface BenchArguments {
@@ -101,6 +110,8 @@ const sizeOptions = [
   "puts",
   "entries",
   "keys",
+  "value-bytes",
+  "ttl-seconds",
   "clerks",
   "appends",
   "missed-mebibytes",
@@ -126,7 +137,8 @@ export function benchArguments(args: readonly string[]): BenchArguments {
   }
   const base = line.has("quick") ? quickSizes : against === undefined ? defaultSizes : againstSizes;
   const number = (name: string, given: string | undefined, fallback: number): number => {
-    const value = given === undefined ? fallback : Number(given);
+    if (given === undefined) return fallback;
+    const value = Number(given);
     if (value > 0) return value;
     throw new Error(`Cannot run with --${name} ${given}: give a number above 0`);
   };
@@ -138,6 +150,8 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       puts: size("puts", base.puts),
       entries: size("entries", base.entries),
       keys: size("keys", base.keys),
+      valueBytes: size("value-bytes", base.valueBytes),
+      ttlSeconds: size("ttl-seconds", base.ttlSeconds),
       clerks: size("clerks", base.clerks),
       appends: Math.min(100_000, size("appends", base.appends)),
       members: line.string("members")?.split(",").map((count) => number("members", count, 3)) ?? base.members,

@@ -6,7 +6,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import type { Clerk, Consistency } from "../../../mod.ts";
+import { freePorts } from "../../support/free_ports.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
+import { until } from "../../support/until.ts";
 import { type Cost, cpuMsOf, fail, measureCost } from "../load.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, PeerProcesses } from "../peers/processes.ts";
@@ -19,8 +21,8 @@ import {
   type Latencies,
   type Mix,
   mixedCall,
-  record,
   type RecordClient,
+  type Records,
   steadyPerSecond,
   steadyPuts,
 } from "./workloads.ts";
@@ -34,16 +36,20 @@ export interface Store {
   readonly byLease?: Store;
   mix(mix: Mix, seconds: number): Promise<Pick<Cost, "perSecond" | "p99Ms" | "cpuMicroseconds">>;
   steady(seconds: number): Promise<Latencies>;
+  /** Returns the number of terms that have begun since the previous call, or since before the fill. */
+  elections?(): Promise<number>;
 }
 
 /** A {@link Store} whose nodes a benchmark can disturb. */
 export interface BalsaStore extends Store {
   readonly nodes: ProcessCluster;
   readonly client: RecordClient;
+  /** Starts an empty node that joins the cluster, and returns its name. */
+  addMember(): string;
 }
 
 /** Starts and fills a store, which lives as long as `stack`. */
-export type StartStore<Started = Store> = (stack: AsyncDisposableStack, keys: number) => Promise<Started>;
+export type StartStore<Started = Store> = (stack: AsyncDisposableStack, records: Records) => Promise<Started>;
 
 /** Returns this code, and the commit in the environment variable `RELEASE` if that is set, each with `count` nodes. */
 export async function balsaStores(count = 3): Promise<StartStore<BalsaStore>[]> {
@@ -54,7 +60,7 @@ export async function balsaStores(count = 3): Promise<StartStore<BalsaStore>[]> 
     if (directory === null) throw new Error(`Cannot find ${release} in the Git history; run: git fetch --unshallow`);
     versions.push(await load(`Balsa ${release}`, directory));
   }
-  return versions.map((version) => (stack, keys) => balsaStore(version, count, stack, keys));
+  return versions.map((version) => (stack, records) => balsaStore(version, count, stack, records));
 }
 
 /** Returns {@link balsaStores}, and the peers that are installed. */
@@ -69,22 +75,23 @@ export async function allStores(): Promise<StartStore[]> {
   return stores;
 }
 
-function storeOf(name: string, pids: readonly number[], client: RecordClient, keys: number): Store {
+function storeOf(name: string, pids: readonly number[], client: RecordClient, records: Records): Store {
   return {
     name,
     pids,
     mix: (mix, seconds) =>
-      measureCost(pids, inFlight, seconds, (done) => void mixedCall(client, keys, mix).then(done, fail)),
-    steady: (seconds) => steadyPuts(client, keys, sleep(1000 * seconds)),
+      measureCost(pids, inFlight, seconds, (done) => void mixedCall(client, records.keys, mix).then(done, fail)),
+    steady: (seconds) => steadyPuts(client, records, sleep(1000 * seconds)),
   };
 }
 
-function clientOf(clerk: Clerk, consistency: Consistency): RecordClient {
+function clientOf(clerk: Clerk, consistency: Consistency, { ttlMs }: Records): RecordClient {
+  const options = ttlMs === undefined ? undefined : { ttlMs };
   return {
     get: (key) => clerk.get(key, { consistency }),
     scan: (from, limit) => clerk.range({ from, limit, consistency }),
-    put: (key, value) => clerk.put(key, value),
-    insert: (key, value) => clerk.put(key, value),
+    put: (key, value) => clerk.put(key, value, options),
+    insert: (key, value) => clerk.put(key, value, options),
   };
 }
 
@@ -92,19 +99,48 @@ async function balsaStore(
   { name, Clerk, options }: Version,
   count: number,
   stack: AsyncDisposableStack,
-  keys: number,
+  records: Records,
 ): Promise<BalsaStore> {
   const nodes = stack.use(ProcessCluster.start({ ...options, count }));
   const clerk = stack.use(new Clerk(nodes.addresses, { timeoutMs: 60_000 }));
-  const client = clientOf(clerk, "linearizable");
-  await fill(client, keys);
+  const client = clientOf(clerk, "linearizable", records);
+  await nodes.leader();
+  let countedTerm = await termOf(nodes);
+  await fill(client, records);
   const pids = nodes.ids.map((id) => nodes.pid(id));
-  const byLease = storeOf(`${name}, lease reads`, pids, clientOf(clerk, "lease"), keys);
-  return { ...storeOf(name, pids, client, keys), byLease, nodes, client };
+  const byLease = storeOf(`${name}, lease reads`, pids, clientOf(clerk, "lease", records), records);
+  return {
+    ...storeOf(name, pids, client, records),
+    byLease,
+    nodes,
+    client,
+    async elections() {
+      const before = countedTerm;
+      countedTerm = await termOf(nodes);
+      return countedTerm - before;
+    },
+    addMember() {
+      const id = `n${nodes.ids.length + 1}`;
+      const join = nodes.addresses;
+      nodes.peers[id] = `127.0.0.1:${freePorts(1)[0]}`;
+      const { peers: _, ...settings } = nodes.settings(id);
+      nodes.spawn(id, { args: options.commandLine?.({ ...settings, join }) ?? [] });
+      return id;
+    },
+  };
+}
+
+async function termOf(nodes: ProcessCluster): Promise<number> {
+  let term = 0;
+  await until("the leader's term", async () => {
+    term = (await nodes.status(await nodes.leader()))?.term ?? 0;
+    return term > 0;
+  }, { timeoutMs: 60_000 });
+  return term;
 }
 
 /** Valkey's keys have no order, so scans use a sorted set. */
-async function valkeyStore(stack: AsyncDisposableStack, keys: number): Promise<Store> {
+async function valkeyStore(stack: AsyncDisposableStack, records: Records): Promise<Store> {
   const processes = stack.use(await PeerProcesses.create());
   await installIoredis(processes.directory);
   const settings = { directory: processes.directory, port: await startValkey(processes) };
@@ -117,11 +153,11 @@ async function valkeyStore(stack: AsyncDisposableStack, keys: number): Promise<S
     put: (key, value) => writer.put(key, value),
     insert: (key, value) => Promise.all([writer.put(key, value), writer.write(["zadd", "index", "0", key])]),
   };
-  await fill(client, keys);
-  return storeOf("Valkey", processes.pids, client, keys);
+  await fill(client, records);
+  return storeOf("Valkey", processes.pids, client, records);
 }
 
-async function etcdStore(stack: AsyncDisposableStack, keys: number): Promise<Store> {
+async function etcdStore(stack: AsyncDisposableStack, { keys, record }: Records): Promise<Store> {
   const cluster = stack.use(await EtcdCluster.start());
   await cluster.load("fill", { keys, record, "in-flight": 256 });
   return {

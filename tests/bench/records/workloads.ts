@@ -18,6 +18,14 @@ function recordOf(text: string): string {
 
 export const record = recordOf("Ann");
 
+/** What a store is filled with. */
+export interface Records {
+  readonly keys: number;
+  readonly record: string;
+  /** The TTL of each key. Only Balsa applies it. */
+  readonly ttlMs?: number;
+}
+
 /** A random mix of one kind of read and one kind of write. */
 export interface Mix {
   readonly name: string;
@@ -65,7 +73,7 @@ function randomBelow(bound: number): number {
 }
 
 /** Inserts the records that the workloads expect. */
-export async function fill(client: RecordClient, keys: number): Promise<void> {
+export async function fill(client: RecordClient, { keys, record }: Records): Promise<void> {
   let serial = 0;
   await runCount(inFlight, keys, (done) => void client.insert(keyOf(serial++), record).then(done, fail));
 }
@@ -95,7 +103,11 @@ export type Latencies = Readonly<Record<"calls" | "p50Ms" | "p99Ms" | "p999Ms" |
  * Starts puts at a fixed rate until `period` settles. Each latency counts from when the put was due, so a stall counts
  * for every put that it delays.
  */
-export async function steadyPuts(client: RecordClient, keys: number, period: Promise<unknown>): Promise<Latencies> {
+export async function steadyPuts(
+  client: RecordClient,
+  { keys, record }: Records,
+  period: Promise<unknown>,
+): Promise<Latencies> {
   const puts: Promise<number>[] = [];
   const startMs = performance.now();
   const nextDueMs = (): number => startMs + 1000 * puts.length / steadyPerSecond;

@@ -10,7 +10,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { cpuMsOf } from "../load.ts";
 import { inTurns, median } from "../measure.ts";
 import { allStores, type Store } from "../records/stores.ts";
-import { allMixes, inFlight, type Mix } from "../records/workloads.ts";
+import { allMixes, inFlight, type Mix, record } from "../records/workloads.ts";
 import { type Findings, shownNumber, shownRange } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
@@ -49,7 +49,7 @@ async function takeTurn(store: Store, mix: Mix, seconds: number): Promise<Turn> 
 export async function mixes({ keys, seconds, trials }: Sizes): Promise<Findings> {
   await using stack = new AsyncDisposableStack();
   const stores: Store[] = [];
-  for (const start of await allStores()) stores.push(await start(stack, keys));
+  for (const start of await allStores()) stores.push(await start(stack, { keys, record }));
   if (stores[0]?.byLease) stores.push(stores[0].byLease);
   const turns = Math.min(trials, maxTurns);
   const turnSeconds = seconds / turns;

@@ -4,13 +4,14 @@
  *
  * @module
  */
+import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
-import { allStores, balsaStores, type StartStore } from "../records/stores.ts";
-import { fill, type Latencies, steadyPerSecond, steadyPuts } from "../records/workloads.ts";
+import { allStores, type BalsaStore, balsaStores, type StartStore, type Store } from "../records/stores.ts";
+import { fill, type Latencies, record, type Records, steadyPerSecond, steadyPuts } from "../records/workloads.ts";
 import { type Findings, shownNumber, shownRange } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
@@ -20,47 +21,100 @@ const lengthFactor = 10;
 const pollMs = 100;
 const maxTrials = 3;
 
-type Row = readonly [name: string, latencies: Latencies];
+interface Row extends Latencies {
+  readonly name: string;
+  /** Since the store's previous row, or since before its fill. NaN for a peer. */
+  readonly elections: number;
+  /** The highest resident memory that any of the running servers has had. */
+  readonly peakMebibytes: number;
+}
+
+async function rowOf(name: string, store: Store | BalsaStore, latencies: Latencies): Promise<Row> {
+  const pids = "nodes" in store ? store.nodes.ids.map((id) => store.nodes.pid(id)) : store.pids;
+  const elections = await store.elections?.() ?? NaN;
+  return { ...latencies, name, elections, peakMebibytes: Math.max(...pids.map(peakMebibytesOf)) };
+}
+
+/** Returns NaN except on Linux. */
+function peakMebibytesOf(pid: number): number {
+  const path = `/proc/${pid}/status`;
+  return existsSync(path) ? Number(/VmHWM:\s+(\d+)/.exec(Deno.readTextFileSync(path))?.[1]) / 1024 : NaN;
+}
+
+function recordsOf({ keys, valueBytes, ttlSeconds }: Sizes): Records {
+  const records = { keys, record: valueBytes === 0 ? record : "".padEnd(valueBytes, record) };
+  return ttlSeconds === 0 ? records : { ...records, ttlMs: 1000 * ttlSeconds };
+}
 
 /** Measures Balsa beside Valkey and etcd. */
 export async function steady(sizes: Sizes): Promise<Findings> {
-  return findingsOf("Latency at a steady rate", sizes.keys, await measureEach(await allStores(), sizes));
+  const stores = sizes.ttlSeconds === 0 ? await allStores() : await balsaStores();
+  return findingsOf("Latency at a steady rate", sizes, await measureEach(stores, sizes));
 }
 
 /** Measures a single node of Balsa. */
 export async function steadySingle(sizes: Sizes): Promise<Findings> {
-  return findingsOf("Latency of one node at a steady rate", sizes.keys, await measureEach(await balsaStores(1), sizes));
+  return findingsOf("Latency of one node at a steady rate", sizes, await measureEach(await balsaStores(1), sizes));
 }
 
-async function measureEach(stores: readonly StartStore[], { keys, seconds, trials }: Sizes): Promise<Row[]> {
+async function measureEach(stores: readonly StartStore[], sizes: Sizes): Promise<Row[]> {
+  const { seconds, trials } = sizes;
+  const records = recordsOf(sizes);
   const rows: Row[] = [];
   for (const start of inBothOrders(stores, trials)) {
     await using stack = new AsyncDisposableStack();
-    const store = await start(stack, keys);
+    const store = await start(stack, records);
     await store.steady(seconds);
-    rows.push([store.name, await store.steady(lengthFactor * seconds)]);
+    rows.push(await rowOf(store.name, store, await store.steady(lengthFactor * seconds)));
   }
   return rows;
 }
 
 /** Measures Balsa for as long as a backup takes, and for as long as a follower catches up. */
-export async function steadyBulk({ keys, seconds, trials }: Sizes): Promise<Findings> {
+export async function steadyBulk(sizes: Sizes): Promise<Findings> {
+  const { seconds, trials } = sizes;
+  const records = recordsOf(sizes);
   const rows: Row[] = [];
   for (const start of inBothOrders(await balsaStores(), trials)) {
     await using stack = new AsyncDisposableStack();
-    const { name, nodes, client, steady } = await start(stack, keys);
+    const store = await start(stack, records);
+    const { name, nodes, client, steady } = store;
     await steady(seconds);
-    rows.push([`${name}, during a backup`, await steadyPuts(client, keys, backUp(nodes))]);
+    rows.push(await rowOf(`${name}, during a backup`, store, await steadyPuts(client, records, backUp(nodes))));
 
     const leader = await nodes.leader();
     const follower = nodes.ids.find((id) => id !== leader) ?? leader;
     await nodes.kill(follower);
     // The follower misses as many bytes as the store holds.
-    await fill(client, keys);
+    await fill(client, records);
     await steady(seconds);
-    rows.push([`${name}, during a catch-up`, await steadyPuts(client, keys, catchUp(nodes, follower, leader))]);
+    nodes.start(follower);
+    const latencies = await steadyPuts(client, records, catchUp(nodes, follower));
+    rows.push(await rowOf(`${name}, during a catch-up`, store, latencies));
   }
-  return findingsOf("Latency at a steady rate, beside bulk transfers", keys, rows);
+  return findingsOf("Latency at a steady rate, beside bulk transfers", sizes, rows);
+}
+
+/** Measures Balsa while a killed leader returns, and while a new member catches up. */
+export async function steadyRecovery(sizes: Sizes): Promise<Findings> {
+  const records = recordsOf(sizes);
+  const rows: Row[] = [];
+  for (const start of inBothOrders(await balsaStores(), sizes.trials)) {
+    await using stack = new AsyncDisposableStack();
+    const store = await start(stack, records);
+    const { name, nodes, client } = store;
+    const measure = async (phase: string, period: Promise<void>): Promise<void> => {
+      rows.push(await rowOf(`${name}, ${phase}`, store, await steadyPuts(client, records, period)));
+    };
+    await measure("undisturbed", sleep(1000 * lengthFactor * sizes.seconds));
+
+    const leader = await nodes.leader();
+    await nodes.kill(leader);
+    nodes.start(leader);
+    await measure("a killed leader returns", catchUp(nodes, leader));
+    await measure("a new member catches up", catchUp(nodes, store.addMember()));
+  }
+  return findingsOf("Latency at a steady rate, while nodes recover", sizes, rows);
 }
 
 function inBothOrders<Item>(items: readonly Item[], trials: number): readonly Item[] {
@@ -74,29 +128,32 @@ async function backUp({ directory, addresses }: ProcessCluster): Promise<void> {
   await outputOf(Deno.execPath(), ["eval", "--no-config", program, `${directory}/backup`, ...addresses]);
 }
 
-/** Starts a follower, and waits until it has applied what the leader had a moment before. */
-async function catchUp(nodes: ProcessCluster, follower: string, leader: string): Promise<void> {
-  nodes.start(follower);
+/** Waits until a follower has applied what the other nodes had a moment before. */
+async function catchUp(nodes: ProcessCluster, follower: string): Promise<void> {
+  const others = nodes.ids.filter((id) => id !== follower);
   await until(`${follower} to catch up`, async () => {
-    const target = (await nodes.status(leader))?.lastApplied ?? Infinity;
+    const statuses = await Promise.all(others.map((id) => nodes.status(id)));
+    const target = Math.max(...statuses.map((status) => status?.lastApplied ?? Infinity));
     await sleep(pollMs);
     return ((await nodes.status(follower))?.lastApplied ?? 0) >= target;
   }, { timeoutMs: 600_000 });
 }
 
-function findingsOf(title: string, keys: number, rows: readonly Row[]): Findings {
-  const summaries = [...Map.groupBy(rows, ([name]) => name)].map(([name, own]) => {
-    const runs = own.map(([, latencies]) => latencies);
-    const metrics = ["p50Ms", "p99Ms", "p999Ms", "maxMs"] as const;
+function findingsOf(title: string, sizes: Sizes, rows: readonly Row[]): Findings {
+  const { keys, record, ttlMs } = recordsOf(sizes);
+  const contents = `${shownNumber(keys)} records of ${record.length} bytes${ttlMs === undefined ? "" : " with a TTL"}`;
+  const summaries = [...Map.groupBy(rows, ({ name }) => name)].map(([name, runs]) => {
+    const metrics = ["p50Ms", "p99Ms", "p999Ms", "maxMs", "peakMebibytes"] as const;
     const seconds = shownRange(runs.map(({ calls }) => calls / steadyPerSecond));
-    return [name, seconds, ...metrics.map((metric) => shownRange(runs.map((run) => run[metric])))];
+    const elections = runs.map((run) => run.elections).filter(Number.isFinite).join(", ");
+    return [name, seconds, ...metrics.map((metric) => shownRange(runs.map((run) => run[metric]))), elections];
   });
   return {
     tables: [{
       title,
-      note: `${shownNumber(keys)} records of 1 kB; ${steadyPerSecond} puts a second, counted from when each was due; ` +
-        "medians and ranges of the trials",
-      columns: ["store", "seconds", "p50 ms", "p99 ms", "p99.9 ms", "max ms"],
+      note: `${contents}; ${steadyPerSecond} puts a second, counted from when each was due; ` +
+        "medians and ranges of the trials; the elections of each trial, including its fill",
+      columns: ["store", "seconds", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "peak MiB", "elections"],
       rows: summaries,
     }],
     charts: [],
