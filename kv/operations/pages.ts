@@ -3,8 +3,9 @@
  *
  * @module
  */
+import { type StoreEntry, valueForReply } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
-import { endOfPrefix } from "../values.ts";
+import { endOfPrefix, type Value } from "../values.ts";
 import type { RangeEntry } from "./answers.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
@@ -60,7 +61,12 @@ function lesserBound(bound: string, other: string | undefined): string {
 export const entryOverheadBytes = 16;
 
 /** Returns a page of at most `maxBytes`, but with at least one entry unless the range is empty. */
-export function readPage(store: ReadableKeys, selection: PageSelection, maxBytes: number): StorePage {
+export function readPage(
+  store: ReadableKeys,
+  selection: PageSelection,
+  maxBytes: number,
+  valueOf: (entry: StoreEntry) => Value = (entry) => entry.value,
+): StorePage {
   const { limit, keysOnly, reverse, cursor } = selection;
   let [from, until] = boundsOf(selection);
   if (cursor !== null && reverse) until = lesserBound(cursor, until);
@@ -71,7 +77,7 @@ export function readPage(store: ReadableKeys, selection: PageSelection, maxBytes
   for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
     bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
+    entries.push({ key, version: entry.version, value: keysOnly ? "" : valueOf(entry) });
   }
   return { entries, cursor: null };
 }
@@ -103,7 +109,7 @@ export function readList(store: ReadableKeys, selection: ListSelection, maxBytes
     const hasValue = !keysOnly && folder === null;
     bytes += utf8Bytes(folder ?? key) + (hasValue ? entry.bytes : 0) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    if (folder === null) entries.push({ key, version: entry.version, value: keysOnly ? "" : entry.value });
+    if (folder === null) entries.push({ key, version: entry.version, value: keysOnly ? "" : valueForReply(entry) });
     else entries.push({ key: folder, version: 0, value: "" });
     from = after(key);
   }

@@ -18,6 +18,7 @@ import { remainingMsOf } from "../state/expiries.ts";
 import type { Lease } from "../state/leases.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
 import type { LockEntry } from "../state/locks.ts";
+import { valueForReply } from "../state/entry.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { WatchHistory, WatchPosition, WatchSelection } from "../state/watches.ts";
 import type { KvAnswer, LeaseState, RangeAnswer } from "./answers.ts";
@@ -605,7 +606,7 @@ export function queryText(query: KvQuery): string {
 }
 
 function pageOf({ live, history }: ReadableState, query: RangeQuery): RangeAnswer {
-  const page = readPage(live, query, thresholds.pageBytes);
+  const page = readPage(live, query, thresholds.pageBytes, valueForReply);
   countWork(page.entries.length);
   return { kind: "range", ...page, index: history.index };
 }

@@ -8,7 +8,7 @@ import { valueMemory } from "./memory.ts";
 import type { ItemCodec } from "./packed/packed_map.ts";
 import { readInt32, readInteger, readUint16, writeInt32, writeInteger, writeUint16 } from "./packed/record.ts";
 import type { Slab } from "./packed/slab.ts";
-import type { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
+import { type CborWriter, Pool } from "../../raft/common/encoding/cbor_writer.ts";
 import { decodeAscii } from "../../raft/common/encoding/latin1.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
@@ -105,6 +105,10 @@ class BorrowedEntry implements StoreEntry {
     return this.kind === textKind ? decoder.decode(source.subarray(start, end)) : source.slice(start, end);
   }
 
+  copyInto(pool: Pool): Uint8Array {
+    return pool.copy(this.#source(), this.#start, this.#start + this.bytes);
+  }
+
   writeValue(writer: CborWriter): void {
     const type = this.kind === binaryKind ? "bytes" : "text";
     writer.encodedString(type, this.#source(), this.#start, this.#start + this.bytes);
@@ -146,6 +150,16 @@ function encodeValue(value: Value, bytes: number, target: Uint8Array, start: num
 /** Returns an equal entry that stays valid whatever happens to the store. */
 export function owned(entry: StoreEntry): StoreEntry {
   return entry instanceof BorrowedEntry ? new Entry(entry.value, entry.version, entry.bytes, entry.hash) : entry;
+}
+
+const replyPool = new Pool();
+
+/**
+ * Returns an entry's value for a reply that is encoded and then dropped. Bytes are copied into a pool, which is much
+ * cheaper, but keeping them would keep a whole chunk alive.
+ */
+export function valueForReply(entry: StoreEntry): Value {
+  return entry instanceof BorrowedEntry && isBinary(entry) ? entry.copyInto(replyPool) : entry.value;
 }
 
 // These functions do not decode the value.
