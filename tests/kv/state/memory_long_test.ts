@@ -32,7 +32,9 @@ Deno.test("memory: a full store of any kind takes about its quota, also during a
     // Real memory may exceed the quota by an eighth. The test allows another eighth for compiled code and buffers,
     // which matter in a store this small.
     assert(Math.max(written, restored) < 1.25, `takes more than its quota: ${found}`);
-    assert(Math.max(written, restored) > 0.4, `is charged far more than it takes: ${found}`);
+    // The charge for bytes includes a buffer of their own, which a small value in a slab does not have.
+    const minShare = name === "small bytes" ? 0.2 : 0.4;
+    assert(Math.max(written, restored) > minShare, `is charged far more than it takes: ${found}`);
     assert(restoring < 0.85 * restored, `keeps the old state during a restore: ${found}`);
     // A snapshot in progress frees the entries that it has written, but only a whole leaf of the store's tree at a
     // time. The effect is therefore measurable only with many keys.
@@ -47,4 +49,10 @@ Deno.test("Store: a string built from 100,000 appends takes little more memory t
   }).output();
   const perByte = Number(new TextDecoder().decode(stdout).trim() || NaN);
   assert(perByte > 0.5 && perByte < 1.5, `${perByte} bytes of heap per byte: ${new TextDecoder().decode(stderr)}`);
+});
+
+Deno.test("memory: an abandoned pass unpins its slabs once it is garbage", async () => {
+  const program = new URL("packed/abandoned_pass.ts", import.meta.url).href;
+  const args = ["run", ...await configFlags(), "--no-check", v8Flags, program];
+  assert((await new Deno.Command(Deno.execPath(), { args, stderr: "inherit" }).output()).success);
 });

@@ -1,4 +1,6 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { entryCodec } from "../../../kv/state/entry.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash } from "../../../kv/values.ts";
@@ -256,6 +258,43 @@ Deno.test("Store: scrub detects a value that was corrupted in memory, and accept
       `the value of "k${victim}" in memory is not what was written`,
     );
   }
+});
+
+/** Returns a store that has enough keys to pack them. */
+function packedStore(value: string | Uint8Array): Store {
+  const store = new Store();
+  for (let at = 0; at < 200; at++) store.put(`k${at}`, value);
+  return store;
+}
+
+Deno.test("Store: scrub detects each flipped bit of a value in a slab", () => {
+  for (const value of ["ab", "é😀", bytesOf(0, 255)]) {
+    const store = packedStore(value);
+    const { read } = entryCodec;
+    let item: Uint8Array = bytesOf();
+    using _read = stub(entryCodec, "read", (slab, start, end) => {
+      item = slab.bytes.subarray(start, end);
+      return read(slab, start, end);
+    });
+    const length = store.entry("k0")?.bytes ?? 0;
+    const stored = item.subarray(-length);
+    for (let bit = 0; bit < 8 * length; bit++) {
+      const flip = (): void => stored.set([(stored[bit >>> 3] ?? 0) ^ 1 << bit % 8], bit >>> 3);
+      flip();
+      assertThrows(() => store.scrub(200, 10_000), Error, 'the value of "k0" in memory is not what was written');
+      flip();
+    }
+    store.scrub(200, 10_000);
+  }
+});
+
+Deno.test("Store: a read keeps its value when the record is overwritten, and a borrowed entry throws", () => {
+  const store = packedStore(bytesOf(1));
+  const read = store.read("k0");
+  const [borrowed] = store.entries.range();
+  store.put("k0", bytesOf(2));
+  assertEquals(read.value, bytesOf(1));
+  assertThrows(() => borrowed?.[1].value, Error, "the store has changed");
 });
 
 Deno.test("Store: scrub checks a value that is larger than the budget of one call, once enough budget has accumulated", () => {

@@ -5,6 +5,8 @@
 import { assertEquals } from "@std/assert";
 import { operations } from "../../../kv/operations/mod.ts";
 import { queries } from "../../../kv/operations/queries.ts";
+import { PackedLeaf } from "../../../kv/state/packed/packed_leaf.ts";
+import { Slab } from "../../../kv/state/packed/slab.ts";
 import { runOperations } from "./operations.ts";
 import { publicMethods } from "./public_methods.ts";
 
@@ -26,7 +28,7 @@ function spy(owner: object, key: string | symbol, onReturn: (result: unknown) =>
   };
 }
 
-Deno.test("operations scenario: six seeds reach every public method, operation and query", async () => {
+Deno.test("operations scenario: six seeds reach every public method, operation and query, and the store's slabs", async () => {
   const unused = new Set<string>();
   using spies = new DisposableStack();
   for (const { name, prototype, key } of publicMethods()) {
@@ -36,6 +38,14 @@ Deno.test("operations scenario: six seeds reach every public method, operation a
   for (const [name, shape] of Object.entries({ operations, queries })) {
     for (const { kind } of shape.definitions) unused.add(`${name}.${kind}`);
     spies.use(spy(shape, "read", (item) => unused.delete(`${name}.${(item as { kind: string }).kind}`)));
+  }
+  for (
+    const [owner, methods] of [[PackedLeaf, ["split", "concat"]], [Slab, ["pin", "beginOverwrite", "retire"]]] as const
+  ) {
+    for (const method of methods) {
+      unused.add(method);
+      spies.use(spy(owner.prototype, method, () => unused.delete(method)));
+    }
   }
   for (let seed = 1; seed <= 6; seed++) {
     const { violation } = await runOperations(seed);

@@ -1,0 +1,92 @@
+/** Tests the invariants on memory. `tests/releases/store_layout_long_test.ts` tests the contents. */
+import { assert, assertEquals } from "@std/assert";
+import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
+
+const keyCount = 1_024;
+const itemBytes = 1_000;
+
+function keyOf(number: number): string {
+  return String(number).padStart(5, "0");
+}
+
+/** A map of bytes, each of which takes `itemBytes`. It collects the slabs that it reads and writes. */
+class Observed {
+  readonly slabs = new Set<Uint8Array>();
+  readonly map = packedMap<number>({
+    sizeOf: () => itemBytes,
+    write: (item, bytes, start) => {
+      this.slabs.add(bytes);
+      bytes[start] = item;
+    },
+    read: ({ bytes }, start) => {
+      this.slabs.add(bytes);
+      this.#recordReads++;
+      return bytes[start] ?? NaN;
+    },
+  });
+  #recordReads = 0;
+
+  constructor(count = keyCount) {
+    for (let at = 0; at < count; at++) this.map.set(keyOf(at), 0);
+  }
+
+  setEvery(step: number, item: number, suffix = ""): void {
+    for (let at = 0; at < keyCount; at += step) this.map.set(keyOf(at) + suffix, item);
+  }
+
+  /** Asserts that no entry is loose, and that the slabs that were not freed waste little. */
+  assertCompact(): void {
+    this.#recordReads = 0;
+    assertEquals([...this.map.range()].length, this.#recordReads);
+    const bytes = this.slabs.values().reduce((sum, { length }) => sum + length, 0);
+    assert(bytes <= 1.2 * itemBytes * this.map.size, `${bytes} bytes for ${this.map.size} keys`);
+  }
+}
+
+Deno.test("packedMap: a small map has no slab", () => {
+  assertEquals(new Observed(100).slabs.size, 0);
+});
+
+Deno.test("packedMap: overwrites need no new slab, also after passes over all keys or a few", () => {
+  const observed = new Observed();
+  const { map, slabs } = observed;
+  const before = slabs.size;
+  assertEquals([...map.singlePass(), ...map.singlePass(keyOf(5), keyOf(7))].length, keyCount + 2);
+  observed.setEvery(1, 1);
+  assertEquals(slabs.size, before);
+  observed.assertCompact();
+});
+
+Deno.test("packedMap: deletions free their memory at once", () => {
+  const observed = new Observed();
+  for (let at = 1; at <= keyCount; at++) {
+    observed.map.delete(keyOf(at * 37 % keyCount));
+    if (at % 64 === 0) observed.assertCompact();
+  }
+});
+
+Deno.test("packedMap: some writes to each leaf copy no slab during a pass, and are packed as it ends", () => {
+  const observed = new Observed();
+  const { map, slabs } = observed;
+  const before = slabs.size;
+  const slow = map.singlePass();
+  observed.setEvery(5, 1);
+  assertEquals([...map.singlePass()].length, keyCount);
+  observed.setEvery(50, 1, "new");
+  assertEquals(slabs.size, before);
+  assertEquals(Array.from(slow, ([, item]) => item), new Array(keyCount).fill(0));
+  observed.assertCompact();
+});
+
+Deno.test("packedMap: passes keep their entries while the map is rewritten, and then free them", () => {
+  const observed = new Observed();
+  const passes = [1, 2, 3].map((item) => {
+    const pass = observed.map.singlePass();
+    observed.setEvery(1, item);
+    return pass;
+  });
+  for (const [at, pass] of passes.entries()) {
+    assertEquals(Array.from(pass, ([, item]) => item), new Array(keyCount).fill(at));
+  }
+  observed.assertCompact();
+});
