@@ -9,7 +9,7 @@
  *    writes.
  * 2. **Real memory exceeds the charge by at most an eighth.** Appends cause overhead that is not charged, so
  *    `Store.append` must keep it small. For a string, the overhead is the nodes of V8's rope. For a byte value, it is
- *    the spare capacity of the buffer.
+ *    the spare capacity of the buffer. The same bound limits the dead and spare bytes of slabs (`packed/packed_map.ts`).
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new
@@ -17,7 +17,7 @@
  *    own ({@link fitsAllowance}), so that clients can still use them to coordinate the cleanup of a full store.
  * 5. **A write that adds no memory never fails for lack of memory.** So a store above its quota accepts deletes.
  * 6. **A node holds only one copy of the state.** It discards its state before it restores a snapshot
- *    (`StateMachine.discard`). A snapshot in progress releases each entry as soon as the entry is written
+ *    (`StateMachine.discard`). A snapshot in progress releases each leaf as soon as its entries are written
  *    (`OrderedMap.singlePass`).
  *
  * `tests/kv/state/memory_long_test.ts` compares the charges with the memory that V8 really uses.
