@@ -5,7 +5,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
-import type { Clerk, Consistency } from "../../../mod.ts";
+import { type Clerk, type Consistency, MembersClient, realPlatform } from "../../../mod.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
@@ -44,8 +44,8 @@ export interface Store {
 export interface BalsaStore extends Store {
   readonly nodes: ProcessCluster;
   readonly client: RecordClient;
-  /** Starts an empty node that joins the cluster, and returns its name. */
-  addMember(): string;
+  /** Starts an empty node, and waits until it is a voter. */
+  addMember(): Promise<void>;
 }
 
 /** Starts and fills a store, which lives as long as `stack`. */
@@ -119,13 +119,14 @@ async function balsaStore(
       countedTerm = await termOf(nodes);
       return countedTerm - before;
     },
-    addMember() {
+    async addMember() {
       const id = `n${nodes.ids.length + 1}`;
       const join = nodes.addresses;
       nodes.peers[id] = `127.0.0.1:${freePorts(1)[0]}`;
       const { peers: _, ...settings } = nodes.settings(id);
       nodes.spawn(id, { args: options.commandLine?.({ ...settings, join }) ?? [] });
-      return id;
+      await nodes.untilLogged(id, /listening/);
+      await new MembersClient(join, { ...realPlatform, timeoutMs: 600_000 }).add(id, settings.listen);
     },
   };
 }

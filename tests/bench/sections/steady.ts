@@ -112,7 +112,7 @@ export async function steadyRecovery(sizes: Sizes): Promise<Findings> {
     await nodes.kill(leader);
     nodes.start(leader);
     await measure("a killed leader returns", catchUp(nodes, leader));
-    await measure("a new member catches up", catchUp(nodes, store.addMember()));
+    await measure("a new member catches up", store.addMember());
   }
   return findingsOf("Latency at a steady rate, while nodes recover", sizes, rows);
 }
