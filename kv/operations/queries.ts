@@ -115,7 +115,7 @@ const get: QueryDefinition<GetQuery> = {
   expiresWith: "keys",
   isLong: false,
   fields: (io, it) => ({ kind: "get", key: io.text(it.key, key) }),
-  answer: ({ live }, it) => live.read(it.key),
+  answer: ({ live }, it) => live.readForReply(it.key),
 };
 
 /** Reads several keys from one state. The answer ends early if the values exceed `maxPageBytes`. */

@@ -162,6 +162,28 @@ export function valueForReply(entry: StoreEntry): Value {
   return entry instanceof BorrowedEntry && isBinary(entry) ? entry.copyInto(replyPool) : entry.value;
 }
 
+/** The answer to a get of text that is not ASCII. Decoding it, only to encode it for the reply, would be slow. */
+export class EncodedText {
+  readonly utf8: Uint8Array;
+  readonly version: number;
+
+  constructor(utf8: Uint8Array, version: number) {
+    this.utf8 = utf8;
+    this.version = version;
+  }
+
+  get value(): string {
+    return decoder.decode(this.utf8);
+  }
+}
+
+/** Like {@link valueForReply}, for the answer to a get. */
+export function entryForReply(entry: StoreEntry): Pick<StoreEntry, "value" | "version"> {
+  if (!(entry instanceof BorrowedEntry)) return entry;
+  if (entry.kind === textKind) return new EncodedText(entry.copyInto(replyPool), entry.version);
+  return new Entry(valueForReply(entry), entry.version, entry.bytes, entry.hash);
+}
+
 // These functions do not decode the value.
 
 /** Returns the quota's charge for an entry's value. */

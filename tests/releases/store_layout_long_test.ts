@@ -7,11 +7,13 @@ import { deepStrictEqual } from "node:assert";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { extract } from "npm:tar@8.2.2";
 import { KvMachine } from "../../kv/machine/machine.ts";
+import { answerShape } from "../../kv/operations/answers.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
 import type { PageSelection } from "../../kv/operations/pages.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import type { Step, WriteStep } from "../../kv/operations/steps.ts";
 import type { Value } from "../../kv/values.ts";
+import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { restoredFrom } from "../kv/replica.ts";
@@ -114,6 +116,13 @@ function alike<Subject, Result>(pair: readonly Subject[], call: (subject: Subjec
   return current as Result;
 }
 
+function replyOf(machine: KvMachine, query: KvQuery): unknown {
+  const answer = machine.query(query);
+  const writer = new CborWriter();
+  answerShape.write(writer, answer);
+  return ["kind" in answer ? answer : answer.value, writer.finish()];
+}
+
 /** Returns the kinds of outcomes that occurred. */
 function run(releases: readonly Release[], seed: number): string[] {
   const random = new SeededRandom(seed);
@@ -135,7 +144,7 @@ function run(releases: readonly Release[], seed: number): string[] {
     if (seed % 2 === 0) machine.bootstrapped(0);
     if (seed % 4 < 2) machine.state.store.keepVersions(2 ** (31 + seed % 4) - 3);
   }
-  const query = (query: KvQuery): unknown => alike(machines, (machine) => ({ ...machine.query(query) }));
+  const query = (query: KvQuery): unknown => alike(machines, (machine) => replyOf(machine, query));
   const outcomes = new Set<string>();
   let views: Iterator<Uint8Array>[][] = [];
   const openView = (take: (machine: KvMachine) => Iterable<Uint8Array> | null): void =>
