@@ -9,6 +9,7 @@ import { type Clerk, type Consistency, MembersClient, realPlatform } from "../..
 import { freePorts } from "../../support/free_ports.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
+import { untilListening } from "../bare_client.ts";
 import { type Cost, cpuMsOf, fail, measureCost } from "../load.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, PeerProcesses } from "../peers/processes.ts";
@@ -125,7 +126,7 @@ async function balsaStore(
       nodes.peers[id] = `127.0.0.1:${freePorts(1)[0]}`;
       const { peers: _, ...settings } = nodes.settings(id);
       nodes.spawn(id, { args: options.commandLine?.({ ...settings, join }) ?? [] });
-      await nodes.untilLogged(id, /listening/);
+      await untilListening(Number(settings.listen.split(":")[1]));
       await new MembersClient(join, { ...realPlatform, timeoutMs: 600_000 }).add(id, settings.listen);
     },
   };
