@@ -9,9 +9,8 @@ Deno.test("bench: every mix and every steady load has a result", async () => {
     const parts = "--only=mixes,steady,steady-single,steady-bulk,steady-recovery";
     const tiny = [parts, "--keys=300", "--value-bytes=100", "--seconds=0.05", "--trials=1", `--json=${json}`];
     await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
-    const [mixes, steady, single, bulk, recovery] = JSON.parse(await Deno.readTextFile(json)).sections.map((
-      { tables },
-    ) => tables[0].rows);
+    const { sections } = JSON.parse(await Deno.readTextFile(json));
+    const [mixes, steady, single, bulk, recovery] = sections.map(({ tables }) => tables[0].rows);
     for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
     assertEquals([steady[0], ...single, ...bulk, ...recovery].map(([name]) => name), [
       "Balsa",
@@ -23,6 +22,7 @@ Deno.test("bench: every mix and every steady load has a result", async () => {
       "Balsa, a new member catches up",
     ]);
     assert(Number(recovery[1].at(-1)) >= 1, "the election after the kill is counted");
+    assert(Number(sections[1].tables[1].rows[0].at(-1)) >= 1, "the election after the restart is counted");
     for (const row of [...mixes, ...steady, ...single, ...bulk, ...recovery]) {
       assert(parseFloat(row[2]) > 0 && parseFloat(row[3]) > 0, row.join());
     }

@@ -103,7 +103,7 @@ async function balsaStore(
   records: Records,
 ): Promise<BalsaStore> {
   const nodes = stack.use(ProcessCluster.start({ ...options, count }));
-  const clerk = stack.use(new Clerk(nodes.addresses, { timeoutMs: 60_000 }));
+  const clerk = stack.use(new Clerk(nodes.addresses, { timeoutMs: 180_000 }));
   const client = clientOf(clerk, "linearizable", records);
   await nodes.leader();
   let countedTerm = await termOf(nodes);

@@ -12,7 +12,7 @@ import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
 import { allStores, type BalsaStore, balsaStores, type StartStore, type Store } from "../records/stores.ts";
 import { fill, type Latencies, record, type Records, steadyPerSecond, steadyPuts } from "../records/workloads.ts";
-import { type Findings, shownNumber, shownRange } from "../report.ts";
+import { type Findings, shownNumber, shownRange, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
 /** A measurement is this many times as long as those of other parts, so that it spans several snapshots. */
@@ -21,7 +21,9 @@ const lengthFactor = 10;
 const pollMs = 100;
 const maxTrials = 3;
 
-interface Row extends Latencies {
+type Row = Latencies & Usage;
+
+interface Usage {
   readonly name: string;
   /** Since the store's previous row, or since before its fill. NaN for a peer. */
   readonly elections: number;
@@ -30,9 +32,13 @@ interface Row extends Latencies {
 }
 
 async function rowOf(name: string, store: Store | BalsaStore, latencies: Latencies): Promise<Row> {
+  return { ...latencies, ...await usageOf(name, store) };
+}
+
+async function usageOf(name: string, store: Store | BalsaStore): Promise<Usage> {
   const pids = "nodes" in store ? store.nodes.ids.map((id) => store.nodes.pid(id)) : store.pids;
   const elections = await store.elections?.() ?? NaN;
-  return { ...latencies, name, elections, peakMebibytes: Math.max(...pids.map(peakMebibytesOf)) };
+  return { name, elections, peakMebibytes: Math.max(...pids.map(peakMebibytesOf)) };
 }
 
 /** Returns NaN except on Linux. */
@@ -49,25 +55,61 @@ function recordsOf({ keys, valueBytes, ttlSeconds }: Sizes): Records {
 /** Measures Balsa beside Valkey and etcd. */
 export async function steady(sizes: Sizes): Promise<Findings> {
   const stores = sizes.ttlSeconds === 0 ? await allStores() : await balsaStores();
-  return findingsOf("Latency at a steady rate", sizes, await measureEach(stores, sizes));
+  return await measureEach("Latency at a steady rate", stores, sizes);
 }
 
 /** Measures a single node of Balsa. */
 export async function steadySingle(sizes: Sizes): Promise<Findings> {
-  return findingsOf("Latency of one node at a steady rate", sizes, await measureEach(await balsaStores(1), sizes));
+  return await measureEach("Latency of one node at a steady rate", await balsaStores(1), sizes);
 }
 
-async function measureEach(stores: readonly StartStore[], sizes: Sizes): Promise<Row[]> {
+async function measureEach(
+  title: string,
+  stores: readonly StartStore<Store | BalsaStore>[],
+  sizes: Sizes,
+): Promise<Findings> {
   const { seconds, trials } = sizes;
   const records = recordsOf(sizes);
   const rows: Row[] = [];
+  const restarts: Restart[] = [];
   for (const start of inBothOrders(stores, trials)) {
     await using stack = new AsyncDisposableStack();
     const store = await start(stack, records);
     await store.steady(seconds);
     rows.push(await rowOf(store.name, store, await store.steady(lengthFactor * seconds)));
+    if ("nodes" in store) restarts.push(await restart(store));
   }
-  return rows;
+  const { tables, charts } = findingsOf(title, sizes, rows);
+  return { tables: [...tables, restartTable(restarts)], charts };
+}
+
+interface Restart extends Usage {
+  readonly seconds: number;
+}
+
+/** Kills all nodes, and measures the time from their start to the first linearizable read. */
+async function restart(store: BalsaStore): Promise<Restart> {
+  const { name, nodes, client } = store;
+  await Promise.all(nodes.ids.map((id) => nodes.kill(id)));
+  const startMs = performance.now();
+  for (const id of nodes.ids) nodes.start(id);
+  await client.get("key");
+  const seconds = (performance.now() - startMs) / 1000;
+  return { ...await usageOf(name, store), seconds };
+}
+
+function restartTable(restarts: readonly Restart[]): Table {
+  return {
+    title: "A restart of all nodes after that load",
+    note: "until the first linearizable read; one election is necessary",
+    columns: ["store", "seconds", "peak MiB", "elections"],
+    rows: [...Map.groupBy(restarts, ({ name }) => name)].map(([name, runs]) => [
+      name,
+      shownRange(runs.map((run) => run.seconds)),
+      shownRange(runs.map((run) => run.peakMebibytes)),
+      runs.map((run) => run.elections).join(", "),
+    ]),
+  };
 }
 
 /** Measures Balsa for as long as a backup takes, and for as long as a follower catches up. */
