@@ -288,6 +288,15 @@ Deno.test("Store: scrub detects each flipped bit of a value in a slab", () => {
   }
 });
 
+Deno.test("Store: a value that leaves its slab, by an append or by its size, harms no other", () => {
+  const store = packedStore("old");
+  const large = "x".repeat(10_000);
+  store.append("k0", " and new");
+  store.put("k1", large);
+  const values = Array.from(store.entries.range(), ([, { value }]) => value);
+  assertEquals(values, ["old and new", large, ...new Array(198).fill("old")]);
+});
+
 Deno.test("Store: a read keeps its value when the record is overwritten, and a borrowed entry throws", () => {
   const store = packedStore(bytesOf(1));
   const read = store.read("k0");
