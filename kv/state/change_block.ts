@@ -10,7 +10,7 @@
 import { Buffer } from "node:buffer";
 import type { Value } from "../values.ts";
 import { firstWhere, KeyIndex, type WatchSelection } from "./key_index.ts";
-import type { StoreEntry } from "./entry.ts";
+import { AppendedEntry, type StoreEntry } from "./entry.ts";
 
 /** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {
@@ -33,6 +33,9 @@ export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
 /** Values up to this length are joined. A longer one is an object in the store too (`entry.ts`). */
 const maxJoinedLength = 8 * 1024;
 
+/** The same for the results of appends. They share their start, so joining would copy it once for each append. */
+const maxJoinedAppendedLength = 256;
+
 /** Above this average length, a call of the encoder for each value costs less than concatenating them first. */
 const minChunkLength = 256;
 
@@ -42,7 +45,8 @@ const offsetField = 1;
 const versionField = 2;
 const bytesField = 3;
 const sizeField = 4;
-const fieldCount = 5;
+const maxJoinedField = 5;
+const fieldCount = 6;
 
 const encoder = new TextEncoder();
 
@@ -85,6 +89,7 @@ export class ChangeBlock {
     numbers[at + versionField] = entry?.version ?? 0;
     numbers[at + bytesField] = entry?.bytes ?? 0;
     numbers[at + sizeField] = size;
+    numbers[at + maxJoinedField] = entry instanceof AppendedEntry ? maxJoinedAppendedLength : maxJoinedLength;
     this.#values.push(entry?.value ?? "");
     this.addedBytes += size;
   }
@@ -110,7 +115,7 @@ export class ChangeBlock {
     let length = 0;
     for (let slot = this.first; slot < this.length; slot++) {
       const value = this.#values[slot];
-      if (typeof value !== "string" || value.length > maxJoinedLength) continue;
+      if (typeof value !== "string" || value.length > this.#number(slot, maxJoinedField)) continue;
       if (value.length !== this.#number(slot, bytesField)) continue;
       parts.push(value);
       this.#values[slot] = length;
