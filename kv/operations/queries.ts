@@ -163,7 +163,7 @@ const ttl: QueryDefinition<TtlQuery> = {
   isLong: false,
   fields: (io, it) => ({ kind: "ttl", key: io.text(it.key, key) }),
   answer(state, it) {
-    if (state.live.entry(it.key) === undefined) return { kind: "ttl", remainingMs: 0 };
+    if (state.live.versionOf(it.key) === 0) return { kind: "ttl", remainingMs: 0 };
     const lease = state.leases.holderOf(it.key);
     const expiresAtMs = lease?.expiresAtMs ?? state.expiries.expiryOf(it.key);
     const nowMs = lease === undefined ? state.ttlNowMs : state.nowMs;

@@ -10,7 +10,7 @@ import type { Store } from "./store.ts";
 type Entries = Iterable<readonly [key: string, entry: StoreEntry]>;
 
 /** The part of a {@link Store} that reads use. */
-export interface ReadableKeys extends Pick<Store, "read" | "readForReply" | "entry"> {
+export interface ReadableKeys extends Pick<Store, "read" | "readForReply" | "versionOf" | "entry"> {
   readonly entries: {
     range(from: string, until?: string): Entries;
     rangeBack(from: string, until?: string): Entries;
@@ -23,6 +23,7 @@ export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number): Re
   const isLive = (key: string): boolean => !expiries.hasExpired(key, nowMs);
   const filtered = (entries: Entries): Entries => Iterator.from(entries).filter(([key]) => isLive(key));
   return {
+    versionOf: (key) => isLive(key) ? store.versionOf(key) : 0,
     read: (key) => isLive(key) ? store.read(key) : { value: "", version: 0 },
     readForReply: (key) => isLive(key) ? store.readForReply(key) : { value: "", version: 0 },
     entry: (key) => isLive(key) ? store.entry(key) : undefined,
