@@ -51,7 +51,7 @@ function allowedWaste(liveBytes: number, recordCount: number): number {
 }
 
 /** While its slab is pinned, a leaf tolerates this share of loose entries, of further waste, and of further keys. */
-const deferredShare = 1 / 4;
+const deferredShare = 3 / 4;
 
 const noBytes = new Uint8Array(0);
 

@@ -24,7 +24,7 @@
  * 3. **Dead and spare bytes are bounded in each leaf** (`allowedWaste`). The write or deletion that exceeds the bound
  *    repacks the leaf, so deleted data is freed without further writes.
  * 4. **A few writes to each leaf do not double the map during a pass.** Replacing a pinned slab keeps both alive. So
- *    repacks and splits are deferred until a part of the leaf has changed (`deferredShare`). The last pass that reads
+ *    repacks and splits are deferred until most of the leaf has changed (`deferredShare`). The last pass that reads
  *    the slab triggers the deferred repack. If that pass is abandoned, the next write or pass does.
  * 5. **A replaced slab is freed as soon as it is not pinned**, without waiting for a garbage collection.
  * 6. **An item that refers to its slab is borrowed.** It is valid until the map is written or a pass advances; an item

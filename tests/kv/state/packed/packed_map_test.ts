@@ -65,12 +65,12 @@ Deno.test("packedMap: deletions free their memory at once", () => {
   }
 });
 
-Deno.test("packedMap: some writes to each leaf copy no slab during a pass, and are packed as it ends", () => {
+Deno.test("packedMap: writes to half of each leaf copy no slab during a pass, and are packed as it ends", () => {
   const observed = new Observed();
   const { map, slabs } = observed;
   const before = slabs.size;
   const slow = map.singlePass();
-  observed.setEvery(5, 1);
+  observed.setEvery(2, 1);
   assertEquals([...map.singlePass()].length, keyCount);
   observed.setEvery(50, 1, "new");
   assertEquals(slabs.size, before);
