@@ -32,6 +32,8 @@ export class ElectionTimer {
   #deadlineTicks = 0;
   /** The random timeout, without any time for writes. */
   #drawnTicks = 0;
+  /** See {@link voteSplit}. */
+  #hasWithdrawn = false;
   /**
    * The duration of the fastest election that this process has won with another node's vote; Infinity if it is unknown.
    * It caps the measured round trip. If a PreVote took longer, the cause was probably not latency: more likely, the
@@ -74,6 +76,7 @@ export class ElectionTimer {
 
   /** Starts again with the same timeout. */
   heardFromLeader(): void {
+    this.#hasWithdrawn = false;
     this.#elapsedTicks = 0;
   }
 
@@ -105,6 +108,7 @@ export class ElectionTimer {
 
   /** Records how long it took to be elected by other nodes. */
   electionWon(durationTicks: number): void {
+    this.#hasWithdrawn = false;
     this.#fastestWinTicks = Math.min(this.#fastestWinTicks, durationTicks);
   }
 
@@ -121,9 +125,15 @@ export class ElectionTimer {
     this.#deadlineTicks += remainingTicks < maxWaitTicks(this.#config) ? 2 : 1;
   }
 
-  /** Withdraws the time for another node's write, because nobody is left to write. */
+  /**
+   * Withdraws the time for another node's write, because nobody seems to be left to write. But a silent voter may be
+   * writing after all, and each new term would undo its vote. So this happens only once until there is a leader.
+   */
   voteSplit(): void {
-    this.#deadlineTicks = Math.min(this.#deadlineTicks, this.#elapsedTicks + this.#drawnTicks);
+    const isExtended = this.#deadlineTicks > this.#elapsedTicks + this.#drawnTicks;
+    if (!isExtended || this.#hasWithdrawn) return;
+    this.#hasWithdrawn = true;
+    this.#deadlineTicks = this.#elapsedTicks + this.#drawnTicks;
   }
 
   /** Draws a timeout between T and 2T, where T is the configured election timeout plus `extraTicks`. */

@@ -280,6 +280,7 @@ for (
 for (
   const [seed, focus, what] of [
     [3, "rollovers", "an election follows soon after a full disk has split the vote"],
+    [2059, "syncs", "two candidates on slow disks do not keep undoing the third node's vote"],
     [1133, "syncs", "a transfer to a slow disk succeeds right after a snapshot"],
   ] as const
 ) {

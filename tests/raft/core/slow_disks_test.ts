@@ -78,6 +78,24 @@ Deno.test("after a split vote, a candidate allows for another write only if a li
   assertEquals(waitAfterRefusal(late), 3, "the refusal must not lengthen the wait");
 });
 
+Deno.test("a candidate gives up on a silent voter only once until there is a leader, because it may be writing", () => {
+  const node = startNode();
+  const waitAfterSplit = (): number => {
+    ticksUntilPreVote(node);
+    const header = { from: "b", to: "a", term: node.raft.currentTerm + 1 };
+    node.step({ type: "message", message: { ...header, type: "PreVoteReply", voteGranted: true } });
+    tick(node, 50);
+    collect(node);
+    answer(node, { ...header, type: "RequestVoteReply", voteGranted: false });
+    return ticksUntilPreVote(node);
+  };
+  assertEquals([waitAfterSplit(), waitAfterSplit()], [timeoutTicks, timeoutTicks + 50]);
+  answer(node, appendFrom(2));
+  assertEquals(waitAfterSplit(), timeoutTicks);
+  answer(node, voteOf("c", 3));
+  assertEquals([node.raft.role, waitAfterSplit()], ["leader", timeoutTicks]);
+});
+
 Deno.test("the target of a transfer allows for the voters' writes, although it has asked for no PreVote", () => {
   const node = startNode();
   answer(node, appendFrom(1));
