@@ -288,3 +288,7 @@ for (
     assertEquals((await runSeed(seed, { focus })).violation, null);
   });
 }
+
+Deno.test("a restarted leader soon repeats a lost request for another member's clock", async () => {
+  assertEquals((await runSeed(2056, { skipScenarios: true })).violation, null);
+});
