@@ -66,6 +66,8 @@ const plannedNames = [
 
 /** The scenarios that each seed runs after its main fault-injection run; see `tests/simulation/scenario.ts`. */
 export const scenarioNames = [
+  // Not last, because a trace replay shows the last cluster, and a single node sends no messages.
+  "cleanups",
   "distances",
   "locks",
   "operations",
@@ -77,7 +79,6 @@ export const scenarioNames = [
   "crossings",
   "syncs",
   "steady",
-  "cleanups",
 ] as const;
 
 /** The name of a scenario. */
