@@ -10,7 +10,7 @@
 import { Buffer } from "node:buffer";
 import type { Value } from "../values.ts";
 import { firstWhere, KeyIndex, type WatchSelection } from "./key_index.ts";
-import { AppendedEntry, type StoreEntry } from "./entry.ts";
+import { LooseEntry, type StoreEntry } from "./entry.ts";
 
 /** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {
@@ -33,8 +33,8 @@ export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
 /** Values up to this length are joined. A longer one is an object in the store too (`entry.ts`). */
 const maxJoinedLength = 8 * 1024;
 
-/** The same for the results of appends. They share their start, so joining would copy it once for each append. */
-const maxJoinedAppendedLength = 256;
+/** The same for loose entries. They share their value with the store, and the results of appends also with each other. */
+const maxJoinedLooseLength = 256;
 
 /** Above this average length, a call of the encoder for each value costs less than concatenating them first. */
 const minChunkLength = 256;
@@ -89,7 +89,7 @@ export class ChangeBlock {
     numbers[at + versionField] = entry?.version ?? 0;
     numbers[at + bytesField] = entry?.bytes ?? 0;
     numbers[at + sizeField] = size;
-    numbers[at + maxJoinedField] = entry instanceof AppendedEntry ? maxJoinedAppendedLength : maxJoinedLength;
+    numbers[at + maxJoinedField] = entry instanceof LooseEntry ? maxJoinedLooseLength : maxJoinedLength;
     this.#values.push(entry?.value ?? "");
     this.addedBytes += size;
   }

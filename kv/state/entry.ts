@@ -15,7 +15,20 @@ import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 const thresholds = defineThresholds("kvEntry", {
   /** Maximum size of a value in a slab. Few larger values fit into the quota, and repacks would copy them often. */
   packedBytes: { normal: 8 * 1024, tiny: 8 },
+  /**
+   * A store with fewer keys is *small*. So few objects do not delay the collector, whereas a slab costs each put a copy,
+   * and cannot share its values with the watch history.
+   */
+  smallStoreKeys: { normal: 32_768, tiny: 0 },
 });
+
+/** A node may host hundreds of shards, so each is small only up to this share of those keys. */
+const shardShare = 1 / 128;
+
+/** Whether a store or shard with `keyCount` keys creates its entries as {@link LooseEntry}. */
+export function isSmallStore(keyCount: number, isShard: boolean): boolean {
+  return keyCount < (isShard ? shardShare : 1) * thresholds.smallStoreKeys;
+}
 
 /** A key's value. Immutable. */
 export interface StoreEntry {
@@ -50,8 +63,11 @@ export class Entry implements StoreEntry {
   }
 }
 
-/** The result of an append. It stays an object, so that the next append need not copy its value. */
-export class AppendedEntry extends Entry {}
+/**
+ * An entry that stays an object: one of a small store, or the result of an append, so that the next append need not copy
+ * its value.
+ */
+export class LooseEntry extends Entry {}
 
 // The offsets of an item's fields. A string value is in UTF-8.
 const versionField = 0;
@@ -123,7 +139,7 @@ class BorrowedEntry implements StoreEntry {
 /** Packs entries. The entries that it reads are borrowed; see {@link owned}. */
 export const entryCodec: ItemCodec<StoreEntry> = {
   sizeOf(entry) {
-    return entry.bytes > thresholds.packedBytes || entry instanceof AppendedEntry ? null : valueField + entry.bytes;
+    return entry.bytes > thresholds.packedBytes || entry instanceof LooseEntry ? null : valueField + entry.bytes;
   },
   write({ value, version, bytes, hash }, target, start) {
     writeInteger(target, start + versionField, version);

@@ -129,6 +129,7 @@ function run(releases: readonly Release[], seed: number): string[] {
   const leafSize = [4, 9, 128][seed % 3] ?? 0;
   const thresholds: Record<string, number> = {
     "kvPackedMap.leafSize": leafSize,
+    "kvEntry.smallStoreKeys": seed % 5 === 0 ? 2 * leafSize : 0,
     "kvSnapshot.frameEntries": 7,
     "kvSnapshot.frameBytes": 1_000,
     "kvWatches.blockChanges": 5,

@@ -39,7 +39,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
 
   /** Creates an empty shard. */
   constructor(options: KvMachineOptions) {
-    const store = new KvMachine(options);
+    const store = new KvMachine({ ...options, isShard: true });
     super(store);
     this.store = store;
   }

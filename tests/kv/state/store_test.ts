@@ -1,5 +1,6 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { setThresholds } from "../../support/thresholds.ts";
 import { entryCodec } from "../../../kv/state/entry.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
@@ -260,8 +261,25 @@ Deno.test("Store: scrub detects a value that was corrupted in memory, and accept
   }
 });
 
+Deno.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {
+  const { write } = entryCodec;
+  for (const [isShard, smallKeys] of [[false, 32_768], [true, 256]] as const) {
+    let packed = 0;
+    using _write = stub(entryCodec, "write", (...args) => {
+      packed++;
+      write(...args);
+    });
+    const store = new Store({ isShard });
+    for (let at = 0; at < smallKeys + 128; at++) store.put(String(at).padStart(5), "value");
+    assertEquals(packed, 128);
+  }
+});
+
+const packAll = () => setThresholds({ "kvEntry.smallStoreKeys": 0 });
+
 /** Returns a store that has enough keys to pack them. */
 function packedStore(value: string | Uint8Array): Store {
+  using _thresholds = packAll();
   const store = new Store();
   for (let at = 0; at < 200; at++) store.put(`k${at}`, value);
   return store;
@@ -290,6 +308,7 @@ Deno.test("Store: scrub detects each flipped bit of a value in a slab", () => {
 
 Deno.test("Store: a value that leaves its slab, by an append or by its size, harms no other", () => {
   const store = packedStore("old");
+  using _thresholds = packAll();
   const large = "x".repeat(10_000);
   store.append("k0", " and new");
   store.put("k1", large);
@@ -299,6 +318,7 @@ Deno.test("Store: a value that leaves its slab, by an append or by its size, har
 
 Deno.test("Store: a read keeps its value when the record is overwritten, and a borrowed entry throws", () => {
   const store = packedStore(bytesOf(1));
+  using _thresholds = packAll();
   const read = store.read("k0");
   const [borrowed] = store.entries.range();
   store.put("k0", bytesOf(2));
