@@ -6,7 +6,7 @@ import { freePorts } from "../../support/free_ports.ts";
 Deno.test("deno task build:bundle: the bundled file can start a cluster, open the shell and run a MapReduce job", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-bundle " });
   try {
-    const bundle = manifest.tasks["build:bundle"].replace("balsa.js", '"$OUTPUT"');
+    const bundle = manifest.tasks["build:bundle"].command.replace("balsa.js", '"$OUTPUT"');
     const made = await new Deno.Command("sh", {
       args: ["-c", bundle],
       cwd: new URL("../../..", import.meta.url),
