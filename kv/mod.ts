@@ -22,6 +22,10 @@
 
 export { Clerk } from "./client/clerk.ts";
 export { KeyCalls } from "./client/key_calls.ts";
+export type { JsonCalls } from "./client/json_calls.ts";
+export type { JsonEntry, JsonReadResult } from "./client/json_results.ts";
+export type { JsonWatch, JsonWatchEvent } from "./client/json_watch.ts";
+export { step, type StepBuilders } from "./client/step.ts";
 export { StoreCalls, type StoreCallsOptions } from "./client/store_calls.ts";
 export type {
   AcquireResult,

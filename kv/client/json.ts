@@ -1,10 +1,11 @@
 /**
- * Converts values to and from JSON, for `putJson` and `getJson`.
+ * Converts values to and from JSON, for all calls and steps with `Json` in their name.
  *
  * @module
  */
 import { ClerkError } from "./errors.ts";
 import type { ReadResult } from "../state/store.ts";
+import type { Value } from "../values.ts";
 import { warnAbout } from "../../raft/common/arguments.ts";
 import { describeType } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
@@ -16,13 +17,13 @@ import { quote } from "../../raft/common/encoding/truncate.ts";
 export function toJson(key: string, value: unknown): string {
   const attempt = `Cannot put ${typeof key === "string" ? `${quote(key)} ` : ""}as JSON`;
   // A replacer for JSON.stringify: `this` is the object or array that contains `part`.
-  function checked(this: unknown, name: string, part: unknown): unknown {
+  function checked(this: object, name: string, part: unknown): unknown {
     const problem = problemOf(part, Array.isArray(this));
     if (problem !== null) {
       throw new ClerkError("invalid", `${attempt}: ${describePart(name)} is ${problem}, which JSON cannot represent`);
     }
     if (isPromise(part)) throw new ClerkError("invalid", `${attempt}: ${describePart(name)} is a Promise; await it`);
-    warnIfEmptied(name, part);
+    warnIfLossy(name, beforeToJson(this, name, part));
     return part;
   }
   let text: string | undefined;
@@ -44,7 +45,8 @@ export function toJson(key: string, value: unknown): string {
 export function sessionToJson(session: object): string {
   return JSON.stringify(session, (name: string, part: unknown): unknown => {
     if (isPromise(part)) throw new TypeError(`Cannot save a session: ${describePart(name)} is a Promise; await it`);
-    warnIfEmptied(name, part);
+    // No warning about a Buffer: middleware stores those in sessions, and restores them with `Buffer.from`.
+    warnIfLossy(name, part);
     return part;
   });
 }
@@ -58,7 +60,35 @@ function isPromise(part: unknown): boolean {
   return typeof part === "object" && part !== null && "then" in part && typeof part.then === "function";
 }
 
-/** Warns once for each type whose contents JSON drops. It is no error, because a program may never read that part. */
+/** Warns once for each type that JSON does not preserve. It is no error, because a program may never read that part. */
+function warnIfLossy(name: string, part: unknown): void {
+  if (typeof part !== "object") return;
+  if (ArrayBuffer.isView(part)) {
+    const type = part.constructor.name;
+    warnAbout(
+      `JSON of ${type}`,
+      `${describePart(name)} is an instance of ${type}, which becomes a plain object when it is stored as JSON; ` +
+        "convert it to an array or a base64 string",
+    );
+  } else if (isInvalidDate(part)) {
+    const problem = "is an invalid Date, which becomes null when it is stored as JSON; give a valid one, or null";
+    warnAbout("JSON of an invalid Date", `${describePart(name)} ${problem}`);
+  } else warnIfEmptied(name, part);
+}
+
+function isInvalidDate(part: unknown): boolean {
+  return part instanceof Date && Number.isNaN(part.getTime());
+}
+
+/** A replacer sees the result of `toJSON`. Returns the Buffer or invalid Date behind `part`, or else `part`. */
+function beforeToJson(holder: object, name: string, part: unknown): unknown {
+  if (typeof part !== "object") return part;
+  if (part !== null && !("data" in part)) return part;
+  const original: unknown = Object.getOwnPropertyDescriptor(holder, name)?.value; // calls no getter again
+  return ArrayBuffer.isView(original) || isInvalidDate(original) ? original : part;
+}
+
+/** Warns about an object whose contents JSON drops. */
 function warnIfEmptied(name: string, part: unknown): void {
   if (typeof part !== "object" || part === null || Array.isArray(part)) return;
   const type = emptiedType(part);
@@ -105,11 +135,19 @@ function problemOf(part: unknown, isInArray: boolean): string | null {
  */
 export function fromJson<Type>(key: string, { value, version }: ReadResult): Type | null {
   if (version === 0) return null;
-  const attempt = `Cannot get ${quote(key)} as JSON`;
-  if (typeof value !== "string") throw new ClerkError("wrongType", `${attempt}: it holds bytes; use getBytes`);
+  return parseJson<Type>(key, value, typeof value === "string" ? "use get" : "use getBytes");
+}
+
+/** Parses the value of an existing key. If it is not JSON, throws a {@link ClerkError} that ends with `advice`. */
+export function parseJson<Type>(key: string, value: Value, advice: string): Type {
+  if (typeof value !== "string") throw notJson(key, `it holds bytes; ${advice}`);
   try {
     return JSON.parse(value);
   } catch (error) {
-    throw new ClerkError("wrongType", `${attempt}: it holds text that is not JSON; use get`, { cause: error });
+    throw notJson(key, `it holds text that is not JSON; ${advice}`, { cause: error });
   }
+}
+
+function notJson(key: string, problem: string, options?: ErrorOptions): ClerkError {
+  return new ClerkError("wrongType", `Cannot get ${quote(key)} as JSON: ${problem}`, options);
 }

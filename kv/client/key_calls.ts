@@ -3,17 +3,19 @@
  *
  * @module
  */
-import { checks } from "./checks.ts";
+import { checks, warnIfSecondArgument } from "./checks.ts";
 import { ClerkError, needsNewerCluster } from "./errors.ts";
 import { follow } from "./follow.ts";
 import { hasKey, withoutKey } from "./idempotency.ts";
 import { fromJson, toJson } from "./json.ts";
+import { JsonCalls } from "./json_calls.ts";
 import { Lifetime } from "./lifetime.ts";
 import { LockQueue } from "./lock_queue.ts";
 import { Mirror, type MirrorOptions } from "./mirror.ts";
 import {
   type AcquireResult,
   type CountOptions,
+  cursorOf,
   type GetOptions,
   type IncrementOptions,
   type KeyAndVersion,
@@ -68,7 +70,7 @@ import { describeType } from "../../raft/common/encoding/fields.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Calls for keys and locks. */
-export abstract class KeyCalls {
+export abstract class KeyCalls extends JsonCalls {
   /** This client's clock. */
   abstract readonly clock: Clock;
   /** This client's source of random numbers. */
@@ -193,29 +195,6 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Sets a key to `value`, serialized as JSON. Fails with "invalid" for a value that JSON cannot represent, such as
-   * undefined, a promise, a Map, a bigint or a circular object. Warns once about other objects whose contents JSON
-   * drops, such as an Error, `Headers` or an iterator. As in `JSON.stringify`, undefined properties are omitted.
-   *
-   * @example Storing and reading an object
-   * ```ts
-   * import { KvServer } from "@balsa/balsa";
-   *
-   * await using server = await KvServer.inMemory();
-   * await using clerk = server.clerk();
-   *
-   * await clerk.putJson("users/1", { name: "Ada", age: 36 });
-   * const user = await clerk.getJson<{ name: string; age: number }>("users/1");
-   * console.log(user?.age); // 36
-   * console.log(await clerk.getJson("users/2")); // null
-   * ```
-   */
-  async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<void> {
-    checks.put.assert("putJson()", options);
-    await this.put(key, toJson(key, value), options);
-  }
-
-  /**
    * Executes a put or an append, and returns the key's new version. Unlike {@link txn}, it works in every cluster
    * version.
    *
@@ -255,7 +234,7 @@ export abstract class KeyCalls {
   }
 
   /**
-   * Like {@link update}, for a value that is stored as JSON; see {@link putJson}.
+   * Like {@link update}, for a value that is stored as JSON; see {@link JsonCalls.putJson}.
    *
    * @example Adding to a list without lost updates
    * ```ts
@@ -457,6 +436,7 @@ export abstract class KeyCalls {
    * Atomically executes the writes in `then` if all comparisons hold, and the writes in `else` otherwise. Returns
    * whether the comparisons held. If one of the writes fails, for example with "wrongType", the transaction fails with
    * the same code and changes nothing. To read in a transaction, or to get the results of its writes, use {@link txn}.
+   * To write JSON, or to build steps with `map`, use the functions of `step`.
    *
    * @example Moving a coin from one account to another, if the balance allows
    * ```ts
@@ -517,11 +497,13 @@ export abstract class KeyCalls {
    * UTF-16 code units.
    */
   range(options: RangeOptions = {}): Promise<Page<RangeEntry>> {
+    warnIfSecondArgument("range()", arguments);
     return checks.range.rejection("range()", options) ?? this.#page(options, false);
   }
 
   /** Returns a page of keys and versions, like {@link range} without the values. */
   async keys(options: RangeOptions = {}): Promise<Page<KeyAndVersion>> {
+    warnIfSecondArgument("keys()", arguments);
     checks.range.assert("keys()", options);
     const { entries, cursor, index } = await this.#page(options, true);
     return { entries: entries.map(({ key, version }) => ({ key, version })), cursor, index };
@@ -529,6 +511,7 @@ export abstract class KeyCalls {
 
   /** Yields the entries of all pages of a {@link range}; `limit` is the size of a page. */
   async *scan(options: RangeOptions = {}): AsyncIterableIterator<RangeEntry> {
+    warnIfSecondArgument("scan()", arguments);
     checks.range.assert("scan()", options);
     for (let cursor = options.cursor ?? null;;) {
       const page = await this.range({ ...options, cursor });
@@ -543,6 +526,7 @@ export abstract class KeyCalls {
    * the prefix are left out, and their folder is listed instead: under "a/", the key "a/b/c" is in the folder "a/b/".
    */
   async list(options: ListOptions = {}): Promise<Listing> {
+    warnIfSecondArgument("list()", arguments);
     checks.list.assert("list()", options);
     const { entries, cursor, index } = await this.listPage(options);
     const folders = entries.filter(({ version }) => version === 0).map(({ key }) => key);
@@ -561,6 +545,7 @@ export abstract class KeyCalls {
 
   /** Returns the number of keys. */
   count(options: CountOptions = {}): Promise<number> {
+    warnIfSecondArgument("count()", arguments);
     return checks.count.rejection("count()", options) ?? this.ask(
       { kind: "count", ...selectionOf(options) },
       options,
@@ -586,6 +571,7 @@ export abstract class KeyCalls {
    * ```
    */
   async sizes(options: SizesOptions = {}): Promise<PrefixSize[]> {
+    warnIfSecondArgument("sizes()", arguments);
     checks.sizes.assert("sizes()", options);
     const { prefix = "", separators = "/:" } = options;
     const lists: (readonly PrefixSize[])[] = [];
@@ -678,15 +664,6 @@ export abstract class KeyCalls {
   /** Returns the string value of a key, or "" if it is missing. Fails with "wrongType" if the key holds bytes. */
   async get(key: string, options: GetOptions = {}): Promise<string> {
     return textOf(key, await this.getValue(key, options));
-  }
-
-  /**
-   * Returns a key's value parsed as JSON, or null if the key is missing; see {@link putJson}. Does not check that the
-   * value is a `Type`. Fails with "wrongType" if the key holds bytes, or a string that is not JSON.
-   */
-  async getJson<Type = unknown>(key: string, options: GetOptions = {}): Promise<Type | null> {
-    checks.get.assert("getJson()", options);
-    return fromJson(key, await this.getValue(key, options));
   }
 
   /**
@@ -815,7 +792,8 @@ export abstract class KeyCalls {
   }
 
   #page(options: RangeOptions, keysOnly: boolean): Promise<Page<RangeEntry>> {
-    const { limit = defaultPageKeys, reverse = false, cursor = null } = options;
+    const { limit = defaultPageKeys, reverse = false } = options;
+    const cursor = cursorOf(options);
     const query = { kind: "range", ...selectionOf(options), cursor, limit, reverse, keysOnly } as const;
     return this.ask(query, options, pageOf);
   }

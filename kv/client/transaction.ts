@@ -6,7 +6,13 @@
 import { Buffer } from "node:buffer";
 import { checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
-import { selectionOf, type Transaction, type TransactionComparison, type TransactionStep } from "./options.ts";
+import {
+  cursorOf,
+  selectionOf,
+  type Transaction,
+  type TransactionComparison,
+  type TransactionStep,
+} from "./options.ts";
 import { wholeMs } from "./ttl.ts";
 import { isRead, type Step, type WriteStep } from "../operations/steps.ts";
 import type { Branches, Comparison, Transaction as TransactionOperation } from "../operations/transaction.ts";
@@ -145,8 +151,8 @@ export function stepOf(call: string, step: TransactionStep): Step {
     case "expire":
       return step.ttlMs === null ? { kind: "persist", key: step.key } : { ...step, ttlMs: step.ttlMs };
     case "range": {
-      const { limit = defaultRangeEntries, reverse = false, cursor = null, keysOnly = false } = step;
-      return { kind: "range", ...selectionOf(step), cursor, limit, reverse, keysOnly };
+      const { limit = defaultRangeEntries, reverse = false, keysOnly = false } = step;
+      return { kind: "range", ...selectionOf(step), cursor: cursorOf(step), limit, reverse, keysOnly };
     }
     default:
       return step;

@@ -7,6 +7,7 @@ import { StoreCalls, type StoreCallsOptions } from "../../client/store_calls.ts"
 import { ClerkError } from "../../client/errors.ts";
 import {
   type CallOptions,
+  cursorOf,
   type GetOptions,
   type ListOptions,
   type Page,
@@ -71,7 +72,8 @@ export class SingleShardClient extends StoreCalls {
 
   /** See `ShardClerk.rangeWithTtls`. A server of an earlier release reports no TTLs. */
   rangeWithTtls(options: RangeOptions): Promise<Page<SnapshotEntry>> {
-    const { limit = defaultPageKeys, reverse = false, cursor = null } = options;
+    const { limit = defaultPageKeys, reverse = false } = options;
+    const cursor = cursorOf(options);
     const query = { kind: "rangeWithTtls", ...selectionOf(options), cursor, limit, reverse, keysOnly: false } as const;
     return this.ask(query, options, (answer) => {
       const { entries, cursor, index } = expectAnswer("rangeWithTtls", answer);

@@ -65,8 +65,8 @@ const nextEdits: readonly Edit[] = [
   },
   {
     file: "kv/client/key_calls.ts",
-    find: "export abstract class KeyCalls {",
-    replace: `import * as results from "./results.ts";\n\nexport abstract class KeyCalls {${method}`,
+    find: "export abstract class KeyCalls extends JsonCalls {",
+    replace: `import * as results from "./results.ts";\n\nexport abstract class KeyCalls extends JsonCalls {${method}`,
   },
 ];
 

@@ -1,29 +1,9 @@
 /** Calls that must behave alike, for a `Clerk` and a `ShardClerk`, in virtual time. */
 import { assert, assertAlmostEquals, assertEquals, assertRejects } from "@std/assert";
-import type { KeyCalls } from "../../../kv/client/key_calls.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
-import { inWorld } from "../shards/in_world.ts";
-
-type AnyClerk = KeyCalls & { lease(options: { ttlMs: number }): Promise<{ id: number } & AsyncDisposable> };
-
-function test(name: string, run: (clerk: AnyClerk) => Promise<void>): void {
-  Deno.test(`Clerk: ${name}`, async () => {
-    using simulation = new Simulation({ seed: 1 });
-    await simulation.run(async () => {
-      const cluster = new KvCluster(simulation, { size: 1 });
-      await cluster.startAll();
-      await using clerk = cluster.client();
-      await run(clerk);
-    });
-  });
-  Deno.test(`ShardClerk: ${name}`, () =>
-    inWorld({ groups: [1], servers: 1 }, async (world) => {
-      await world.controller().join(world.groups(1));
-      await run(world.clerk());
-    }));
-}
+import { testBothClerks as test } from "./both_clerks.ts";
 
 test("updates of one key take turns, in order, and one that fails does not disturb them", async (clerk) => {
   let attempts = 0;

@@ -1,6 +1,7 @@
 import { assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
+import { Buffer } from "node:buffer";
 import { ClerkError } from "../../../kv/client/errors.ts";
-import { toJson } from "../../../kv/client/json.ts";
+import { sessionToJson, toJson } from "../../../kv/client/json.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
@@ -91,4 +92,22 @@ Deno.test("toJson does not warn about objects that keep their contents", () => {
   using warnings = captureWarnings();
   toJson("k", [{}, [], Object.create(null), { then: 1 }, new Point(), new Date(), new URL("file:///"), Object(1)]);
   assertEquals(warnings.lines.length, 0);
+});
+
+Deno.test("toJson and sessionToJson warn once about each kind of bytes, and about an invalid Date", () => {
+  const cases = [
+    [new Uint8Array([1]), "an instance of Uint8Array"],
+    [new Float32Array([1]), "an instance of Float32Array"],
+    [Buffer.from("a"), "an instance of Buffer"],
+    [new Date(NaN), "an invalid Date"],
+  ] as const;
+  using warnings = captureWarnings();
+  sessionToJson({ challenge: Buffer.from("a") });
+  toJson("k", [null, { type: "Buffer", data: [1] }]);
+  for (const [part] of cases) assertEquals(toJson("k", { part, again: part }), JSON.stringify({ part, again: part }));
+  sessionToJson({ part: new Int16Array([1]) });
+  assertEquals(
+    warnings.lines.map((text) => text.split(",")[0]),
+    [...cases.map(([, what]) => what), "an instance of Int16Array"].map((what) => `Balsa: "part" is ${what}`),
+  );
 });

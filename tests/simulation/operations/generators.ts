@@ -11,6 +11,7 @@ import type { Generator } from "./client.ts";
 import * as coordination from "./coordination.ts";
 import { expiringKeys } from "./expiring_keys.ts";
 import { expiringIdempotencyKey, foreignOwner, keyedWrite } from "./idempotency.ts";
+import { jsonCalls } from "./json.ts";
 import { connectQuery, connectWrite, putOpenKvEntries } from "./open_kv.ts";
 import { clerkReads, protocolReads } from "./reads.ts";
 import { follow, mirror, watch, watchQuery, watchSetQuery, watchShardsQuery } from "./watches.ts";
@@ -27,6 +28,11 @@ export const methodGenerators: Readonly<Record<string, Readonly<Record<string, G
     ...clerkWrites,
     ...clerkReads,
     watch,
+    getWithVersionJson: jsonCalls,
+    getManyJson: jsonCalls,
+    rangeJson: jsonCalls,
+    scanJson: jsonCalls,
+    watchJson: jsonCalls,
     follow,
     mirror,
     snapshot,

@@ -34,6 +34,11 @@ function optionsOf(client: Client, { kind: _kind, keysOnly: _keysOnly, to, ...ra
   return { ...range, ...client.readOptions(), ...to === null ? {} : { to } };
 }
 
+/** Returns the range that a Clerk reads: unlike the protocol, it takes an empty cursor for none. */
+export function asClerkReads<Range extends { readonly cursor: string | null }>(range: Range): Range {
+  return range.cursor === "" ? { ...range, cursor: null } : range;
+}
+
 /** Checks that a page holds the first keys of the range, and that it has a cursor unless it covers the whole range. */
 function checkPage(client: Client, query: RangeQuery, { entries, cursor }: Page<RangeEntry>): void {
   client.expectVisible(entries.map(({ key }) => key));
@@ -127,18 +132,24 @@ export const clerkReads = {
   },
   range(client) {
     const query = { ...drawRange(client), keysOnly: false };
-    return client.call(() => client.clerk.range(optionsOf(client, query)), (page) => checkPage(client, query, page));
+    return client.call(
+      () => client.clerk.range(optionsOf(client, query)),
+      (page) => checkPage(client, asClerkReads(query), page),
+    );
   },
   keys(client) {
     const query = { ...drawRange(client), keysOnly: true };
     return client.call(() => client.clerk.keys(optionsOf(client, query)), (page) => {
-      checkPage(client, query, { ...page, entries: page.entries.map((entry) => ({ ...entry, value: "" })) });
+      checkPage(client, asClerkReads(query), {
+        ...page,
+        entries: page.entries.map((entry) => ({ ...entry, value: "" })),
+      });
     });
   },
   scan(client) {
     const query = drawRange(client);
     return client.call(() => Array.fromAsync(client.clerk.scan(optionsOf(client, query))), (entries) => {
-      client.model.observe(entries, client.model.keys(query));
+      client.model.observe(entries, client.model.keys(asClerkReads(query)));
     });
   },
   count(client) {

@@ -21,6 +21,7 @@ import type { Step, WriteStep } from "../../../kv/operations/steps.ts";
 import type { Branches, Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Client, Generator } from "./client.ts";
 import { dayMs, expectSame, type KeyOperation, type Result } from "./model.ts";
+import { asClerkReads } from "./reads.ts";
 
 /** Returns the number that an outcome carries, or the name of its failure. */
 export function resultOf(outcome: Outcome): Result {
@@ -254,7 +255,9 @@ export const clerkWrites = {
     const compare = branches.comparisons.map(({ kind: _kind, ...comparison }) => comparison);
     const transaction = { compare, then: branches.then.map(spelledStep), else: branches.else.map(spelledStep) };
     let result = null as TransactionResult | null;
-    await client.write({ kind: "txn", ...branches, hasFallback: false }, async () => {
+    const asSent = (step: Step): Step => step.kind === "range" ? asClerkReads(step) : step;
+    const sent = { ...branches, then: branches.then.map(asSent), else: branches.else.map(asSent) };
+    await client.write({ kind: "txn", ...sent, hasFallback: false }, async () => {
       result = await client.clerk.txn(transaction);
       return Number(result.succeeded);
     });

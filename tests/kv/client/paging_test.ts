@@ -1,0 +1,43 @@
+/** Arguments that come from a query string, or from a habit of Deno KV, for a `Clerk` and a `ShardClerk`. */
+import { assert, assertEquals } from "@std/assert";
+import { step } from "../../../mod.ts";
+import { captureWarnings } from "../../support/warnings.ts";
+import { testBothClerks as test } from "./both_clerks.ts";
+
+test("an empty cursor gives the first page, in both directions", async (clerk) => {
+  const keys = ["{a}1", "{a}2", "{a}3"];
+  for (const key of keys) await clerk.putJson(key, 0);
+  for (const reverse of [false, true]) {
+    const options = { cursor: "", reverse };
+    const { results: [result] } = await clerk.txn({ then: [step.range({ prefix: "{a}", ...options })] });
+    assert(result?.kind === "range");
+    const found = {
+      range: (await clerk.range(options)).entries,
+      rangeJson: (await clerk.rangeJson(options)).entries,
+      keys: (await clerk.keys(options)).entries,
+      scan: await Array.fromAsync(clerk.scan(options)),
+      txn: result.entries,
+    };
+    for (const [call, entries] of Object.entries(found)) {
+      assertEquals(entries.map(({ key }) => key), reverse ? keys.toReversed() : keys, call);
+    }
+  }
+  assertEquals((await clerk.list({ cursor: "" })).entries.length, keys.length);
+});
+
+test("options in a second argument cause one warning", async (clerk) => {
+  const calls = ["range", "rangeJson", "keys", "scan", "scanJson", "list", "count", "sizes"];
+  if ("snapshot" in clerk) calls.push("snapshot");
+  for (const call of calls) {
+    using warnings = captureWarnings();
+    [{ prefix: "{a}" }].map(step.range); // The position that `map` passes is harmless.
+    for (const second of [undefined, { limit: 1 }, { reverse: true }]) {
+      const result = await Reflect.get(clerk, call).call(clerk, { prefix: "{a}" }, second);
+      if (Symbol.asyncIterator in Object(result)) await Array.fromAsync(result);
+      if (second === undefined) assertEquals(warnings.lines, []);
+    }
+    assertEquals(warnings.lines, [
+      `Balsa: ${call}() ignores its second argument; give all options in the first`,
+    ]);
+  }
+});
