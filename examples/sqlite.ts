@@ -8,10 +8,7 @@
  *     curl 127.0.0.1:8003/query -d '[["SELECT * FROM users"]]'
  *
  * For a fourth member, run `deno run -A examples/sqlite.ts n4`, and then `balsa member add n4 127.0.0.1:7004`.
- *
- * To begin with an existing database, copy it to ./data/sqlite/n1.db, and any write-ahead log to n1.db-wal. Run
- * `deno run -A examples/sqlite.ts n1 import` before the first start; add `replace` if the file is all that is left of a
- * cluster. A node locks its file, so back it up with `balsa snapshot save FILE`.
+ * docs/state_machine.md shows how to import a database, and how to back it up: a node locks its file.
  *
  * Every node executes each write, so writes must be deterministic. `'now'`, `CURRENT_TIMESTAMP`, `random()` and
  * `randomblob()` are, also in defaults and triggers: they come from the log. These are not, and are not detected: the
@@ -19,15 +16,14 @@
  * INSERT, and whatever differs between the nodes' builds of SQLite (Deno's lacks `sqrt()`). Replicas compare only the
  * rows that a write returns.
  *
- * Foreign keys are always enforced. Refused by name are `INITIALLY DEFERRED`, `ROLLBACK`, local time in a write, and a
- * `DROP TABLE` that would change the rows of another table. So is a write that gives `'now'` to a function that also
- * computes an index or a generated column of its table, even in a default: use `CURRENT_TIMESTAMP` there.
+ * Foreign keys are always enforced. Refused, each with advice, are `INITIALLY DEFERRED`, `ROLLBACK`, local time in a
+ * write, a `DROP TABLE` that cascades, and `'now'` in a function that also computes an index or a generated column.
  *
  * Send only SQL that you trust. A write that never ends, or that exhausts memory or an `AUTOINCREMENT`, stays in the log,
  * and stops every node at each start.
  */
 import { Buffer } from "node:buffer";
-import { createHash, randomUUID } from "node:crypto";
+import { createHash, getRandomValues, randomUUID } from "node:crypto";
 import { accessSync, closeSync, openSync, readSync } from "node:fs";
 import { open, rename, rm } from "node:fs/promises";
 import { createServer, type IncomingMessage } from "node:http";
@@ -38,8 +34,8 @@ import { crc32 } from "node:zlib";
 import { NotDoneError, ReplicatedStateMachine, UnknownOutcomeError } from "@balsa/balsa";
 import type { ApplyContext, DurableState, SnapshotSource, StateMachine } from "@balsa/balsa";
 
-type Statement = [sql: string, ...parameters: (string | number | null)[]];
-type Call = { id: string | null; seed: string; statements: Statement[] };
+type Statement = [sql: string, ...parameters: SQLInputValue[]];
+type Call = { id: string | null; seed: string; statements: Statement[]; bindsIntegers?: true };
 type Row = Record<string, unknown>;
 /** The rows of the last statement, or why none took effect. */
 type Result = { rows: Row[] } | { error: string };
@@ -80,7 +76,8 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
     this.#db = new DatabaseSync(path, { open: false });
   }
 
-  apply({ id, seed, statements }: Call, { index, clusterTimeMs }: ApplyContext): Result {
+  apply({ id, seed, statements, bindsIntegers }: Call, { index, clusterTimeMs }: ApplyContext): Result {
+    if (bindsIntegers) statements = statements.map(withIntegers); // An older log must replay as it first ran.
     this.#functions.beginCall({ timeMs: clusterTimeMs, seed, isWrite: true });
     if (id === null) return this.#transact(statements);
     const [earlier] = this.#run("SELECT result FROM _balsa_calls WHERE id = ?", id);
@@ -95,7 +92,7 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
     this.#functions.beginCall({ timeMs: Date.now(), seed: randomUUID(), isWrite: false });
     this.#db.exec("PRAGMA query_only = ON");
     try {
-      return this.#transact(statements);
+      return this.#transact(statements.map(withIntegers));
     } finally {
       this.#db.exec("PRAGMA query_only = OFF");
     }
@@ -109,10 +106,7 @@ class Sqlite implements StateMachine<Call, Result, Statement[], Result> {
   /** Freezes the main file, and streams it. Meanwhile, commands go only to SQLite's write-ahead log. */
   snapshot(): SnapshotSource {
     this.#db.exec("COMMIT; PRAGMA wal_checkpoint(TRUNCATE); PRAGMA wal_autocheckpoint = 0; BEGIN");
-    return {
-      chunks: () => this.#chunks(),
-      release: () => this.#db.exec("PRAGMA wal_autocheckpoint = 1000"),
-    };
+    return { chunks: () => this.#chunks(), release: () => this.#db.exec("PRAGMA wal_autocheckpoint = 1000") };
   }
 
   async *#chunks(): AsyncGenerator<Uint8Array> {
@@ -242,10 +236,11 @@ class Functions {
     for (const [name, times] of Object.entries(timeArguments)) {
       define(name, (values) => this.#time(name, times, values));
     }
-    define("current_date", () => this.#original("date", [this.#call.now]));
-    define("current_time", () => this.#original("time", [this.#call.now]));
-    define("current_timestamp", () => this.#original("datetime", [this.#call.now]));
-    define("random", () => this.#randomBytes(8).readBigInt64BE());
+    define("current_date", () => this.#call.now.slice(0, 10));
+    define("current_time", () => this.#call.now.slice(11, 19));
+    define("current_timestamp", () => this.#call.now.slice(0, 19).replace("T", " "));
+    const scratch = new BigInt64Array(1);
+    define("random", () => this.#call.isWrite ? this.#randomBytes(8).readBigInt64BE() : getRandomValues(scratch)[0]!);
     define("randomblob", ([length]) => this.#randomBytes(Number(length) >= 1 ? Math.trunc(Number(length)) : 1));
   }
 
@@ -300,6 +295,11 @@ class Functions {
     this.#call.draws++;
     return createHash("shake256", { outputLength: length }).update(`${this.#call.seed} ${this.#call.draws}`).digest();
   }
+}
+
+/** node:sqlite binds every number as a real. */
+function withIntegers(statement: Statement): Statement {
+  return statement.map((part) => Number.isSafeInteger(part) ? BigInt(part as number) : part) as Statement;
 }
 
 /** Reads an argument of a time function as SQLite does. */
@@ -392,7 +392,7 @@ async function answer(request: IncomingMessage): Promise<[status: number, Result
     const { pathname, searchParams } = new URL(request.url ?? "", "http://localhost");
     const statements = checked(await json(request));
     const result = pathname === "/execute"
-      ? await database.submit({ id: searchParams.get("id"), seed: randomUUID(), statements })
+      ? await database.submit({ id: searchParams.get("id"), seed: randomUUID(), statements, bindsIntegers: true })
       : await database.read(statements);
     return ["rows" in result ? 200 : 400, result];
   } catch (error) {

@@ -3,7 +3,7 @@
  * campaign of it.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
-import { readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { DatabaseSync } from "node:sqlite";
 import { MembersClient } from "../../../mod.ts";
 import { postSql, SqliteExample } from "../../support/sqlite_example.ts";
@@ -157,6 +157,23 @@ Deno.test("example sqlite: an imported schema with times and random numbers give
   }
 });
 
+Deno.test("example sqlite: calls that were logged without `bindsIntegers` still replay with reals", async () => {
+  await using example = await SqliteExample.prepare();
+  const source = readFileSync(example.path("sqlite.ts"), "utf8");
+  const insert = ["INSERT INTO zips VALUES (?)", 90210];
+  writeFileSync(example.path("sqlite.ts"), source.replace(", bindsIntegers: true", ""));
+  for (const node of [1, 2, 3]) example.start(node, "deno");
+  await example.call(1, "/execute?id=old", ["CREATE TABLE zips (zip TEXT)"], insert);
+
+  await example.kill(1);
+  for (const suffix of [".db", ".db-wal"]) rmSync(example.dataDir(1) + suffix, { force: true });
+  writeFileSync(example.path("sqlite.ts"), source);
+  example.start(1, "deno");
+  await example.call(1, "/execute?id=new", insert);
+  const { rows } = await example.call(1, "/query", ["SELECT zip FROM zips ORDER BY rowid"]);
+  assertEquals(rows, [{ zip: "90210.0" }, { zip: "90210" }]);
+});
+
 Deno.test("example sqlite", async (test) => {
   await using example = await SqliteExample.prepare();
   const start = (node) => example.start(node, node % 2 === 0 ? "node" : "deno");
@@ -177,6 +194,8 @@ Deno.test("example sqlite", async (test) => {
       [["INSERT INTO users VALUES ('ann')"], "UNIQUE"],
       [["INSERT INTO nowhere VALUES (1)"], "no such table"],
       [["SELECT 9007199254740999"], "too large"],
+      [["SELECT ? * 1000000", 2e12], "too large"],
+      [["SELECT ? * 1000000", -2e12], "too large"],
       [["SELECT 1; DELETE FROM users"], "its own array"],
       [["SELECT ?", true], "A parameter"],
       [["INSERT OR ROLLBACK INTO users VALUES ('ann')"], "Cannot replicate"],
@@ -206,6 +225,22 @@ Deno.test("example sqlite", async (test) => {
     for (const node of [1, 2]) {
       assertEquals((await execute(node, ["SELECT ? AS a", 1], ["SELECT ? AS a"])).rows, [{ a: null }]);
     }
+  });
+
+  await test.step("whole numbers are bound as integers", async () => {
+    const sql = "SELECT CAST(? AS TEXT) AS a, 999 / ? AS b, json_array(?, ?, ?) AS c, typeof(?) AS d";
+    for (const node of [1, 2]) {
+      for (const path of ["/execute", "/query"]) {
+        const { rows } = await example.call(node, path, [sql, 90210, 2, 1 - 2 ** 53, 0.5, "7", 1e19]);
+        assertEquals(rows, [{ a: "90210", b: 499, c: '[-9007199254740991,0.5,"7"]', d: "real" }]);
+      }
+    }
+  });
+
+  await test.step("random() in a query gives distinct integers of 64 bits", async () => {
+    const sql = `WITH RECURSIVE draws (n) AS (SELECT random() UNION ALL SELECT random() FROM draws LIMIT 2000)
+      SELECT count(DISTINCT n) AS draws, count(DISTINCT n & 15) AS low, count(DISTINCT n >> 60) AS high FROM draws`;
+    for (const node of [1, 2]) assertEquals(await rowsAt(node, sql), [{ draws: 2000, low: 16, high: 16 }]);
   });
 
   await test.step("a repeated statement sees a changed table", async () => {
