@@ -53,6 +53,15 @@ async function assign({ signal, token }: Lead): Promise<void> {
   }
 }
 
+/** An error that reached `election.run` would end this instance with its node, and then the next leader. */
+async function assignOrLog(lead: Lead): Promise<void> {
+  try {
+    await assign(lead);
+  } catch (error) {
+    if (!lead.signal.aborted) console.error(`${id} could not assign the partitions: ${error}`);
+  }
+}
+
 /** Returns the address of each live instance, by id. */
 async function instances(): Promise<Record<string, string>> {
   const entries = await Array.fromAsync(clerk.scan({ prefix: "instances/" }));
@@ -65,4 +74,4 @@ await using _web = Deno.serve({ hostname: "127.0.0.1", port }, async () =>
     instances: await instances(),
     partitions: await clerk.getJson("partitions"),
   }));
-await Promise.all([register(), election.run(assign, { value: id, signal: stop.signal })]);
+await Promise.all([register(), election.run(assignOrLog, { value: id, signal: stop.signal })]);

@@ -193,3 +193,24 @@ Deno.test("deploy: an app with an election never has two leaders, and does not w
   // A leader that does not resign leaves at least 6.7 s of its lease.
   assertLess(Math.max(...gapsMs), 4_000);
 });
+
+Deno.test("scheduler: a job that throws ends no instance, starves no other job, and runs once it is corrected", async () => {
+  await using instances = new Instances({
+    "service.js": blockOf("locks", "service.js"),
+    "work.js": blockOf("locks", "work.js"),
+  });
+  for (const id of ids) instances.start(id, "service.js");
+  await using clerk = new Clerk(instances.addresses, { timeoutMs: 60_000 });
+  const election = clerk.election("scheduler");
+  await instances.until("a leader", async () => await election.leader() !== null);
+  const leader = await election.leader();
+
+  await clerk.put("ticks", "not a number");
+  await instances.until("two failures", () => instances.printed.split("A job failed").length > 2);
+  const seen = await clerk.get("seen");
+  await instances.until("the other job", async () => await clerk.get("seen") !== seen);
+  await clerk.put("ticks", "0");
+  await instances.until("the corrected job", async () => await clerk.get("ticks") !== "0");
+  assertEquals(await election.leader(), leader);
+  for (const id of ids) await instances.probe(id);
+});

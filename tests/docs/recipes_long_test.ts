@@ -1,6 +1,6 @@
 /** Runs the recipes of the guides, taken from their pages, in three instances at once across a failover. */
 import { assertEquals } from "@std/assert";
-import { Clerk, ReplicatedMap, type ReplicateOptions } from "../../mod.ts";
+import { Clerk, Lock, ReplicatedMap, type ReplicateOptions } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
 import { configFlags } from "../support/deno_config.ts";
@@ -75,6 +75,26 @@ for (const [file, line] of [["lock.ts", "true"], ["election.ts", "10.0.0.1:3000 
     });
   });
 }
+
+Deno.test("recipe: downtime ends the claim of a key, but not a lock", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { onEvent() {} });
+    const run = async () => {
+      await cluster.startAll();
+      const clerk = cluster.client();
+      const hasLock = await new Lock(clerk, "sync").tryAcquire() !== null;
+      const hasClaim = await clerk.compareAndSet("sync", null, "claimed", { ttlMs: 60_000 });
+      await clerk.close();
+      await cluster.stopAll();
+      return { hasLock, hasClaim };
+    };
+    assertEquals(await run(), { hasLock: true, hasClaim: true });
+    assertEquals(await run(), { hasLock: false, hasClaim: false });
+    await simulation.sleep(3_600_000);
+    assertEquals(await run(), { hasLock: false, hasClaim: true });
+  }, { timeoutMs: 1e7 });
+});
 
 Deno.test("recipe: a rolling deploy of prices.ts converts each price once, although its leader dies midway", async () => {
   const body = blockOf("migrations", "prices.ts").replace(/^import .*|^for await[^]*/gm, "");

@@ -26,15 +26,15 @@ class Application extends Subprocess {
     this.hosts = hosts;
   }
 
-  /** Starts a copy of the example in which only the ports are changed, to unused ones. */
-  static async start(name: string): Promise<Application> {
+  /** Starts a copy of the example with unused ports, after an optional `edit` of its code. */
+  static async start(name: string, edit = (code: string) => code): Promise<Application> {
     const folder = await Deno.makeTempDir({ prefix: `balsa-${name}-` });
     const ports = [...freePorts(3), ...consecutivePorts(3)];
     const numbered = (from: number): string => String((ports[from] ?? 0) - 1);
     let code = await Deno.readTextFile(new URL(`${name}.ts`, examples));
     assert(code.split("\n").length <= 101, `examples/${name}.ts has more than 100 lines`);
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
-    await Deno.writeTextFile(`${folder}/${name}.ts`, code.replace("8000 +", `${numbered(3)} +`));
+    await Deno.writeTextFile(`${folder}/${name}.ts`, edit(code).replace("8000 +", `${numbered(3)} +`));
     await Deno.copyFile(new URL("three.ts", examples), `${folder}/three.ts`);
     const imports = { "@balsa/balsa": new URL("../mod.ts", examples).href };
     await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
@@ -210,6 +210,14 @@ Deno.test("example registry: when the leader is killed, it is deregistered and a
   const leader = await untilOnly(all);
   application.kill(leader);
   await untilOnly(all.filter((id) => id !== leader));
+});
+
+Deno.test("example registry: work that throws ends no instance", async () => {
+  const withFault = (code: string) => code.replace("const owners =", 'throw new Error("planted"); $&');
+  await using application = await Application.start("registry", withFault);
+  const failures = () => application.printed.split("could not assign the partitions: Error: planted").length - 1;
+  await application.until("more failures than instances", () => failures() > 3);
+  assert(!application.printed.includes("exited"), application.printed);
 });
 
 Deno.test("example flags: a server that was cut off for longer than the timeout follows the flags again", async () => {
