@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from "node:fs";
 const root = new URL("../../", import.meta.url);
 const forContributors = ["architecture.md", "testing.md"];
 /** Guides that still have such links. */
-const exempt = ["embed.md", "frameworks.md", "limits.md", "replicate.md", "state_machine.md", "store.md", "timers.md"];
+const exempt = ["embed.md", "limits.md", "store.md"];
 const guides = readdirSync(new URL("docs/", root))
   .filter((name) => name.endsWith(".md") && !forContributors.includes(name))
   .filter((name) => !exempt.includes(name))
