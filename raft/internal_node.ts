@@ -24,8 +24,9 @@ export {
   layerOf,
   openBackup,
   restoreBackup,
-  saveBackup,
+  saveBackupOver,
 } from "./rsm/admin/backup.ts";
+export { isDataDirectory, offlineStoreOptions } from "./rsm/admin/offline_node.ts";
 export { checkNode, type NodeFindings } from "./server/open.ts";
 export type { DirectoryLoss } from "./rsm/admin/loss.ts";
 export type { LogPoint, ReplayLimit } from "./rsm/admin/replay.ts";

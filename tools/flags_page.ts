@@ -6,7 +6,7 @@
 import { configOption, isSetting } from "../shell/cli/settings.ts";
 import type { Command, Option } from "../shell/common/command.ts";
 import type { Output } from "../shell/common/output.ts";
-import { identityOptions, targetOptions } from "../shell/common/target.ts";
+import { dataOption, identityOptions, targetOptions } from "../shell/common/target.ts";
 import { commands } from "../shell/cli/table.ts";
 
 /** The location of the page. */
@@ -87,7 +87,9 @@ function table(subject: string, rows: readonly string[]): string {
 /** Returns a command's own flags, followed by the `sharedOptions` of the command and of its ancestors. */
 function optionsOf({ name, options = [] }: Command<Output>): Option[] {
   const sharing = commands.filter((other) => `${name} `.startsWith(`${other.name} `));
-  return [...options, ...sharing.flatMap(({ sharedOptions = [] }) => sharedOptions)];
+  // The introduction says which commands inherit `--data`.
+  const shared = sharing.flatMap(({ sharedOptions = [] }) => sharedOptions).filter((option) => option !== dataOption);
+  return [...options, ...shared];
 }
 
 /** Returns the earlier command under which the page describes a flag of `command`, if there is one. */
@@ -178,6 +180,7 @@ export function flagsPage(): string {
     table("Flag", [configOption, ...identityOptions].map((option) => flagRow("", option))),
     "Commands that call a running cluster take the next three, unless they list their own. The rest apply where listed.",
     table("Flag", [...targetOptions.map((option) => flagRow("", option)), ...commonRows]),
+    "Most commands for a store also take [`--data`](shell.md#open-a-stopped-store), as `shell` does.",
     ...starts.flatMap(({ name, index }, at) =>
       section(headings[name] ?? name, commands.slice(at === 0 ? 0 : index, starts[at + 1]?.index))
     ),

@@ -1,5 +1,5 @@
 /**
- * The client commands, such as `balsa get`, which call a running cluster.
+ * The client commands, such as `balsa get`, which call a running cluster or open a stopped store.
  *
  * @module
  */
@@ -7,7 +7,8 @@ import { clusterCommands } from "../commands/table.ts";
 import type { Command } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
 import { type ShellCommand, withShell } from "../common/session.ts";
-import { readTarget, targetOptions } from "../common/target.ts";
+import { dataOption, targetOptions } from "../common/target.ts";
+import { withTarget } from "./open_target.ts";
 
 /** The commands of the prompt that are also subcommands of `balsa`. */
 export const clientCommands: readonly Command<Output>[] = clusterCommands.map(onCluster);
@@ -17,15 +18,18 @@ export const clientCommands: readonly Command<Output>[] = clusterCommands.map(on
  * as `--servers`, that select the cluster.
  */
 function onCluster({ run, ...command }: ShellCommand): Command<Output> {
+  // In `balsa lock NAME curl --data TEXT`, the flag is meant for the program.
+  const sharedOptions = command.name === "lock" ? targetOptions : [...targetOptions, dataOption];
   return {
     ...command,
     // A subcommand such as "member list" inherits these options from "member".
-    ...(command.name.includes(" ") ? {} : { sharedOptions: targetOptions }),
+    ...(command.name.includes(" ") ? {} : { sharedOptions }),
     ...(run && {
-      run: async (output, flags, words) =>
-        await withShell(
-          { ...await readTarget(flags, output), stdinIsFree: true },
-          async (context) => await run(context, flags, words),
+      run: (output, flags, words) =>
+        withTarget(
+          flags,
+          output,
+          (target) => withShell({ ...target, stdinIsFree: true }, async (context) => await run(context, flags, words)),
         ),
     }),
   };

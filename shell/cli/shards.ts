@@ -33,7 +33,7 @@ import {
 } from "../common/target.ts";
 import { changeShards, type ControllerTarget, giveUpGroup, recoverController, showShards } from "./shards_changes.ts";
 import { shardSnapshotCommands } from "./snapshot.ts";
-import { runShell, stopOnSignal } from "./start.ts";
+import { refuseInsideStore, runShell, stopOnSignal } from "./start.ts";
 import { tokenCommands } from "../commands/tokens.ts";
 
 /** A shard server must have every option of a plain store, except these. */
@@ -269,6 +269,7 @@ async function start(output: Output, flags: Flags): Promise<number> {
   // servers run on this machine.
   const { token } = readIdentity(flags, []);
   const announcer = new Announcer((text) => output.note(text));
+  await refuseInsideStore(dataDir, "c1");
   await using shards = await LocalShards.start({
     dataDir,
     groups,

@@ -1,11 +1,13 @@
 /**
  * The `start` and `shell` commands. `start` runs a local cluster and opens an interactive prompt for it. `shell` opens
- * the prompt for a cluster that is already running.
+ * the prompt for a cluster that is already running, or for a stopped store.
  *
  * @module
  */
-import { permittedVariable } from "../../raft/internal.ts";
+import { permittedVariable, shellWord } from "../../raft/internal.ts";
+import { isDataDirectory } from "../../raft/internal_node.ts";
 import type { Command } from "../common/command.ts";
+import { CommandFailed } from "../common/failure.ts";
 import { printPages } from "../commands/local_nodes.ts";
 import { runBatch } from "../repl/line_runner.ts";
 import { LocalCluster } from "../process/local_cluster.ts";
@@ -16,12 +18,13 @@ import { onTermination, Termination } from "../process/signals.ts";
 import { withShell } from "../common/session.ts";
 import {
   type ClusterTarget,
+  dataOption,
   readIdentity,
-  readShellTarget,
   readTimeout,
   targetOptions,
   timeoutOption,
 } from "../common/target.ts";
+import { withTarget } from "./open_target.ts";
 
 /** The `start` command. */
 export const startCommand: Command<Output> = {
@@ -39,6 +42,7 @@ export const startCommand: Command<Output> = {
     // this machine, so there are no server addresses to check, and the list is empty.
     const { tls, token } = readIdentity(flags, []);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
+    await refuseInsideStore(dataDir, "n1");
     await using cluster = await LocalCluster.start({
       dataDir,
       firstPort: flags.neededInteger("port", 1, 65_535),
@@ -55,7 +59,7 @@ export const startCommand: Command<Output> = {
 /** The `shell` command. */
 export const shellCommand: Command<Output> = {
   name: "shell",
-  description: "Open a shell connected to a running cluster.",
+  description: "Open a shell on a running cluster or a stopped store.",
   details: [
     'A curly quote, or one within a word as in `MOTD="To reset:`, starts no',
     "value. The shell refuses the line, and runs nothing up to the closing quote.",
@@ -68,11 +72,24 @@ export const shellCommand: Command<Output> = {
     "",
     "Flags can come first, as in `put --ttl 1h a b`. In `get`, `put`, `append`",
     "and `ttl`, a word that is needed as the key or the value is not a flag, so",
-    "`put a --json` stores the text `--json`.",
+    "`put a --json` stores the text `--json`, and warns.",
   ],
-  options: targetOptions,
-  run: async (output, flags) => await runShell(await readShellTarget(flags, output)),
+  options: [...targetOptions, dataOption],
+  // Each command has the whole timeout, however long the shell has waited for a node.
+  run: (output, flags) => withTarget(flags, output, (target) => runShell({ ...target, timeoutMs: readTimeout(flags) })),
 };
+
+/**
+ * Throws if a new local cluster would be created inside a node's directory, where it would pass for that node's store.
+ * One that an earlier release has created there, as the directory of `firstNode` shows, still starts.
+ */
+export async function refuseInsideStore(dataDir: string, firstNode: string): Promise<void> {
+  if (!await isDataDirectory(dataDir) || await isDataDirectory(`${dataDir}/${firstNode}`)) return;
+  throw new CommandFailed(
+    `Cannot start a new cluster in ${dataDir}: it is the data directory of a node. Choose another directory, or open ` +
+      `this one with: balsa shell --data ${shellWord(dataDir)}`,
+  );
+}
 
 /**
  * Installs a signal handler: on a termination signal, the process stops the cluster and exits. The returned
@@ -93,7 +110,7 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
     if (!Deno.stdin.isTerminal() || !target.output.isTerminal) return await runBatch(context, Deno.stdin.readable);
     const colors = palette(target.output.colors);
     // A shell that has started its own nodes has named them already.
-    if (events === null) target.output.note(colors.faint(`Servers: ${target.servers.join(", ")}`));
+    if (events === null) target.output.note(colors.faint(describeTarget(target)));
     target.output.note(colors.faint("Type help for the commands, Ctrl-D to leave."));
     const history = History.open(historyFile(permittedVariable));
     if (events !== null) return await runRepl(context, history, events);
@@ -102,6 +119,11 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
     const announcer = new Announcer((text) => target.output.note(text));
     return await runRepl(context, history, { leave: termination.signal, announcer }) || termination.exitCode;
   });
+}
+
+function describeTarget({ servers, offline }: ClusterTarget): string {
+  if (offline === undefined) return `Servers: ${servers.join(", ")}`;
+  return `Store: ${offline.directory} (no other program can open it until you leave)`;
 }
 
 function greet(output: Output, cluster: LocalCluster, dataDir: string): void {

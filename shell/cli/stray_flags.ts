@@ -19,7 +19,9 @@ export function checkStrayFlags(line: CommandLine, warn: (text: string) => void)
   const misused = flagsIn(line).find(({ takesValue, value }) => !takesValue && value !== undefined);
   if (misused !== undefined) throw new UsageError(`Option "${misused.flag}" takes no value.${advice}`);
 
-  const known = [...line.command.getOptions(true).flatMap(({ flags }) => flags), "--help"];
+  const flags = line.command.getOptions(true).flatMap(({ flags }) => flags);
+  // Scripts that are older than --data may store a value such as `--date`.
+  const known = [...flags.filter((flag) => flag !== "--data"), "--help"];
   const strays = line.words.flatMap((word) => word.kind === "unknownFlag" ? [flagOf(word.text)] : [])
     .filter((flag) => flag.startsWith("--"));
   // In `balsa lock NAME curl --output FILE`, the flags are meant for the program.

@@ -21,6 +21,7 @@ import {
   columnsFor,
   Interrupted,
   type MemberCalls,
+  requireRunningNode,
   type ShellCommand,
   type ShellContext,
 } from "../common/session.ts";
@@ -243,6 +244,7 @@ export async function change<Result>(
   act: (members: MemberCalls) => Promise<Result>,
   see = "member list",
 ): Promise<Result> {
+  requireRunningNode(context, "change the members, the leader or the cluster version");
   const { signal, waiting, output } = context;
   const sinceMs = performance.now();
   let notices = 0;

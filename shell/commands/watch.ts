@@ -12,7 +12,7 @@ import type { WatchTarget } from "../../kv/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import type { Flags } from "../common/command.ts";
 import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";
-import type { ShellCommand, ShellContext } from "../common/session.ts";
+import { requireRunningNode, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The `watch` command. */
 export const watchCommand: ShellCommand = {
@@ -35,6 +35,8 @@ export const watchCommand: ShellCommand = {
  * does not count as an error.
  */
 async function run(context: ShellContext, flags: Flags, words: readonly string[]): Promise<void> {
+  // Nobody else could write meanwhile.
+  requireRunningNode(context, "watch");
   const limit = flags.integer("limit", 1) ?? Infinity;
   const watch = context.clerk.watch(targetOf(flags, words), optionsOf(context, flags));
   const render = flags.isSet("json") ? jsonOf : context.output.isTerminal ? textForTerminal(context) : textOf;

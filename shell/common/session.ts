@@ -15,7 +15,7 @@ import {
   TokensClient,
 } from "../../raft/internal.ts";
 import type { Command, Flags } from "./command.ts";
-import { CommandFailed, exitFailed, exitUnknown } from "./failure.ts";
+import { CommandFailed, exitFailed, exitUnknown, UsageError } from "./failure.ts";
 import type { Output } from "./output.ts";
 import { palette, renderDuration, type ServerReport } from "./render.ts";
 import type { ClusterTarget, LocalNodes } from "./target.ts";
@@ -66,6 +66,8 @@ export interface ShellContext {
   readonly isSharded: boolean;
   /** The cluster's nodes, if this shell has started them. */
   readonly localNodes?: LocalNodes | undefined;
+  /** Whether this shell has opened the store with `--data`. */
+  readonly isOffline?: boolean;
   /** Whether a child process may read standard input; false while the shell reads commands from it. */
   readonly stdinIsFree: boolean;
   /** Creates a membership client for one call. */
@@ -119,10 +121,13 @@ const statusTimeoutMs = 800;
 /** Runs `body` with the context of a shell, then closes the connections. */
 export async function withShell<T>(target: ClusterTarget, body: (context: ShellContext) => Promise<T>): Promise<T> {
   let isPolling = false;
-  const { tls, token, clusterName = "" } = target;
+  const { tls, token, clusterName = "", offline } = target;
+  const network = offline?.network ?? realNetwork;
   const options: ClerkOptions = {
     tls,
     token,
+    network,
+    ownNode: offline?.ownNode,
     // The shell enforces timeouts itself, and shows what calls are waiting for.
     timeoutMs: Infinity,
     onWaiting: (state) => {
@@ -145,12 +150,13 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     clerk,
     isSharded: target.isSharded === true,
     localNodes: target.localNodes,
+    isOffline: offline !== undefined,
     stdinIsFree: target.stdinIsFree ?? false,
-    members: (calls) => new MembersClient(target.servers, { tls, token, clusterName, ...calls }),
+    members: (calls) => new MembersClient(target.servers, { tls, token, clusterName, network, ...calls }),
     tokens: () =>
       target.isSharded === true
         ? new ShardTokens(target.servers, { tls, token })
-        : new TokensClient(target.servers, { tls, token, clusterName }),
+        : new TokensClient(target.servers, { tls, token, clusterName, network }),
     askServers: (signal, timeoutMs) =>
       Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
     output: target.output,
@@ -164,6 +170,11 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     isLeaving: false,
   };
   return await body(context);
+}
+
+/** Throws if the store was opened with `--data`. `action` completes "Cannot …". */
+export function requireRunningNode({ isOffline }: ShellContext, action: string): void {
+  if (isOffline) throw new UsageError(`Cannot ${action} with --data: start the node, and use --servers`);
 }
 
 /**

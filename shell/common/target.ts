@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { TlsOptions } from "../../mod.ts";
+import type { ClerkOptions, TlsOptions } from "../../mod.ts";
 import { defaultAddress, exposureProblem, readServers, readTls, realClock, sleep } from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
@@ -29,6 +29,14 @@ export interface ClusterTarget {
   readonly isSharded?: boolean;
   /** The cluster's nodes, if this shell has started them. */
   readonly localNodes?: LocalNodes;
+  /** Set if this process has opened the store with `--data`. */
+  readonly offline?: OfflineStore;
+}
+
+/** A stopped node's store, and the options with which a client in this process reaches it. */
+interface OfflineStore extends Required<Pick<ClerkOptions, "network" | "ownNode">> {
+  /** The data directory, as the user wrote it. */
+  readonly directory: string;
 }
 
 /** The node processes that a shell has started. */
@@ -88,6 +96,12 @@ export const targetOptions: readonly Option[] = [
   ["--servers <addresses:string>", `Addresses of some nodes: HOST:PORT,HOST:PORT,…; ${localCluster} by default`],
   ["--cluster <name:string>", "The cluster's name; nodes of another cluster refuse the call"],
   timeoutOption,
+];
+
+/** The `--data` option of the commands that can open a store themselves; see `cli/open_target.ts`. */
+export const dataOption: Option = [
+  "--data <directory:string>",
+  "Instead of --servers: open the directory of a stopped single node",
 ];
 
 /** Reads {@link targetOptions}; `local` is the default server. Throws {@link UsageError} for invalid options. */

@@ -7,8 +7,8 @@
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { usageOf } from "../commands/help.ts";
 import { promptCommands } from "../commands/table.ts";
-import { addCommands, explain, hideWord, markValues } from "./parser.ts";
-import { hasWord, readCommandLine } from "./words.ts";
+import { acceptsSeparator, addCommands, explain, hideWord, markValues } from "./parser.ts";
+import { flagOf, hasWord, isLongFlag, readCommandLine } from "./words.ts";
 import { eachLine, missingUnits, TextError } from "../../raft/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUnknown, exitUsage } from "../common/failure.ts";
 import { normalizeWords, suggestionFor, unknownCommand } from "../common/suggestions.ts";
@@ -29,12 +29,16 @@ export class LineRunner {
   readonly #context: ShellContext;
   readonly #tree = new Command().name("balsa").description("Commands of the shell").throwErrors().noExit();
   #hasWarnedAboutEscape = false;
+  readonly #warnedFlags = new Set<string>();
+  /** The line that is running; see {@link run} for `place`. */
+  #current = { line: "", place: "" };
 
   /** Runs lines in `context`. */
   constructor(context: ShellContext) {
     this.#context = context;
     addCommands(this.#tree, promptCommands, async (command, flags, words) => {
       for (const warning of missingUnits(flags)) context.output.note(warning);
+      if (acceptsSeparator([command.name])) this.#warnAboutFlag(words);
       await command.run?.(context, flags, words);
     });
   }
@@ -57,6 +61,7 @@ export class LineRunner {
     }
     this.#warnAboutEscape(line, place);
     const words = normalizeWords(tokens.words, known);
+    this.#current = { line, place };
     try {
       await this.#runWords(words);
       return exitOk;
@@ -80,6 +85,20 @@ export class LineRunner {
     this.#hasWarnedAboutEscape = true;
     this.#context.output.note(
       `${place}${escape} is taken literally, not as a control character; to copy such data, use export and import`,
+    );
+  }
+
+  /** Scripts may store a word such as `--keep-tll`, so it is no error, and a script gets one warning for each flag. */
+  #warnAboutFlag(args: readonly string[]): void {
+    const { line, place } = this.#current;
+    const [flag] = args.filter(isLongFlag).map(flagOf);
+    if (flag === undefined || this.#warnedFlags.has(flag)) return;
+    const isQuoted = line.includes(`"${flag}`) || line.includes(`'${flag}`);
+    if (isQuoted || line.includes(" -- ")) return;
+    if (place !== "") this.#warnedFlags.add(flag);
+    this.#context.output.note(
+      `${place}${flag} is taken as an argument, not as a flag. If you mean that, write the flags first, then --, then ` +
+        "the arguments",
     );
   }
 

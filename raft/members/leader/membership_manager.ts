@@ -48,7 +48,7 @@ export class MembershipManager {
     this.facts.observeTerm(status);
     this.versions.tick(status);
     this.#transfers.tick(status);
-    this.#automatic.tick(status);
+    if (!this.#cluster.options.isOffline) this.#automatic.tick(status);
   }
 
   /**

@@ -122,6 +122,7 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
       kill $!; wait $!
       ${balsa} get color --servers ${address} --timeout 500ms || echo stopped`);
     assertMatch(text, /^blue$[^]*^stopped$/m);
+    assertMatch(await folder.do(`${balsa} get color --data signal`), /^blue$/m);
   });
 
   await test.step("the launcher fetches Deno if the installed one is too old", async () => {

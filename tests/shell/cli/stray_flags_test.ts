@@ -16,6 +16,7 @@ const cases: readonly (readonly [words: string[], exitCode: number, notes: RegEx
   [["put", "config", "---json"], 2, /"-+json"/, "precious"],
   [["put", "config", "--json=true"], 2, /"--json"/, "precious"],
   [["put", "config", "--verbose"], 0, /^balsa: --verbose is not an option.* then --, then the arguments$/, "--verbose"],
+  [["put", "config", "--date"], 0, /^balsa: --date is not an option/, "--date"],
   [["put", "config", "--release"], 0, /^balsa: --release is not an option/, "--release"],
   [["put", "config", "--timeout-ms=5"], 0, /^balsa: --timeout-ms is not an option/, "--timeout-ms=5"],
   [["put", "--", "config", "--keep-tll"], 0, /^$/, "--keep-tll"],
@@ -46,10 +47,10 @@ slow.test("the flags of a program that lock or connect runs may resemble the com
   const dataDir = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
   await using server = await KvServer.start({ dataDir, listen: "127.0.0.1:0" });
   const script = `${dataDir}/program.js`;
-  Deno.writeTextFileSync(script, 'Deno.exit(Deno.args.join() === "--server" ? 7 : 1);');
+  Deno.writeTextFileSync(script, 'Deno.exit(Deno.args.join() === "--server,--data,a" ? 7 : 1);');
   for (const command of [["lock", "report"], ["connect", "--listen", "127.0.0.1:0"]]) {
     const output = new RecordedOutput();
-    const words = [...command, "--servers", server.address, Deno.execPath(), "run", script, "--server"];
+    const words = [...command, "--servers", server.address, Deno.execPath(), "run", script, "--server", "--data", "a"];
     assertEquals(await runProgram(words, output, sources), 7, output.notes.join("\n"));
   }
 });

@@ -396,3 +396,19 @@ Deno.test("on a terminal, get cuts a long binary value, and the note of scan fol
   await runner.run("scan --limit 1");
   assertStringIncludes(output.results.at(-1) ?? "", "There are more keys");
 });
+
+Deno.test("a flag that is taken as a value warns, in a script once, and never in quotes or after --", async () => {
+  const { context, output, store } = fakeContext();
+  const runner = new LineRunner(context);
+  for (const line of ["put a -- --keep-tll", "put --ttl 1h -- a --keep-tll", 'put a "--x"', "put a b --ttl 1h"]) {
+    assertEquals(await runner.run(line), 0, line);
+  }
+  assertEquals(output.notes.length, 0);
+  for (const line of ["put color --keep-tll", "put --ttl 1h color --keep-tll"]) {
+    assertEquals(await runner.run(line), 0);
+    assertStringIncludes(output.notes.pop() ?? "", "--keep-tll is taken as an argument");
+  }
+  assertEquals(store.values.get("color"), "--keep-tll");
+  assertEquals(await runBatch(context, streamOf("put a --level=1\nput b --level=2\n")), 0);
+  assertEquals(output.notes.map((note) => note.split(" is ")[0]), ["line 1: --level"]);
+});
