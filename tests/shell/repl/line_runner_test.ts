@@ -404,7 +404,7 @@ Deno.test("a flag that is taken as a value warns, in a script once, and never in
     assertEquals(await runner.run(line), 0, line);
   }
   assertEquals(output.notes.length, 0);
-  for (const line of ["put color --keep-tll", "put --ttl 1h color --keep-tll"]) {
+  for (const line of ["put color --keep-tll", "put color --keep-tll --ttl 1h"]) {
     assertEquals(await runner.run(line), 0);
     assertStringIncludes(output.notes.pop() ?? "", "--keep-tll is taken as an argument");
   }
