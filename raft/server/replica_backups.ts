@@ -1,15 +1,23 @@
 /**
- * The backups of a `RaftServer` or a `ReplicatedStateMachine`: those that clients fetch, and scheduled ones.
+ * The backups of a `RaftServer` or a `ReplicatedStateMachine`: those that clients fetch, and those that it saves.
  *
  * These layers have no access tokens. Whoever can connect may change the members, and so may also fetch the state.
  *
  * @module
  */
-import { type SaveControls, type SavedState, saveFile } from "../backup/file.ts";
+import {
+  BackupError,
+  type BackupInfo,
+  backupTarget,
+  type SaveControls,
+  type SavedState,
+  saveFile,
+} from "../backup/file.ts";
 import { pacedSource, type StateReader } from "../backup/paced_source.ts";
 import { type BackupSchedule, Scheduler } from "../backup/scheduler.ts";
 import { withPinnedPaths } from "../common/platform/paths.ts";
 import { nameOf } from "../core/types.ts";
+import type { NodeStatus } from "../node/contracts/status.ts";
 import type { Refusal } from "../wire/reply.ts";
 import type { RpcServerConnection } from "../wire/rpc_server.ts";
 import { type ViewChunk, Views } from "../wire/views.ts";
@@ -72,6 +80,23 @@ export class ReplicaBackups {
     return await this.#chunk(view, client);
   }
 
+  /** Saves a backup now. */
+  async save(path: string): Promise<BackupInfo> {
+    const target = backupTarget(path);
+    if (this.#server === null) throw new BackupError(`Cannot save ${target}: the node has stopped`);
+    return await this.#save(this.#server, target, {});
+  }
+
+  /** Whether the node has the option `backups`. */
+  get isScheduled(): boolean {
+    return this.#scheduler !== null;
+  }
+
+  /** See {@link Scheduler.finish}. */
+  async finish(status: NodeStatus): Promise<void> {
+    await this.#scheduler?.finish(status);
+  }
+
   /** Ends all backups. */
   async close(): Promise<void> {
     this.#server = null;
@@ -97,8 +122,8 @@ export class ReplicaBackups {
     }
   }
 
-  async #save({ opened, readBarrier }: BackedUpServer, path: string, controls: SaveControls): Promise<void> {
-    await saveFile(path, async (): Promise<SavedState> => {
+  #save({ opened, readBarrier }: BackedUpServer, path: string, controls: SaveControls): Promise<BackupInfo> {
+    return saveFile(path, async (): Promise<SavedState> => {
       await readBarrier(barrierTimeoutMs);
       const { clusterName, clusterId } = opened.storage.meta.meta;
       return { clusterName, clusterId, chunks: this.#ownChunks() };

@@ -5,7 +5,13 @@
  */
 import process from "node:process";
 import { afterEvents } from "../ports/host_time.ts";
-import type { DirectoryLock, FileOptions, FileSystem, StorageFile } from "../ports/file_system.ts";
+import {
+  type DirectoryLock,
+  type FileOptions,
+  type FileSystem,
+  StorageError,
+  type StorageFile,
+} from "../ports/file_system.ts";
 import {
   ConnectionRefusedError,
   formatAddress,
@@ -147,7 +153,9 @@ export class MemoryFileSystem implements FileSystem {
   lock(): Promise<DirectoryLock> {
     if (this.#isLocked) {
       const text = `Cannot open data directory ${this.directory}: held by process ${process.pid} (this process)`;
-      return Promise.reject(new Error(`${text}; stop the node that holds it or use another directory`));
+      return Promise.reject(
+        new StorageError("locked", `${text}; stop the node that holds it or use another directory`),
+      );
     }
     this.#isLocked = true;
     let isHeld = true;

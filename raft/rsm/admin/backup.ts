@@ -58,7 +58,7 @@ export async function saveBackupOver(
   network: Network,
   path: string,
   addresses: readonly string[],
-  options: SaveBackupOptions,
+  options: SaveBackupOptions & Pick<ServiceClientOptions, "ownNode">,
 ): Promise<BackupInfo & { readonly node: string }> {
   const { clock } = realPlatform;
   const ports = { clock, network: networkWith(options.tls, network) };

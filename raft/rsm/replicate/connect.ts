@@ -51,7 +51,7 @@ const connectCheck = new OptionsCheck<ServiceClientOptions & ConnectOptions>(Typ
 }, { ignored: platformNames });
 
 /**
- * A replicated state as seen from a process that is not a member. It has the same API as a node, except for `status`.
+ * A replicated state as seen from a process that is not a member. It has a node's calls, reads and jobs.
  */
 export type Connected<App> = Pick<App, Extract<keyof App, "call" | "read" | "follow" | "jobs">> & AsyncDisposable;
 

@@ -2,11 +2,13 @@
 import { assertEquals } from "@std/assert";
 import { openBackup, saveFile } from "../../../raft/backup/file.ts";
 import { Scheduler } from "../../../raft/backup/scheduler.ts";
-import { type Clock, realRandom } from "../../../raft/common/ports/clock.ts";
+import { type Clock, realRandom, sleep } from "../../../raft/common/ports/clock.ts";
+import { emptyConfiguration } from "../../../raft/core/configuration.ts";
 import { mintClusterId } from "../../../raft/members/discovery/bootstrap.ts";
 import { originFrom } from "../../../raft/members/discovery/continued.ts";
 import { mintSuccessorId } from "../../../raft/members/discovery/lineage.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
 import { emptyState, TemporaryFolder } from "./files.ts";
 
 const dayMs = 24 * 3_600_000;
@@ -113,3 +115,41 @@ Deno.test("backup names: each restore sorts last, also if the same backup is res
     assertEquals(names.toSorted(), names);
   }
 });
+
+const closings = [
+  { who: "the only member warns after five seconds", state: "running", voters: ["n1"], waits: true },
+  { who: "a member of a larger cluster does not wait", state: "running", voters: ["n1", "n2"], waits: false },
+  { who: "a failed node does not wait", state: "failed", voters: ["n1"], waits: false },
+] as const;
+
+for (const { who, state, voters, waits } of closings) {
+  Deno.test(`a slow backup at the close: ${who}`, async () => {
+    using folder = new TemporaryFolder();
+    const clock = new ManualClock();
+    const events: string[] = [];
+    const saving = Promise.withResolvers<void>();
+    const scheduler = new Scheduler({ directory: folder.path }, {
+      name: "n1",
+      clock,
+      random: realRandom,
+      emit: (event) => events.push(event),
+      metrics: undefined,
+      clusterId: () => "c",
+      save(_path, { signal }) {
+        saving.resolve();
+        return sleep(clock, dayMs, signal);
+      },
+    });
+    await saving.promise;
+    const configuration = { ...emptyConfiguration, voters };
+    const finishing = scheduler.finish({ state, configuration }).then(() => events.push("finished"));
+    if (waits) {
+      await clock.advance(4_999);
+      assertEquals(events, []);
+      await clock.advance(1);
+    }
+    await finishing;
+    await scheduler.close();
+    assertEquals(events, waits ? ["backupFailed", "finished"] : ["finished"]);
+  });
+}

@@ -58,6 +58,8 @@ const refusals: readonly (readonly [object, string])[] = [
   [{ listen: "0.0.0.0:1", insecure: true }, "a node that other machines can reach needs `id`"],
   [{ listen: "none", id: "n1", peers: { n1: "127.0.0.1:1" } }, '`listen` is "none", which is for a single node'],
   [{ listen: "none", advertise: "127.0.0.1:1" }, "nobody can reach the node at `advertise`"],
+  [{ busyTimeoutMs: -1 }, "`busyTimeoutMs` is -1"],
+  [{ busyTimeoutMs: NaN }, "NaN"],
 ];
 
 for (const [layer, count] of Object.entries(layers)) {

@@ -64,6 +64,19 @@ if (process.platform !== "win32") {
     assertEquals(readFileSync(path, "utf8"), `${process.pid}\n`);
   });
 
+  Deno.test("lock: a lock file that an overlapping first start has just written does not count as deleted", async () => {
+    const directory = mkdtempSync(join(tmpdir(), "balsa-lock-"));
+    using _cleanup = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
+    const late = new RealFileSystem(directory);
+    await late.prepare();
+    using _other = await lockDirectoryItself(directory, "exclusive");
+    writeFileSync(join(directory, metaName), "");
+    const locking = late.lock();
+    writeFileSync(join(directory, "lock"), "1234567890\n");
+    using _lock = await locking;
+    assert(!late.isMissing("lock"));
+  });
+
   Deno.test("lock: a program runs, and runs again, under `flock DIRECTORY`", async () => {
     const directory = mkdtempSync(join(tmpdir(), "balsa-lock-"));
     using _cleanup = { [Symbol.dispose]: () => rmSync(directory, { recursive: true }) };
