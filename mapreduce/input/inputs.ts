@@ -58,7 +58,8 @@ export function resultDirectory(workDirectory: string): string {
 /** Syncs a directory, so that its entries survive a power failure. */
 export function syncDirectory(path: string): void {
   if (!syncsDirectories) return;
-  using directory = Deno.openSync(path, { read: true });
+  const directory = Deno.openSync(path, { read: true });
+  using _directory = directory; // See `tests/minify_long_test.ts`.
   directory.syncSync();
 }
 

@@ -37,8 +37,7 @@ export class ScriptLines implements AsyncIterable<string> {
   async *preview(): AsyncGenerator<string> {
     const timeout = Promise.withResolvers<null>();
     const timer = realClock.after(previewTimeoutMs, () => timeout.resolve(null));
-    using stack = new DisposableStack();
-    stack.defer(() => timer.cancel());
+    using _timer = { [Symbol.dispose]: () => timer.cancel() };
     for (let at = 0, length = 0; length < maxPreviewLength; at++) {
       this.#previewed[at] ??= this.#source.next();
       const next = await Promise.race([this.#previewed[at], timeout.promise]).catch(() => null);

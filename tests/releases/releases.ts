@@ -28,8 +28,11 @@
  *
  * # Nodes and clients, for the tests of upgrades and mixed clusters: bundle.js.gz
  * echo 'export * from "CHECKOUT/mod.ts";' > DIRECTORY/entry.ts
- * deno bundle --minify --no-config DIRECTORY/entry.ts | gzip -9n > tests/releases/VERSION/bundle.js.gz
+ * deno bundle --no-config DIRECTORY/entry.ts | gzip -9n > tests/releases/VERSION/bundle.js.gz
  * ```
+ *
+ * The bundles up to 0.8.0 are minified, and so may lack a `using` (`tests/minify_long_test.ts`). A node from the bundle
+ * of 0.8.0 saves only its first scheduled backup.
  *
  * If it has data and names, add a row to `releases`, with the `sha256sum` of its `names.txt`. Then pin its gates in
  * `gates_test.ts` and its operation codes in `tests/kv/operations/definitions_test.ts`, and add a test like

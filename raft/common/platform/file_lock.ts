@@ -70,8 +70,8 @@ async function lockOnDeno(path: string, text: string | null, mode: LockMode): Pr
     throw error;
   }
   return heldUntilDisposed(() => {
-    using closing = file;
-    if (subprocessesShareLocks) closing.unlockSync();
+    using _file = file;
+    if (subprocessesShareLocks) file.unlockSync();
   });
 }
 
