@@ -1,6 +1,7 @@
 /** Closing a client ends everything that it started. One table covers each client and each handle that it gives out. */
 import { assert, assertEquals } from "@std/assert";
-import { Barrier, type Clerk, Lock, ShardClerk, ShardController, TokensClient } from "../mod.ts";
+import { stub } from "@std/testing/mock";
+import { Barrier, type Clerk, KvServer, Lock, ShardClerk, ShardController, TokensClient } from "../mod.ts";
 import type { Clock, Timer } from "../raft/common/ports/clock.ts";
 import { Simulation } from "../raft/testing/mod.ts";
 import { assertCode } from "./kv/assert_code.ts";
@@ -171,6 +172,78 @@ slow.test("close: a Clerk", async () => {
       (clock, machine) => new TokensClient(["absent:7001"], portsOf(simulation, machine, clock)),
     );
   });
+});
+
+/** How a row ends if only its server closes, where that differs from closing the Clerk. "closed" becomes "done". */
+const withoutServer: Record<string, string> = { "a waiter for a lock": "running", "a mirror": "closed" };
+
+slow.test("close: a server without a port ends the work of its Clerks, and leaves no timer", async () => {
+  const rows: Record<string, Row<Clerk>> = {
+    ...clerkRows,
+    "a waiter for a lock": [(clerk) => clerk.lock(taken)],
+    "a barrier": [(clerk, key) => new Barrier(clerk, key, 2).enter(), "running"],
+    "many watches": [(clerk, key) => Promise.all(Array.from({ length: 50 }, () => clerk.watch({ key }).next()))],
+    "a loop of watches": [async (clerk, key) => {
+      for (let round = 0; round < 3; round++) await Array.fromAsync(clerk.watch({ key }, { fromIndex: 1 }));
+    }, "running"],
+    "lead() in the background": [(clerk, key) => Promise.resolve(void clerk.election(key).lead(aborted))],
+  };
+  for (const [name, [start, whenClosing = "done"]] of Object.entries(rows)) {
+    using simulation = new Simulation({ seed: 1 });
+    await simulation.run(async () => {
+      const clock = new CountingClock(simulation.clock);
+      const server = await KvServer.inMemory({ clock });
+      await server.clerk().lock(taken, { leaseMs: hourMs });
+      await server.clerk().election(taken, { leaseMs: hourMs }).campaign("");
+      let outcome = "running";
+      start(server.clerk(), name).then(() => outcome = "done", (error) => outcome = error.code);
+      await simulation.sleep(700);
+      await server.close();
+      await simulation.sleep(500);
+      assertEquals([outcome, clock.timers.size], [withoutServer[name] ?? whenClosing, 0], name);
+    });
+  }
+});
+
+Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const server = await KvServer.inMemory({ clock: simulation.clock });
+    const clerk = server.clerk();
+    const held = await clerk.lock(taken);
+    const stop = new AbortController();
+    const waiters = [
+      assertCode(clerk.lock(taken, { timeoutMs: 5_000 }), "timeout"),
+      assertCode(clerk.lock(taken, { signal: stop.signal }), "aborted"),
+      assertCode(clerk.lock(taken), "closed"),
+    ];
+    await simulation.sleep(700);
+    await server.close();
+    assertEquals(await held.release(), false);
+    await assertCode(clerk.put("late", ""), "timeout");
+    await assertCode(clerk.mirror({ prefix: "" }), "timeout");
+    stop.abort();
+    await clerk.close();
+    await Promise.all(waiters);
+  });
+});
+
+Deno.test("close: a server without a port holds on to a Clerk only during its background work", async () => {
+  await using server = await KvServer.inMemory();
+  const listeners = new Set<unknown>();
+  using _onGone = stub(server.service.ownNode, "onGone", (listener) => {
+    listeners.add(listener);
+    return () => void listeners.delete(listener);
+  });
+  await using clerk = server.clerk();
+  const held = await clerk.lock("a");
+  assertEquals(listeners.size, 1);
+  await held.release();
+  await clerk.follow("a").next();
+  await clerk.election("a").observe().next();
+  const stop = new AbortController();
+  await clerk.election("a").run(() => stop.abort(), { signal: stop.signal });
+  assertEquals(listeners.size, 0);
 });
 
 function portsOf(simulation: Simulation, machine: string, clock: Clock) {

@@ -11,6 +11,7 @@
 import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError, type ClerkErrorCode } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
+import { serverToFinishWith, whenGone } from "./lifetime.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
 import { pause, poll } from "./shared_time.ts";
@@ -118,7 +119,16 @@ export class Election {
    * Rejects with the same errors as {@link campaign}, or with the error that `work` throws. `timeoutMs` applies to the
    * campaign, not to the work.
    */
-  async lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
+  lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
+    const leading: Promise<Result> = this.#lead(work, options).catch((error) => {
+      // Closing the server stops the work. That must not crash a program that has left it in the background.
+      if (this.#clerk.lifetime?.server?.isGone) leading.catch(() => {});
+      throw error;
+    });
+    return leading;
+  }
+
+  async #lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions): Promise<Result> {
     leadCheck.assert("lead()", options, { work: [work, "function"] });
     const { value = "", ...limits } = options;
     // A loop that ignores the error "closed" would otherwise starve the event loop, and with it the program's shutdown.
@@ -140,17 +150,22 @@ export class Election {
    */
   async run(work: (lead: Lead) => unknown, options: Pick<LeadOptions, "value" | "signal"> = {}): Promise<void> {
     runCheck.assert("run()", options, { work: [work, "function"] });
-    const isStopped = (): boolean => options.signal?.aborted === true || this.#clerk.lifetime?.hasEnded === true;
+    const { lifetime } = this.#clerk;
+    if (lifetime?.server?.isGone) return;
+    const gone = whenGone(lifetime?.server);
+    using _gone = gone; // See `tests/minify_long_test.ts`.
+    const signal = anyOf(gone.signal, options.signal ?? undefined);
+    const isStopped = (): boolean => signal.aborted || lifetime?.hasEnded === true;
     while (!isStopped()) {
       try {
-        await this.lead((lead) => runTerm(work, lead), options);
+        await this.lead((lead) => runTerm(work, lead), { ...options, signal });
       } catch (error) {
         if (!(error instanceof ClerkError)) throw error;
         if (isStopped()) return;
         if (!temporaryCodes.has(error.code)) throw error;
         console.warn(`Balsa: campaigning again in election ${quote(this.name)}. ${error.message}`);
       }
-      await pause(this.#clerk, campaignPauseMs, options.signal);
+      await pause(this.#clerk, campaignPauseMs, signal);
     }
   }
 
@@ -204,14 +219,19 @@ export class Election {
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
     checks.signal.assert("observe()", options);
     const attempt = `observe election ${quote(this.name)}`;
-    for (let last: string | null = null;;) {
+    const server = serverToFinishWith(this.#clerk.lifetime);
+    for (let last: string | null = null; !server?.isGone;) {
       const known = last;
-      const current = await poll(this.#clerk, { ...options, attempt, timeoutReason: "" }, async (limits) => {
+      const gone = whenGone(server);
+      const signal = anyOf(gone.signal, options.signal ?? undefined);
+      const changed = poll(this.#clerk, { ...options, signal, attempt, timeoutReason: "" }, async (limits) => {
         const leader = await this.leader(limits);
         if (JSON.stringify(leader) !== known) return { leader };
         await this.#expiry.advanceTime(limits);
         return undefined;
-      });
+      }).finally(() => gone[Symbol.dispose]());
+      const current = await changed.catch((error) => server?.isGone ? null : Promise.reject(error));
+      if (current === null) return;
       last = JSON.stringify(current.leader);
       yield current.leader;
     }
@@ -302,7 +322,7 @@ export class Leadership implements AsyncDisposable {
   /** Writes the key again, unless this or a later leader has written it. A concurrent `proclaim` wins. */
   async #restoreKey(): Promise<void> {
     const key = electionKey(this.#name);
-    const limits = { timeoutMs: this.#held.remainingMs };
+    const limits = { timeoutMs: this.#held.remainingMs, signal: this.#held.signal };
     const { value, version } = await this.#clerk.getValue(key, limits);
     if ((parse(value)?.token ?? 0) >= this.token || !this.#held.isHeld) return;
     await this.#clerk.putIfVersion(key, proclamation({ token: this.token, value: this.#value }), version, limits);

@@ -97,6 +97,7 @@ export abstract class KeyCalls extends JsonCalls {
    * @internal
    */
   readonly lockQueue: LockQueue = new LockQueue({
+    lifetime: this.lifetime,
     clock: () => this.clock,
     execute: (operation, options, toResult) => this.execute(operation, options, toResult),
     wait: (query, options) => this.longPoll(query, options),
@@ -738,7 +739,7 @@ export abstract class KeyCalls extends JsonCalls {
    * ```
    */
   watch(target: WatchTarget, options: WatchOptions = {}): Watch {
-    return new Watch((selection) => this.watchSource(selection), target, options);
+    return new Watch((selection) => this.watchSource(selection), target, options, this.lifetime);
   }
 
   /**

@@ -5,6 +5,7 @@
  */
 import { ClerkError } from "./errors.ts";
 import { closedMessage } from "../../raft/rsm/service/client/contracts/call_error.ts";
+import type { OwnNode } from "../../raft/rsm/service/client/contracts/own_node.ts";
 
 /**
  * Lasts until a client's `close()` is called. It is no `AbortSignal`, because Node warns about a signal with many
@@ -15,6 +16,16 @@ import { closedMessage } from "../../raft/rsm/service/client/contracts/call_erro
 export class Lifetime {
   readonly #listeners = new Set<() => void>();
   #hasEnded = false;
+  #server: OwnNode | undefined;
+
+  /** The server that created the client, if any. Background work also ends when that is gone. */
+  get server(): OwnNode | undefined {
+    return this.#server;
+  }
+
+  tieTo(server: OwnNode | undefined): void {
+    this.#server = server;
+  }
 
   get hasEnded(): boolean {
     return this.#hasEnded;
@@ -35,6 +46,21 @@ export class Lifetime {
       listener();
     }
   }
+}
+
+/** Returns a signal that is aborted if a client's server goes before the result is disposed of. */
+export function whenGone(server: OwnNode | undefined): { readonly signal: AbortSignal } & Disposable {
+  const gone = new AbortController();
+  const stopListening = server?.onGone(() => gone.abort());
+  return { signal: gone.signal, [Symbol.dispose]: () => stopListening?.() };
+}
+
+/**
+ * Returns the server with which a new iterator finishes. If that is gone already, the iterator stays pending instead, so
+ * that a loop which keeps starting iterators does not spin.
+ */
+export function serverToFinishWith(lifetime: Lifetime | undefined): OwnNode | undefined {
+  return lifetime?.server?.isGone ? undefined : lifetime?.server;
 }
 
 /** Returns the error of a call on a closed client. `attempt` follows "Cannot". */

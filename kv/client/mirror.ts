@@ -79,7 +79,9 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
       void watch.return();
     });
     try {
-      const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
+      // If the server goes meanwhile, `next` would finish early. This call must time out like any other.
+      const first = watch.started.then(() => watch.next());
+      const { value } = await first.catch((error) => isLate ? { value: undefined } : Promise.reject(error));
       if (value !== undefined && !isLate) return new Mirror(clerk.clock, watch, value, options);
       const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
       throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(target.prefix)}: ${problem}`);

@@ -11,7 +11,7 @@
  */
 import { checks } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
-import { closedError, type Lifetime } from "./lifetime.ts";
+import { closedError, type Lifetime, whenGone } from "./lifetime.ts";
 import type { CallOptions } from "./options.ts";
 import type { Clock, Timer } from "../../raft/common/ports/clock.ts";
 import type { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
@@ -59,6 +59,7 @@ export abstract class RenewedLease implements AsyncDisposable {
   #isReleased = false;
   #wasHeldAtClose = false;
   #leaveClient = (): void => {};
+  readonly #leaveServer: (() => void) | undefined;
   /**
    * Functions to call after each renewal.
    *
@@ -75,6 +76,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     this.#options = options;
     this.#expiresAtMs = options.sentAtMs + options.durationMs;
     this.#scheduleRenewal();
+    this.#leaveServer = options.lifetime?.server?.onGone(() => this.#lose("its server was closed"));
     if (options.lifetime !== undefined) this.#leaveClient = options.lifetime.onEnd(() => this.#onClose());
   }
 
@@ -152,12 +154,13 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   async #renew(): Promise<void> {
-    const { clock, durationMs, renew, scope } = this.#options;
+    const { clock, durationMs, renew, scope, lifetime } = this.#options;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#expiresAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("the lease has expired");
+    using gone = whenGone(lifetime?.server);
     try {
-      const isHeld = await renew({ timeoutMs, scope });
+      const isHeld = await renew({ timeoutMs, scope, signal: gone.signal });
       if (this.#hasEnded) return;
       if (!isHeld) {
         this.#expiresAtMs = -Infinity;
@@ -193,6 +196,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     this.#timer?.cancel();
     this.#timer = null;
     this.#leaveClient();
+    this.#leaveServer?.();
   }
 }
 

@@ -132,6 +132,7 @@ export class LeaderSearch<Link extends LinkState> {
   /** Tries the next server, unless a connection is open or it is too early. */
   want(): void {
     if (this.#isClosed || this.#channel.current !== null || this.#pause !== null) return;
+    if (this.#settings.ownNode?.isGone) return;
     const calls = this.#group.channels.get("calls")?.search;
     const followsCalls = this.#channel.rules.followsCalls && this.#hint === null;
     if (followsCalls && calls !== undefined && calls.#isSearching) return void this.#wantAfter(minPauseMs);

@@ -24,6 +24,8 @@ export class OwnNode {
   #source: (() => NodeFacts) | NodeFacts;
   /** The cluster that answered while the node was in none. */
   #expectedId = "";
+  #isGone = false;
+  readonly #goneListeners = new Set<() => void>();
 
   constructor(read: () => NodeFacts) {
     this.#source = read;
@@ -54,6 +56,28 @@ export class OwnNode {
   /** Called when the node has stopped for good, before it releases its port. */
   close(): void {
     this.#source = this.#facts;
+  }
+
+  /**
+   * Whether the node is closed and had no port, so that its clients will never reach a server again. They then let the
+   * process exit. But they are not closed, because nobody may be there to handle the rejections: a call still fails at
+   * its timeout, and one without a timeout stays pending.
+   */
+  get isGone(): boolean {
+    return this.#isGone;
+  }
+
+  /** Calls `listener` if the node goes later on. Returns a function that removes the listener. */
+  onGone(listener: () => void): () => void {
+    this.#goneListeners.add(listener);
+    return () => void this.#goneListeners.delete(listener);
+  }
+
+  /** See {@link isGone}. */
+  markGone(): void {
+    if (this.#isGone) return;
+    this.#isGone = true;
+    for (const listener of [...this.#goneListeners]) listener();
   }
 
   get #facts(): NodeFacts {

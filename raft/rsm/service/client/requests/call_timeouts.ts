@@ -60,6 +60,7 @@ export class CallTimeouts {
     if (failure) {
       return call.fail("timeout", `${within}; ${stoppedMessage(failure)}`, failure);
     }
+    if (this.#settings.ownNode?.isGone) return call.fail("timeout", `${within}; its server was closed`);
     call.fail("timeout", cause === "" ? within : `${within}; ${cause}`);
   }
 
@@ -103,9 +104,15 @@ export class CallTimeouts {
     this.#onScanned();
     const earliestMs = nowMs + Math.floor(calls.length / callsPerScanMs);
     const scanAtMs = Math.max(earliestMs, Math.min(nextMs, this.#pauseEndMs(nowMs)));
-    if (this.#pending.count === 0) this.scanner.stop();
+    if (this.#pending.count === 0 || this.#waitsForever) this.scanner.stop();
     else if (oldestMs === Infinity) this.scanner.pauseUntil(scanAtMs);
     else this.scanner.repeat(nowMs, scanAtMs);
+  }
+
+  /** Whether neither an answer nor a timeout can end any of the calls. */
+  get #waitsForever(): boolean {
+    if (!this.#settings.ownNode?.isGone) return false;
+    return this.#pending.calls().every(({ deadlineMs }) => deadlineMs === Infinity);
   }
 
   /** Checks for silent servers, and reports why calls have been waiting since `oldestMs`. */
