@@ -1,7 +1,8 @@
 /** Follows `docs/embed.md` in an empty project, with the edits, stops and damage that its prose describes. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { KvServer } from "../../mod.ts";
+import { build, stop } from "npm:esbuild@0.25.12";
+import { forNode, oldest } from "../../tools/targets.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";
 import { Subprocess } from "../support/subprocess.ts";
@@ -18,6 +19,13 @@ function createProject(cwd) {
   for (const [, name, text] of guide.matchAll(/`([\w.]+)`:\n\n```js\n([^]*?)^```/gm)) {
     writeFileSync(`${cwd}/${name}`, text);
   }
+}
+
+/** Returns the path of the oldest supported Node or Bun. */
+async function oldestOf(runtime) {
+  const args = ["--yes", "--prefer-offline", `${runtime}@${oldest[runtime]}`, "-p", "process.execPath"];
+  const { stdout } = await new Deno.Command("npx", { args, stderr: "inherit" }).output();
+  return new TextDecoder().decode(stdout).trim();
 }
 
 async function visit() {
@@ -51,9 +59,39 @@ Deno.test("the guide to a single embedded node", async (test) => {
     const notes = (text) => run(`HOME="$PWD" installed/bin/notes ${text}`);
     assertEquals(await notes("milk"), "milk\n\n");
     assertEquals(await notes("tea"), "milk\ntea\n\n");
+  });
 
-    await using _firstRun = await KvServer.start({ dataDir: `${cwd}/.notes`, listen: "none" });
-    await assertRejects(() => notes("jam"), Error, "StorageError");
+  await build({
+    ...forNode,
+    entryPoints: [`${cwd}/notes.js`],
+    alias: { "@balsa/balsa": "./mod.ts" },
+    outfile: `${cwd}/notes.mjs`,
+  }).finally(stop);
+  for (const runtime of ["deno", "node", "bun"]) {
+    await test.step(`twenty overlapping first runs of its command store twenty notes on ${runtime}`, async () => {
+      const command = runtime === "deno" ? [`${cwd}/installed/bin/notes`] : [await oldestOf(runtime), "notes.mjs"];
+      const notes = async (...args) => {
+        await using app = new Subprocess([...command, ...args], { cwd, env: { HOME: `${cwd}/home/${runtime}` } });
+        assertEquals(await app.exit(120_000), 0, app.printed);
+        return app.printed.match(/^note \d+$/gm);
+      };
+      const texts = Array.from({ length: 20 }, (_, number) => `note ${number}`);
+      await Promise.all(texts.map((text) => notes(text)));
+      assertEquals((await notes()).sort(), texts.sort());
+    });
+  }
+
+  await test.step("its command ends with an open mirror, watch, lease and election", async () => {
+    const background = `await clerk.mirror({ prefix: "" });
+      Array.fromAsync(clerk.follow("notes"));
+      await clerk.lease({ ttlMs: 3_600_000 });
+      await clerk.election("e", { leaseMs: 3_600_000 }).campaign("");
+      clerk.election("e").run(() => {});
+      clerk.election("e").lead(() => {});`;
+    const program = readFileSync(`${cwd}/notes.js`, "utf8").replace("console.log", `${background}\nconsole.log`);
+    writeFileSync(`${cwd}/background.js`, program);
+    await using app = new Subprocess([Deno.execPath(), "run", "-A", "background.js"], { cwd, env: { HOME: cwd } });
+    assertEquals(await app.exit(60_000), 0, app.printed);
   });
 
   await test.step("its test passes", async () => {

@@ -1,8 +1,8 @@
 /** Tests what a command needs from a node of each layer: a turn at the directory, and backups. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { stub } from "@std/testing/mock";
-import { BackupError, KvServer, RaftServer, replicate, ReplicatedStateMachine, StorageError } from "../../../mod.ts";
-import { openBackup, restoreBackup } from "../../../raft/mod.ts";
+import { BackupError, KvServer, RaftServer, replicate, ReplicatedStateMachine } from "../../../mod.ts";
+import { openBackup, restoreBackup, StorageError } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { slow } from "../../support/slow.ts";
 import { TemporaryFolder } from "../backup/files.ts";
