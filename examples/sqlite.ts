@@ -330,7 +330,8 @@ function transactionAdvice(sql: string): string | null {
 /** Returns what must change in a database before it can be imported. */
 function schemaProblems(path: string): string[] {
   accessSync(path); // SQLite would create a missing file.
-  using db = new DatabaseSync(path);
+  const db = new DatabaseSync(path);
+  using _db = db; // A minifier would drop `using db`.
   return db.prepare("SELECT type, name, sql FROM sqlite_schema").all().flatMap(({ type, name, sql }) => {
     const writesLocalTime = type !== "view" && /,\s*'localtime'\s*[,)]/i.test(String(sql));
     const advice = writesLocalTime ? "remove 'localtime'" : transactionAdvice(String(sql));

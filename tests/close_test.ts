@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { Barrier, type Clerk, KvServer, Lock, ShardClerk, ShardController, TokensClient } from "../mod.ts";
 import type { Clock, Timer } from "../raft/common/ports/clock.ts";
-import { Simulation } from "../raft/testing/mod.ts";
+import { SeededRandom, Simulation } from "../raft/testing/mod.ts";
 import { assertCode } from "./kv/assert_code.ts";
 import { inWorld } from "./kv/shards/in_world.ts";
 import { Diaries } from "./raft/rsm/replicate/jobs/diaries.ts";
@@ -174,25 +174,24 @@ slow.test("close: a Clerk", async () => {
   });
 });
 
-/** How a row ends if only its server closes, where that differs from closing the Clerk. "closed" becomes "done". */
-const withoutServer: Record<string, string> = { "a waiter for a lock": "running", "a mirror": "closed" };
-
 slow.test("close: a server without a port ends the work of its Clerks, and leaves no timer", async () => {
   const rows: Record<string, Row<Clerk>> = {
     ...clerkRows,
     "a waiter for a lock": [(clerk) => clerk.lock(taken)],
-    "a barrier": [(clerk, key) => new Barrier(clerk, key, 2).enter(), "running"],
+    "a barrier": [(clerk, key) => new Barrier(clerk, key, 2).enter()],
     "many watches": [(clerk, key) => Promise.all(Array.from({ length: 50 }, () => clerk.watch({ key }).next()))],
-    "a loop of watches": [async (clerk, key) => {
-      for (let round = 0; round < 3; round++) await Array.fromAsync(clerk.watch({ key }, { fromIndex: 1 }));
-    }, "running"],
-    "lead() in the background": [(clerk, key) => Promise.resolve(void clerk.election(key).lead(aborted))],
+    "a mirror": [(clerk, prefix) => clerk.mirror({ prefix }).then(aborted), "closed"],
+    "a loop of run()": [async (clerk, key) => {
+      for (let round = 0; round < 3; round++) await clerk.election(key).run(aborted);
+    }],
+    "lead() in the background": [(clerk, key) => Promise.resolve(void clerk.election(key).lead(aborted)), "done"],
   };
-  for (const [name, [start, whenClosing = "done"]] of Object.entries(rows)) {
+  // What could end only with an error stays pending.
+  for (const [name, [start, whenClosing = "running"]] of Object.entries(rows)) {
     using simulation = new Simulation({ seed: 1 });
     await simulation.run(async () => {
       const clock = new CountingClock(simulation.clock);
-      const server = await KvServer.inMemory({ clock });
+      const server = await KvServer.inMemory({ clock, random: new SeededRandom(1) });
       await server.clerk().lock(taken, { leaseMs: hourMs });
       await server.clerk().election(taken, { leaseMs: hourMs }).campaign("");
       let outcome = "running";
@@ -200,7 +199,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
       await simulation.sleep(700);
       await server.close();
       await simulation.sleep(500);
-      assertEquals([outcome, clock.timers.size], [withoutServer[name] ?? whenClosing, 0], name);
+      assertEquals([outcome, clock.timers.size], [whenClosing, 0], name);
     });
   }
 });
@@ -208,7 +207,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
 Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const server = await KvServer.inMemory({ clock: simulation.clock });
+    const server = await KvServer.inMemory({ clock: simulation.clock, random: new SeededRandom(1) });
     const clerk = server.clerk();
     const held = await clerk.lock(taken);
     const stop = new AbortController();
@@ -240,7 +239,7 @@ Deno.test("close: a server without a port holds on to a Clerk only during its ba
   assertEquals(listeners.size, 1);
   await held.release();
   await clerk.follow("a").next();
-  await clerk.election("a").observe().next();
+  await (await clerk.mirror({ prefix: "" })).close();
   const stop = new AbortController();
   await clerk.election("a").run(() => stop.abort(), { signal: stop.signal });
   assertEquals(listeners.size, 0);

@@ -11,7 +11,7 @@
 import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError, type ClerkErrorCode } from "./errors.ts";
 import type { KeyCalls } from "./key_calls.ts";
-import { serverToFinishWith, whenGone } from "./lifetime.ts";
+import { whenGone } from "./lifetime.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
 import { anyOf, type CallOptions } from "./options.ts";
 import { pause, poll } from "./shared_time.ts";
@@ -122,7 +122,8 @@ export class Election {
   lead<Result>(work: (lead: Lead) => Result | Promise<Result>, options: LeadOptions = {}): Promise<Result> {
     const leading: Promise<Result> = this.#lead(work, options).catch((error) => {
       // Closing the server stops the work. That must not crash a program that has left it in the background.
-      if (this.#clerk.lifetime?.server?.isGone) leading.catch(() => {});
+      const isAbort = [error, error?.cause].some((one) => one instanceof ClerkError && one.code === "lockLost");
+      if (isAbort && this.#clerk.lifetime?.server?.isGone) leading.catch(() => {});
       throw error;
     });
     return leading;
@@ -151,7 +152,6 @@ export class Election {
   async run(work: (lead: Lead) => unknown, options: Pick<LeadOptions, "value" | "signal"> = {}): Promise<void> {
     runCheck.assert("run()", options, { work: [work, "function"] });
     const { lifetime } = this.#clerk;
-    if (lifetime?.server?.isGone) return;
     const gone = whenGone(lifetime?.server);
     using _gone = gone; // See `tests/minify_long_test.ts`.
     const signal = anyOf(gone.signal, options.signal ?? undefined);
@@ -219,19 +219,14 @@ export class Election {
   async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
     checks.signal.assert("observe()", options);
     const attempt = `observe election ${quote(this.name)}`;
-    const server = serverToFinishWith(this.#clerk.lifetime);
-    for (let last: string | null = null; !server?.isGone;) {
+    for (let last: string | null = null;;) {
       const known = last;
-      const gone = whenGone(server);
-      const signal = anyOf(gone.signal, options.signal ?? undefined);
-      const changed = poll(this.#clerk, { ...options, signal, attempt, timeoutReason: "" }, async (limits) => {
+      const current = await poll(this.#clerk, { ...options, attempt, timeoutReason: "" }, async (limits) => {
         const leader = await this.leader(limits);
         if (JSON.stringify(leader) !== known) return { leader };
         await this.#expiry.advanceTime(limits);
         return undefined;
-      }).finally(() => gone[Symbol.dispose]());
-      const current = await changed.catch((error) => server?.isGone ? null : Promise.reject(error));
-      if (current === null) return;
+      });
       last = JSON.stringify(current.leader);
       yield current.leader;
     }

@@ -55,14 +55,6 @@ export function whenGone(server: OwnNode | undefined): { readonly signal: AbortS
   return { signal: gone.signal, [Symbol.dispose]: () => stopListening?.() };
 }
 
-/**
- * Returns the server with which a new iterator finishes. If that is gone already, the iterator stays pending instead, so
- * that a loop which keeps starting iterators does not spin.
- */
-export function serverToFinishWith(lifetime: Lifetime | undefined): OwnNode | undefined {
-  return lifetime?.server?.isGone ? undefined : lifetime?.server;
-}
-
 /** Returns the error of a call on a closed client. `attempt` follows "Cannot". */
 export function closedError(attempt: string): ClerkError {
   return new ClerkError("closed", `Cannot ${attempt}: ${closedMessage}`);

@@ -6,6 +6,7 @@
 import { callKinds, checkOf } from "./checks.ts";
 import { ClerkError } from "./errors.ts";
 import { fromJson } from "./json.ts";
+import type { Lifetime } from "./lifetime.ts";
 import { type CallOptions, checkedTimeout } from "./options.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
 import { type Value, valuesEqual } from "../values.ts";
@@ -23,6 +24,7 @@ export interface MirrorOptions extends CallOptions {
 /** The parts of a Clerk that a {@link Mirror} uses. */
 interface MirrorClerk {
   readonly clock: Clock;
+  readonly lifetime: Lifetime;
   watch(target: { readonly prefix: string }, options: WatchOptions): Watch;
 }
 
@@ -49,13 +51,14 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   #values = new Map<string, Value>();
   #wasStale = false;
 
-  private constructor(clock: Clock, watch: Watch, first: WatchEvent, options: MirrorOptions) {
+  private constructor({ clock, lifetime }: MirrorClerk, watch: Watch, first: WatchEvent, options: MirrorOptions) {
     this.#clock = clock;
     this.#watch = watch;
     this.#options = options;
     this.#apply([first]);
     this.#timer = SharedTimer.of(clock, checkMs, "unref").add(() => this.#reportStaleness());
-    this.#following = this.#follow();
+    const stopListening = lifetime.server?.onGone(() => void watch.return());
+    this.#following = this.#follow().finally(stopListening);
   }
 
   /**
@@ -79,10 +82,8 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
       void watch.return();
     });
     try {
-      // If the server goes meanwhile, `next` would finish early. This call must time out like any other.
-      const first = watch.started.then(() => watch.next());
-      const { value } = await first.catch((error) => isLate ? { value: undefined } : Promise.reject(error));
-      if (value !== undefined && !isLate) return new Mirror(clerk.clock, watch, value, options);
+      const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
+      if (value !== undefined && !isLate) return new Mirror(clerk, watch, value, options);
       const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
       throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(target.prefix)}: ${problem}`);
     } finally {

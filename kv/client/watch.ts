@@ -12,7 +12,6 @@
  */
 import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
-import { type Lifetime, serverToFinishWith } from "./lifetime.ts";
 import { anyOf } from "./options.ts";
 import { clerkWatchWaitMs } from "../limits.ts";
 import { TolerantKind } from "../../raft/common/arguments.ts";
@@ -20,7 +19,6 @@ import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../
 import type { RangeEntry } from "../operations/answers.ts";
 import { key as keyLimits, prefix as prefixLimits } from "../operations/operation.ts";
 import { describeType, integerProblem, maxCounter, textProblem } from "../../raft/common/encoding/fields.ts";
-import type { OwnNode } from "../../raft/rsm/service/client/contracts/own_node.ts";
 
 /** The keys to watch. */
 export type WatchTarget =
@@ -150,7 +148,6 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   readonly #snapshot: "never" | "ifCompacted" | "first";
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
-  readonly #server: OwnNode | undefined;
   #position: WatchPosition = fromNow;
   /** One command's changes may be split across several replies. This buffers them until all have arrived. */
   #partial: readonly KeyChange[] = [];
@@ -169,12 +166,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
    *
    * @internal
    */
-  constructor(
-    sourceOf: (selection: WatchSelection) => WatchSource,
-    target: WatchTarget,
-    options: WatchOptions,
-    lifetime?: Lifetime,
-  ) {
+  constructor(sourceOf: (selection: WatchSelection) => WatchSource, target: WatchTarget, options: WatchOptions) {
     const selection = selectionOf(target);
     // A caller may pass one object as both `target` and `options`. Skip the checks then, because each check would
     // report the other argument's fields as unknown.
@@ -185,7 +177,6 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     if (problem !== null) throw new ClerkError("invalid", `Cannot watch: ${problem}`);
     this.#source = sourceOf(selection);
     this.#signal = anyOf(this.#closing.signal, signal);
-    this.#server = serverToFinishWith(lifetime);
     this.started = this.#start(fromIndex);
     // If the start fails, the first call of `next` also rejects, so the error need not be handled here.
     this.started.catch(() => {});
@@ -209,10 +200,6 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     this.#lastCall = result.catch(() => {
       this.#isDone = true;
     });
-    if (this.#server !== undefined) {
-      const stopListening = this.#server.onGone(() => void this.return());
-      void this.#lastCall.then(stopListening);
-    }
     return result;
   }
 
@@ -249,7 +236,6 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
       }
       // An idle watch must not keep its last values in memory.
       this.#events = [];
-      if (this.#server?.isGone) return this.return();
       try {
         await this.#fetch(clerkWatchWaitMs, this.#position);
       } catch (error) {

@@ -156,7 +156,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   wait(query: Query, options: ServiceWaitOptions): Promise<Answer> {
     const call = { ...options, timeoutMs: Infinity };
-    return this.#poller.#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
+    const poller = this.#poller;
+    const answer = poller.#call("wait", this.#protocol.query, query, call, undefined, true) as Promise<Answer>;
+    // The next scan is not due until `waitMs` has passed, and its timer would keep the process alive.
+    const stopListening = this.#options.ownNode?.onGone(() => poller.#timeouts.scanner.at(0));
+    if (stopListening !== undefined) answer.then(stopListening, stopListening);
+    return answer;
   }
 
   get #poller(): ServiceClient<Command, Result, Query, Answer> {
