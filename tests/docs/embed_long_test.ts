@@ -89,8 +89,8 @@ Deno.test("the guide to a single embedded node", async (test) => {
       clerk.election("e").run(() => {});
       clerk.election("e").lead(() => {});`;
     const program = readFileSync(`${cwd}/notes.js`, "utf8").replace("console.log", `${background}\nconsole.log`);
-    writeFileSync(`${cwd}/background.js`, program);
-    await using app = new Subprocess([Deno.execPath(), "run", "-A", "background.js"], { cwd, env: { HOME: cwd } });
+    writeFileSync(`${cwd}/background.js`, program.replace("homedir()", "Deno.cwd()"));
+    await using app = new Subprocess([Deno.execPath(), "run", "-A", "background.js"], { cwd });
     assertEquals(await app.exit(60_000), 0, app.printed);
   });
 
