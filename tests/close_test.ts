@@ -1,9 +1,19 @@
 /** Closing a client ends everything that it started. One table covers each client and each handle that it gives out. */
 import { assert, assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
-import { Barrier, type Clerk, KvServer, Lock, ShardClerk, ShardController, TokensClient } from "../mod.ts";
+import {
+  Barrier,
+  type Clerk,
+  KvServer,
+  Lock,
+  MemoryPlatform,
+  ShardClerk,
+  ShardController,
+  TokensClient,
+} from "../mod.ts";
+import { TestClock } from "../kv/server/test_clock.ts";
 import type { Clock, Timer } from "../raft/common/ports/clock.ts";
-import { SeededRandom, Simulation } from "../raft/testing/mod.ts";
+import { Simulation } from "../raft/testing/mod.ts";
 import { assertCode } from "./kv/assert_code.ts";
 import { inWorld } from "./kv/shards/in_world.ts";
 import { Diaries } from "./raft/rsm/replicate/jobs/diaries.ts";
@@ -174,6 +184,22 @@ slow.test("close: a Clerk", async () => {
   });
 });
 
+/** Starts a server that counts as one in memory. The network of `inMemory()` itself delivers in real time. */
+function startAsInMemory(simulation: Simulation, clock: Clock): Promise<KvServer> {
+  const { network, random } = simulation.process("n1").start();
+  const platform = Object.assign(new MemoryPlatform({ clock: new TestClock(clock), random }), { network });
+  return KvServer.start({ dataDir: "data", platform });
+}
+
+Deno.test("close: an in-memory server ends run() and a mirror", async () => {
+  const server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const mirror = await clerk.mirror({ prefix: "" });
+  const ended = [clerk.election("e").run(aborted), assertCode(aborted(mirror), "closed")];
+  await server.close();
+  await Promise.all(ended);
+});
+
 slow.test("close: a server without a port ends the work of its Clerks, and leaves no timer", async () => {
   const rows: Record<string, Row<Clerk>> = {
     ...clerkRows,
@@ -191,7 +217,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
     using simulation = new Simulation({ seed: 1 });
     await simulation.run(async () => {
       const clock = new CountingClock(simulation.clock);
-      const server = await KvServer.inMemory({ clock, random: new SeededRandom(1) });
+      const server = await startAsInMemory(simulation, clock);
       await server.clerk().lock(taken, { leaseMs: hourMs });
       await server.clerk().election(taken, { leaseMs: hourMs }).campaign("");
       let outcome = "running";
@@ -207,7 +233,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
 Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
-    const server = await KvServer.inMemory({ clock: simulation.clock, random: new SeededRandom(1) });
+    const server = await startAsInMemory(simulation, simulation.clock);
     const clerk = server.clerk();
     const held = await clerk.lock(taken);
     const stop = new AbortController();

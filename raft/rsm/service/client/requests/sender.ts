@@ -19,6 +19,7 @@ import type { FlowControl } from "../calls/flow_control.ts";
 import type { Link } from "../channels/channel.ts";
 import { readAnyReply } from "../channels/silence.ts";
 import { replacedMessage } from "../contracts/cluster_scope.ts";
+import type { OwnNode } from "../contracts/own_node.ts";
 import type { ClientContext } from "./context.ts";
 import type { PendingCalls } from "./pending_calls.ts";
 import { ReplyHandler } from "./reply_handler.ts";
@@ -35,6 +36,7 @@ const echoRequest = readRequest("stale", 0, new Uint8Array());
 /** Sends the batches of one client. */
 export class Sender<Command, Result, Query, Answer> {
   readonly #clock: Clock;
+  readonly #ownNode: OwnNode | undefined;
   readonly #route: Route;
   readonly #pending: PendingCalls;
   readonly #sessions: SessionManager;
@@ -52,6 +54,7 @@ export class Sender<Command, Result, Query, Answer> {
     protocol: Protocol<Command, Result, Query, Answer>,
   ) {
     this.#clock = context.settings.clock;
+    this.#ownNode = context.settings.ownNode;
     this.#route = context.route;
     this.#pending = context.pending;
     this.#sessions = context.sessions;
@@ -91,6 +94,8 @@ export class Sender<Command, Result, Query, Answer> {
 
   #sendAll(): void {
     if (this.#pending.count === 0) return;
+    // The connection may still look open, and a write on it would get an unknown outcome.
+    if (this.#ownNode?.isGone) return;
     const { current: link, channel } = this.#route;
     if (link === null) channel.search.want();
     if (link === null && channel.staleReads.link === null) return;
