@@ -42,6 +42,8 @@ async function startServer(directory: string, clusterName: string | null, output
     clusterName: clusterName ?? options.clusterName,
     // Refuses a call that needs a later cluster version.
     upgradeAfterMs: Infinity,
+    // Otherwise the refusal would advise this option, which has no flag.
+    busyTimeoutMs: 0,
     onEvent({ level, event, message }) {
       if (level === "error" || shownWarnings.includes(event)) output.note(`balsa: ${message}`);
     },

@@ -112,13 +112,14 @@ Deno.test("short runs: a server in memory saves a backup on demand", async () =>
   assertEquals(clusterId, server.status().clusterId);
 });
 
-Deno.test("short runs: only a node without a port that has not waited is advised to wait", async () => {
+Deno.test("short runs: only a node without a port and without the option is advised to wait", async () => {
   using folder = new TemporaryFolder();
   const options = portless(folder.path);
   await using _holder = await KvServer.start(options);
   const refusalWith = (more) => assertRejects(() => KvServer.start({ ...options, ...more })).then(String);
   assertStringIncludes(await refusalWith({}), "set `busyTimeoutMs`");
   assertStringIncludes(await refusalWith({ busyTimeoutMs: 1 }), "still held after 1 ms");
+  assert(!(await refusalWith({ busyTimeoutMs: 0 })).includes("busyTimeoutMs"));
   assert(!(await refusalWith({ listen: "127.0.0.1:0" })).includes("busyTimeoutMs"));
 });
 
