@@ -1,8 +1,10 @@
 /**
- * The deliberate exceptions to the rules. A regression does not belong here.
+ * The deliberate exceptions to the rules. A regression does not belong here, and an exception that no cell needs
+ * fails.
  *
  * @module
  */
+import { type Cell, cells, nameOf } from "./cells.ts";
 
 export interface Exception {
   readonly cells: RegExp;
@@ -10,6 +12,11 @@ export interface Exception {
   /** The factor by which these checks may exceed their limits. */
   readonly factor: number;
   readonly reason: string;
+}
+
+/** Returns the cells to which an exception applies. */
+export function cellsWith(exception: Exception): Cell[] {
+  return cells.filter((cell) => exception.cells.test(nameOf(cell)));
 }
 
 export const exceptions: readonly Exception[] = [
@@ -93,8 +100,8 @@ export const exceptions: readonly Exception[] = [
       "is 80 ms from the new one.",
   },
   {
-    cells: /\/preferred-leader\//,
-    checks: /^(?:release p99 \w+|twin p99 increment)$/,
+    cells: /^(?:steady|import|jobs)\/preferred-leader\//,
+    checks: /^release p99 \w+$/,
     factor: 2.2,
     reason: "A call that meets the transfer waits up to two more round trips. The releases make no transfer.",
   },
@@ -114,11 +121,11 @@ export const exceptions: readonly Exception[] = [
       "batch, whereas each shard needs its own.",
   },
   {
-    cells: /^import\/uneven-disks\/(?:Shard)?Clerk\//,
+    cells: /^import\/uneven-disks\/ShardClerk\//,
     checks: /^release p99 get$/,
     factor: 1.4,
     reason: "p99 is 51 ms if one get meets the import's last commit, and waits until it is applied. With 0.4.0, a " +
-      "ShardClerk's does with --shift 4 and --shift 6. Since 0.8.0, the import ends sooner, and a Clerk's does too.",
+      "ShardClerk's does with --shift 4 and --shift 6.",
   },
   {
     cells: /^import\/longer-route\/connect\//,

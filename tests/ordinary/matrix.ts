@@ -10,7 +10,7 @@
  */
 import { type Cell, type Measurement, type Metrics, nameOf } from "./cells.ts";
 import { conditions } from "./conditions.ts";
-import { exceptions } from "./exceptions.ts";
+import { cellsWith, type Exception, exceptions } from "./exceptions.ts";
 import { readRecorded, releases } from "./recorded.ts";
 import { bestOf, type Check, compare, medianOf, violationsOf } from "./rules.ts";
 import { workloads } from "./workloads.ts";
@@ -23,17 +23,29 @@ export function existsIn(release: string, { workload, client }: Cell): boolean {
 export class Matrix {
   readonly #measure: (cell: Cell, seed: number) => Promise<Measurement>;
   readonly #measurements = new Map<string, Measurement>();
-  readonly #recorded = new Map(releases.map((release) => [release, readRecorded(release)]));
+  readonly #recorded: ReadonlyMap<string, ReadonlyMap<string, Metrics>>;
 
-  constructor(measure: (cell: Cell, seed: number) => Promise<Measurement>) {
+  /** `baselines` are the releases to compare with. */
+  constructor(measure: (cell: Cell, seed: number) => Promise<Measurement>, baselines: readonly string[] = releases) {
+    this.#recorded = new Map(baselines.map((release) => [release, readRecorded(release)]));
     this.#measure = measure;
   }
 
   /** Describes each violation of a rule. */
   async violations(cell: Cell): Promise<string[]> {
-    const violations = await violationsOf((seed) => this.#checks(cell, seed));
+    const violations = await violationsOf((seed) => this.#checks(cell, seed, exceptions));
     const found = violations.map(({ name, value, limit }) => `${name} ${value} > ${Math.floor(limit)}`);
     return found.length === 0 ? [] : [...found, ...(await this.#run(cell, 1)).failures];
+  }
+
+  /** Whether a check would fail without an exception. Runs its cells until one shows that. */
+  async needs(exception: Exception): Promise<boolean> {
+    const others = exceptions.filter((other) => other !== exception);
+    for (const cell of cellsWith(exception)) {
+      const violations = await violationsOf((seed) => this.#checks(cell, seed, others));
+      if (violations.some(({ name }) => exception.checks.test(name))) return true;
+    }
+    return false;
   }
 
   /** Returns the median of three seeds. Omits the third if the others fix the median within 2 % (or 2 ms). */
@@ -48,15 +60,15 @@ export class Matrix {
   /** Returns the metrics of the best release. */
   best(cell: Cell): Metrics {
     return bestOf(
-      releases.filter((release) => existsIn(release, cell)).map((release) => {
-        const metrics = this.#recorded.get(release)!.get(nameOf(cell));
+      [...this.#recorded].filter(([release]) => existsIn(release, cell)).map(([release, recorded]) => {
+        const metrics = recorded.get(nameOf(cell));
         if (metrics === undefined) throw new Error(`${nameOf(cell)} has no metrics of ${release}: run with --record`);
         return metrics;
       }),
     );
   }
 
-  async #checks(cell: Cell, seed: number): Promise<Check[]> {
+  async #checks(cell: Cell, seed: number, granted: readonly Exception[]): Promise<Check[]> {
     const { disturb, settlesLike } = conditions[cell.condition]!;
     const { whole, before, after } = await this.#run(cell, seed);
     const neighbour = async (change: Partial<Cell>) => (await this.#run({ ...cell, ...change }, seed)).whole;
@@ -68,7 +80,7 @@ export class Matrix {
     }
     if (cell.client === "ShardClerk") checks.push(...compare("twin", whole, await neighbour({ client: "Clerk" })));
     return checks.map((check) => {
-      const exception = exceptions.find(({ cells, checks }) => cells.test(nameOf(cell)) && checks.test(check.name));
+      const exception = granted.find(({ cells, checks }) => cells.test(nameOf(cell)) && checks.test(check.name));
       return { ...check, limit: check.limit * (exception?.factor ?? 1) };
     });
   }

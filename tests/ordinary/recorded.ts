@@ -8,6 +8,11 @@ import type { Metrics } from "./cells.ts";
 
 export const releases = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
 
+/** Returns the releases before `version`; all of them if it is not listed yet. */
+export function releasesBefore(version: string): string[] {
+  return releases.includes(version) ? releases.slice(0, releases.indexOf(version)) : releases;
+}
+
 const urlOf = (release: string) => new URL(`recorded/${release}.jsonl`, import.meta.url);
 
 /** Returns a release's metrics by the name of the cell. */

@@ -19,24 +19,19 @@ const negligibleMs = 20;
 /** Under overload, so are smaller differences in percent of the capacity. */
 const negligiblePercent = 2;
 
-function limitOf(metric: string, reference: number, slackPercent: number): number {
-  if (metric === "unused" || metric === "unknown") return reference + slackPercent;
+function limitOf(metric: string, reference: number, spread = 0): number {
+  if (metric === "unused" || metric === "unknown") return reference + Math.max(negligiblePercent, spread);
   if (/^p\d\d /.test(metric)) return Math.max(tolerance * reference, reference + negligibleMs);
   return metric === "bytes" ? tolerance * reference : reference;
 }
 
-/** Compares the metrics that both sides have. */
-export function compare(
-  rule: string,
-  metrics: Metrics,
-  reference: Metrics,
-  slackPercent: number = negligiblePercent,
-): Check[] {
+/** Compares the metrics that both sides have. `spreads` says how much the metrics of an overload vary by chance. */
+export function compare(rule: string, metrics: Metrics, reference: Metrics, spreads: Metrics = {}): Check[] {
   return Object.entries(metrics).filter(([metric]) => metric in reference)
     .map(([metric, value]) => ({
       name: `${rule} ${metric}`,
       value,
-      limit: limitOf(metric, reference[metric]!, slackPercent),
+      limit: limitOf(metric, reference[metric]!, spreads[metric]),
     }));
 }
 
@@ -52,8 +47,8 @@ export function medianOf(seeds: readonly Metrics[]): Metrics {
 
 /** The best value of each metric among the releases that fail the fewest calls. Failing calls saves bytes and time. */
 export function bestOf(releases: readonly Metrics[]): Metrics {
-  const fewest = Math.min(...releases.map(({ failed }) => failed!));
-  return combine(releases.filter(({ failed }) => failed === fewest), (values) => values[0]!);
+  const fewest = Math.min(...releases.map(({ failed = 0 }) => failed));
+  return combine(releases.filter(({ failed = 0 }) => failed === fewest), (values) => values[0]!);
 }
 
 /** Returns the checks that fail in the median of three seeds. The third seed runs only if the first two disagree. */

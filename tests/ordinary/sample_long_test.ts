@@ -1,9 +1,10 @@
 /** A covering sample of the matrix of ordinary work. `deno task test:ordinary CELL --verbose` examines a failure. */
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { CapacityMatrix, capacitySample } from "./capacity/cells.ts";
 import { measure, nameOf } from "./cells.ts";
 import { loadLibrary } from "./cluster.ts";
+import { exceptions } from "./exceptions.ts";
 import { Matrix } from "./matrix.ts";
 import { sample } from "./sample.ts";
 
@@ -12,6 +13,12 @@ const matrix = new Matrix((cell, seed) => measure(library, cell, seed, 0));
 
 for (const cell of sample) {
   Deno.test(`ordinary: ${nameOf(cell)}`, async () => assertEquals(await matrix.violations(cell), []));
+}
+
+for (const exception of exceptions) {
+  Deno.test(`ordinary: a cell needs the exception ${exception.cells} ${exception.checks}`, async () => {
+    assert(await matrix.needs(exception), "All its cells pass without it: remove it from tests/ordinary/exceptions.ts");
+  });
 }
 
 const capacity = new CapacityMatrix(library, 0);

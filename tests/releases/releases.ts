@@ -23,7 +23,7 @@
  * # Once work on the next release begins, its tests replace those in `suite_long_test.ts`: tests.tgz
  * deno run -A tests/releases/suite/pack.ts VERSION CHECKOUT
  *
- * # Its metrics in the matrix of ordinary work; add its version to `tests/ordinary/recorded.ts`
+ * # Its metrics in the matrix of ordinary work, which this also checks; add its version to `tests/ordinary/recorded.ts`
  * deno task test:ordinary --record --checkout CHECKOUT
  *
  * # Nodes and clients, for the tests of upgrades and mixed clusters: bundle.js.gz

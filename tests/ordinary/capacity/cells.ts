@@ -1,17 +1,17 @@
 /**
- * The cells near and above capacity. Each must do as well as in the last release. Earlier releases set no limit: 0.2.0
- * has no flow control, and 0.3.0 gains under overload by failing healthy calls.
+ * The cells near and above capacity. Each must do as well as in the best release since 0.5.0. Earlier releases set no
+ * limit: 0.2.0 has no flow control, 0.3.0 gains under overload by failing healthy calls, and 0.4.0 collapses there.
  *
  * In the six cells that are `near` capacity, no call may fail, and the median latency has the tolerance of the main
  * matrix. The others offer `2x` or `4x` the capacity of a link, a disk or a processor. Completed calls and `unknown`
- * outcomes may be worse by 2 % of the capacity, and by more with a slow processor. CI omits `4x`.
+ * outcomes may be worse by 2 % of the capacity, or by their spread if that is more. CI omits `4x`.
  *
  * @module
  */
 import type { Metrics } from "../cells.ts";
 import type { Library } from "../cluster.ts";
-import { readRecorded, releases, writeRecorded } from "../recorded.ts";
-import { compare, medianOf, violationsOf } from "../rules.ts";
+import { readRecorded, releases, releasesBefore } from "../recorded.ts";
+import { bestOf, compare, medianOf, violationsOf } from "../rules.ts";
 import { measureNearCapacity, measureOverload, type Trial } from "./measure.ts";
 import { atCapacity, nearCapacity } from "./scenarios.ts";
 
@@ -30,30 +30,44 @@ export const capacityCells: readonly string[] = [...cells.keys()];
 export const capacitySample: readonly string[] = capacityCells.filter((name) => !name.includes("/4x/"));
 
 /**
- * With a slow processor, the outcome depends on the schedule. Over five values of `--shift`, 0.8.0's own `unknown` at
- * `2x` ranges from 17 to 34, so that spread is the tolerance, in percent of the capacity.
+ * The metrics that vary by more than 2 % of the capacity from one schedule to another. Each number is the range of the
+ * medians of 0.7.0 with `--shift` 0 to 9, as `--verbose` prints them.
  */
-const slowProcessorSlack = 17;
+const spreads: Readonly<Record<string, Metrics>> = {
+  "capacity/2x/slow-processor": { unused: 22, unknown: 24 },
+  "capacity/4x/slow-processor": { unused: 13, unknown: 8 },
+};
 
-const fileOf = (release: string) => `${release}_capacity`;
+/** Whether a release sets limits for these cells. */
+export function hasCapacityCells(release: string): boolean {
+  return !releasesBefore("0.5.0").includes(release);
+}
+
+/** The name of a release's recording of these cells. */
+export function capacityFileOf(release: string): string {
+  return `${release}_capacity`;
+}
 
 /** Runs these cells on one checkout. */
 export class CapacityMatrix {
   readonly #library: Library;
   readonly #shift: number;
+  readonly #baselines: readonly string[];
   readonly #measurements = new Map<string, Metrics>();
 
-  constructor(library: Library, shift: number) {
+  /** `baselines` are the releases to compare with. */
+  constructor(library: Library, shift: number, baselines: readonly string[] = releases) {
     this.#library = library;
     this.#shift = shift;
+    this.#baselines = baselines.filter(hasCapacityCells);
   }
 
   /** Describes each violation of a rule. */
   async violations(cell: string): Promise<string[]> {
-    const slack = cell.endsWith("x/slow-processor") ? slowProcessorSlack : undefined;
+    const best = this.best(cell);
     const violations = await violationsOf(async (seed) => {
       const metrics = await this.#run(cell, seed);
-      return [...compare("release", metrics, this.best(cell), slack), ...compare("healthy", metrics, { failed: 0 })];
+      return [...compare("release", metrics, best, spreads[cell]), ...compare("healthy", metrics, { failed: 0 })];
     });
     return violations.map(({ name, value, limit }) => `${name} ${value} > ${Math.floor(limit)}`);
   }
@@ -63,18 +77,13 @@ export class CapacityMatrix {
     return medianOf([await this.#run(cell, 1), await this.#run(cell, 2), await this.#run(cell, 3)]);
   }
 
-  /** Returns the metrics of the last release. */
+  /** Returns the metrics of the best release. */
   best(cell: string): Metrics {
-    const release = releases.at(-1)!;
-    const metrics = readRecorded(fileOf(release)).get(cell);
-    if (metrics === undefined) throw new Error(`${cell} has no metrics of ${release}: run with --record`);
-    return metrics;
-  }
-
-  /** Stores a cell's metrics as those of `release`. */
-  async record(cell: string, release: string): Promise<void> {
-    const recorded = readRecorded(fileOf(release)).set(cell, await this.median(cell));
-    writeRecorded(fileOf(release), [...recorded].filter(([name]) => cells.has(name)));
+    return bestOf(this.#baselines.map((release) => {
+      const metrics = readRecorded(capacityFileOf(release)).get(cell);
+      if (metrics === undefined) throw new Error(`${cell} has no metrics of ${release}: run with --record`);
+      return metrics;
+    }));
   }
 
   async #run(cell: string, seed: number): Promise<Metrics> {
