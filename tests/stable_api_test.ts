@@ -19,7 +19,6 @@ const lowLevel = new Set([
   "Random",
   "WalLimits",
   // The layers under a server, and their diagnostics.
-  "Configuration",
   "Entry",
   "GroupStatus",
   "RaftConfig",
@@ -30,13 +29,11 @@ const lowLevel = new Set([
   "CatchUpStatus",
   "StorageStatus",
   "VersionObstacle",
-  "nodeEvents",
   // Helpers that only shape the inferred types and the compile errors of `replicate()`.
   "CommandResult",
   "CommandState",
   "CopiedAnswer",
   "LargeCollection",
-  "NotAPromise",
   "ReplicatedCall",
   "Scalar",
   "StorableState",
@@ -67,9 +64,12 @@ slow.test("mod.ts exports the types that its signatures use", async () => {
 
   const used = new Set(exported);
   for (const name of used) {
+    if (lowLevel.has(name)) continue;
     for (const type of mentioned(declarations.get(name))) {
-      if (declarations.has(type) && !lowLevel.has(type)) used.add(type);
+      if (declarations.has(type)) used.add(type);
     }
   }
-  assertEquals([...used.difference(exported)].sort(), []);
+  const unexported = used.difference(exported);
+  assertEquals([...unexported.difference(lowLevel)].sort(), []);
+  assertEquals([...lowLevel.difference(unexported)], [], "Obsolete exceptions");
 });

@@ -7,6 +7,7 @@ import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { oldest } from "../../tools/targets.ts";
+import { withoutExceptions } from "../support/exceptions.ts";
 import { missingBuiltins, type Oldest } from "./builtins.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -39,7 +40,7 @@ Deno.test("the sources use no built-in that a supported runtime lacks", async ()
     onlyOnDeno.test(path.slice(root.length)) ? { deno: oldestDeno } : supported;
   const paths = [...modules.map((path) => root + path), "/probe.ts"];
   const found = await missingBuiltins(paths, oldestFor, { "/probe.ts": probe });
-  assertEquals(found.filter((use) => !exceptions.some(([pattern]) => pattern.test(use))), [
+  assertEquals(withoutExceptions(found, exceptions.map(([pattern]) => pattern)), [
     "/probe.ts: RegExp.escape needs nodejs 24.0.0",
     "/probe.ts: Uint8Array.toHex needs nodejs 25.0.0",
     "/probe.ts: X509Certificate.signatureAlgorithm needs nodejs v24.9.0",

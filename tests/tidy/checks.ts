@@ -54,6 +54,25 @@ export function forbiddenPackages(sources: Source[], rules: ImportRules): string
   });
 }
 
+/**
+ * Reports the rows that apply to no file, and the single files and packages that a row allows but does not import.
+ * Folders and the `shared` entries describe a layer, so a row need not use them.
+ */
+export function unusedRules(sources: Source[], rules: ImportRules, shared: string[]): string[] {
+  const byRow = Map.groupBy(sources, ({ path }) => rowFor(rules, path)?.key);
+  return Object.entries(rules).flatMap(([key, row]) => {
+    const files = byRow.get(key);
+    if (files === undefined) return [`${key}: This rule applies to no file: remove it.`];
+    const entries = row.filter((entry) => !/^!|\/$|^anything$/.test(entry) && !shared.includes(entry));
+    if (entries.length === 0) return [];
+    const targets = files.flatMap(({ path, text }) =>
+      importsOf(text).imported.map((specifier) => resolveImport(path, specifier) ?? specifier)
+    );
+    return entries.filter((entry) => !targets.some((target) => target.startsWith(entry)))
+      .map((entry) => `${key}: No file imports ${entry}: remove it from this rule.`);
+  });
+}
+
 /** Reports imports with a computed specifier, because they cannot be checked against the rules. */
 export function computedImports(sources: Source[]): string[] {
   return sources
@@ -206,12 +225,11 @@ export function machinePaths(sources: Source[]): string[] {
  * folder, a file in the root, or the only file with that name. Docs also mention the reader's own files, so in docs the
  * check skips code blocks and any names without a folder.
  */
-export function missingFiles(texts: Source[], externalFiles: string[]): string[] {
+export function missingFiles(texts: Source[]): string[] {
   const paths = Map.groupBy(texts.map(({ path }) => path), (path) => basename(path));
   const exists = (name: string, from: string): boolean => {
     const folder = from.slice(0, from.lastIndexOf("/") + 1);
     const found = (paths.get(basename(name)) ?? []).filter((path) => path === name || path.endsWith(`/${name}`));
-    if (externalFiles.some((other) => name === other || name.endsWith(`/${other}`))) return true;
     if (found.includes(folder + name) || found.includes(name)) return true;
     return name.includes("/") ? found.length > 0 : found.length === 1;
   };

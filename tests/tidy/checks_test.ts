@@ -14,6 +14,7 @@ import {
   missingFromPolyfill,
   skippedTests,
   unreachable,
+  unusedRules,
 } from "./checks.ts";
 import { codeOf, importsOf, type Source } from "./source.ts";
 
@@ -157,7 +158,6 @@ Deno.test("tidy: references to missing files are found, in comments and in docs"
   const cases: [path: string, text: string, missing: string | null][] = [
     ["raft/a.ts", "// see `log.ts`, raft/log.ts and mod.ts", null],
     ["kv/a.ts", "/** See log.ts. */", null],
-    ["kv/a.ts", "/** As in `tests/theirs.ts` of another project. */", null],
     ["shell/a.ts", "/** See mod.ts. */", "mod.ts"],
     ["raft/a.ts", "/** See `core/log.ts`. */", "core/log.ts"],
     ["raft/a.ts", 'import "./gone.ts"; // gone', null],
@@ -167,7 +167,7 @@ Deno.test("tidy: references to missing files are found, in comments and in docs"
   ];
   for (const [path, text, missing] of cases) {
     const found = missing === null ? [] : [`${path}: Cannot find the referenced file ${missing}: give its path.`];
-    assertEquals(missingFiles([...existing, fixture(path, text)], ["theirs.ts"]), found, text);
+    assertEquals(missingFiles([...existing, fixture(path, text)]), found, text);
   }
 });
 
@@ -207,5 +207,14 @@ Deno.test("tidy checks: a folder and its subfolder must not import each other, e
   assertEquals(folderCycles(filesIn("raft/a")), [
     "Cannot have an import cycle between folders: raft/a/scheduler.ts imports raft/a/jobs/timers.ts; " +
     "raft/a/jobs/timers.ts imports raft/a/record.ts.",
+  ]);
+});
+
+Deno.test("tidy: a rule is unused if it has no file, or allows a file or package that is not imported", () => {
+  const sources = [fixture("a/one.ts", 'import "../b/used.ts";', 'import "npm:used@1";')];
+  const rules = { "a/": ["b/used.ts", "npm:used@", "b/idle.ts", "b/shared.ts", "c/", "!c/no.ts"], "gone/": [] };
+  assertEquals(unusedRules(sources, rules, ["b/shared.ts"]), [
+    "a/: No file imports b/idle.ts: remove it from this rule.",
+    "gone/: This rule applies to no file: remove it.",
   ]);
 });
