@@ -23,24 +23,26 @@ Deno.test("memory: locks, waiters and leases take about their charge", async () 
   assert(shares.length > 0 && shares.every((share) => share > 0.4 && share < 1.25), `${shares}`);
 });
 
-Deno.test("memory: a full store of any kind takes about its quota, also during and after a restore", async () => {
-  const probes = await measured<Probe[]>();
-  assertEquals(probes.map(({ name }) => name), Object.keys(dataKinds));
-  for (const probe of probes) {
-    const { name, written, restored, restoring, pinned } = probe;
-    const found = JSON.stringify(probe);
-    // Real memory may exceed the quota by an eighth. The test allows another eighth for compiled code and buffers,
-    // which matter in a store this small.
-    assert(Math.max(written, restored) < 1.25, `takes more than its quota: ${found}`);
-    // The charge for bytes includes a buffer of their own, which a small value in a slab does not have.
-    const minShare = name === "small bytes" ? 0.2 : 0.4;
-    assert(Math.max(written, restored) > minShare, `is charged far more than it takes: ${found}`);
-    assert(restoring < 0.85 * restored, `keeps the old state during a restore: ${found}`);
-    // A snapshot in progress frees the entries that it has written, but only a whole leaf of the store's tree at a
-    // time. The effect is therefore measurable only with many keys.
-    if (name === "tiny keys") assert(pinned < 0.6 * restored, `a snapshot keeps what it has written: ${found}`);
-  }
-});
+for (const layout of ["small", "packed"]) {
+  Deno.test(`memory: a full ${layout} store of any kind takes about its quota, also during and after a restore`, async () => {
+    const probes = await measured<Probe[]>(layout);
+    assertEquals(probes.map(({ name }) => name), Object.keys(dataKinds));
+    for (const probe of probes) {
+      const { name, written, restored, restoring, pinned } = probe;
+      const found = JSON.stringify(probe);
+      // Real memory may exceed the quota by an eighth. The test allows another eighth for compiled code and buffers,
+      // which matter in a store this small.
+      assert(Math.max(written, restored) < 1.25, `takes more than its quota: ${found}`);
+      // The charge for bytes includes a buffer of their own, which a small value in a slab does not have.
+      const minShare = name === "small bytes" ? 0.2 : 0.4;
+      assert(Math.max(written, restored) > minShare, `is charged far more than it takes: ${found}`);
+      assert(restoring < 0.85 * restored, `keeps the old state during a restore: ${found}`);
+      // A snapshot in progress frees the entries that it has written, but only a whole leaf of the store's tree at a
+      // time. The effect is therefore measurable only with many keys.
+      if (name === "tiny keys") assert(pinned < 0.6 * restored, `a snapshot keeps what it has written: ${found}`);
+    }
+  });
+}
 
 Deno.test("Store: a string built from 100,000 appends takes little more memory than its length", async () => {
   const script = new URL("../append_memory.ts", import.meta.url).href;

@@ -1,6 +1,6 @@
 /**
  * Fills a store with each kind of data until it is full, and prints a list of {@link Probe} as JSON. Requires
- * `--v8-flags=--expose-gc`.
+ * `--v8-flags=--expose-gc`. With the argument `packed`, the store has the layout of a large one.
  *
  * @module
  */
@@ -13,6 +13,7 @@ import type { Outcome } from "../../../kv/state/store.ts";
 import { Sessions } from "../../../raft/rsm/service/server/sessions.ts";
 import { reachableBytes } from "../../lab/memory/reachable_bytes.ts";
 import { type DataKind, dataKinds, leaseCount } from "../../support/data_kinds.ts";
+import { setThresholds } from "../../support/thresholds.ts";
 
 /** The reachable memory of a full store, as fractions of its quota. */
 export interface Probe {
@@ -114,6 +115,7 @@ function probeCoordination(): number[] {
 if (import.meta.main && Deno.args[0] === "coordination") {
   console.log(JSON.stringify(probeCoordination()));
 } else if (import.meta.main) {
+  using _layout = setThresholds(Deno.args[0] === "packed" ? { "kvEntry.smallStoreKeys": 0 } : {});
   // Warm up: the first run allocates buffers that are never freed, and they would distort the first measurement.
   probe("", dataKinds["wide text"]);
   console.log(JSON.stringify(Object.entries(dataKinds).map(([name, kind]) => probe(name, kind))));

@@ -1,12 +1,14 @@
 /** A shard with enough keys to keep them in slabs, as its clients see it. */
 import { assertEquals } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
+import { setThresholds } from "../../../support/thresholds.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 300 }, (_, at) => `${at % 2 === 0 ? "é" : "€"}${at}`).sort();
 const texts = ["", "ascii", "\ufeffé", "😀".repeat(20), "x".repeat(300)];
 
 Deno.test("shards: packed values and TTLs survive overwrites during a move, a restart and a backup", async () => {
+  using _packAll = setThresholds({ "kvEntry.smallStoreKeys": 0 });
   await inWorld({ groups: [1, 2], shardCount: 1, maxRaftState: 20_000 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
