@@ -26,6 +26,17 @@ Deno.test("watch memory: the number of streams follows the heap, the memory limi
   assert(streams(watchCapacityFor({ heapLimitBytes: 4_096 * mebibyte })) > 1_024);
 });
 
+Deno.test("watch memory: waiting parts and streams fill one limit to the byte, and streams leave a tenth", () => {
+  const memory = new WatchMemory(100_000);
+  assert(memory.takeWaiting(90_000 - partBytes.inClerk - partBytes.inSet + 1));
+  assertEquals(memory.takeStream(1), false);
+  memory.releaseWaiting(1);
+  assertEquals(memory.takeStream(1), true);
+  assertEquals([memory.takeWaiting(partBytes.inSet + 10_000), memory.takeWaiting(1)], [true, false]);
+  memory.releaseStream(1);
+  assertEquals([memory.takeWaiting(partBytes.inClerk), memory.takeWaiting(1)], [true, false]);
+});
+
 Deno.test("watch memory: HTTP watches of all shards are refused or ended only while they do not fit", () => {
   const capacityBytes = 400_000;
   let storeBytes = 0;

@@ -3,13 +3,14 @@ import { type WaitingWatch, WatchRegistry } from "../../../kv/machine/watch_regi
 import { WatchHistory, type WatchReading, type WatchSelection } from "../../../kv/state/watches.ts";
 import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
+import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 
 /** A registry whose watches record their answers. */
-function registryWith(maxWaiting = 100, maxEvents = 64) {
+function registryWith(maxWaiting = 100, maxEvents = 64, memory?: WatchMemory) {
   const history = new WatchHistory({ maxEvents, maxArchiveBytes: 0 });
   const clock = new ManualClock();
-  const registry = new WatchRegistry({ history, clock, maxWaiting });
+  const registry = new WatchRegistry({ history, clock, maxWaiting, memory });
   const answers = new Map<string, WatchReading>();
   const wait = (name: string, selection: WatchSelection, more: Partial<WaitingWatch> = {}): boolean =>
     registry.wait({
@@ -209,3 +210,10 @@ for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {
     assertEquals(registry.size, 0);
   });
 }
+
+Deno.test("WatchRegistry: a watch takes memory for its key, and a refused watch takes none", () => {
+  const memory = new WatchMemory(3 * partBytes.alone);
+  const { wait } = registryWith(1, 64, memory);
+  assertEquals([wait("first", key("abc")), wait("refused", key("abc"))], [true, false]);
+  assertEquals([memory.takeWaiting(2 * partBytes.alone - 3), memory.takeWaiting(1)], [true, false]);
+});

@@ -261,6 +261,12 @@ Deno.test("Store: scrub detects a value that was corrupted in memory, and accept
   }
 });
 
+Deno.test("Store: a shared quota applies to one command, and leaves the store's own settings", () => {
+  const store = new Store({ maxBytes: 1_000 });
+  assertEquals(store.withSharedQuota(0, true, () => store.put("k", "")), failed("storeFull"));
+  assertEquals([store.quotaBytes, store.countsMemory], [1_000, false]);
+});
+
 Deno.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {
   const { write } = entryCodec;
   for (const [isShard, smallKeys] of [[false, 32_768], [true, 256]] as const) {

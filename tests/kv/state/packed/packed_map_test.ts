@@ -1,4 +1,4 @@
-/** Tests the invariants on memory. `tests/releases/store_layout_long_test.ts` tests the contents. */
+/** Tests the invariants on memory. `contents_test.ts` tests the contents. */
 import { assert, assertEquals } from "@std/assert";
 import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
 
@@ -44,7 +44,7 @@ class Observed {
 }
 
 Deno.test("packedMap: a small map has no slab", () => {
-  assertEquals(new Observed(100).slabs.size, 0);
+  assertEquals([127, 128].map((count) => new Observed(count).slabs.size), [0, 1]);
 });
 
 Deno.test("packedMap: overwrites need no new slab, also after passes over all keys or a few", () => {
@@ -89,4 +89,21 @@ Deno.test("packedMap: passes keep their entries while the map is rewritten, and 
     assertEquals(Array.from(pass, ([, item]) => item), new Array(keyCount).fill(at));
   }
   observed.assertCompact();
+});
+
+Deno.test("packedMap: during a pass, a leaf is copied once over three quarters of it are overwritten", () => {
+  const { map, slabs } = new Observed(128);
+  const pass = map.singlePass();
+  let writes = 0;
+  while (slabs.size === 1 && writes < 128) map.set(keyOf(writes++), 1);
+  // The first 12 writes fit into the spare space.
+  assertEquals(writes, 12 + 96 + 1);
+  assertEquals([...pass].length, 128);
+});
+
+Deno.test("packedMap: during a pass, a leaf splits only once it has grown by three quarters", () => {
+  const { map } = new Observed(128);
+  const pass = map.singlePass();
+  while (map.nodeCount() === 1) map.set(keyOf(map.size), 1);
+  assertEquals([map.size, [...pass].length], [128 + 96 + 1, 128]);
 });

@@ -218,6 +218,7 @@ test("it asks the others before it drops a last write that it may have acknowled
   disk.flipBit(dataDir, file, offset, 0);
   await world.startSingle();
   assertMatch(world.messages("damageFound").join(), /perhaps the last write.*repaired with copies/);
+  assertMatch(world.messages("damageFound")[0] ?? "", /Asking n2, n3$/);
 });
 
 test("member add names its loopback address, which another machine cannot reach", async (world) => {

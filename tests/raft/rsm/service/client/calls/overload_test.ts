@@ -153,3 +153,23 @@ Deno.test("overload: pings are no sign that the lost reply to a large request is
   cluster.script = () => actions.pop() ?? { kind: "serve" };
   assertEquals(await cluster.after(45_100, codeOf(clerk.put("k", "x".repeat(1_000_000)))), "done");
 });
+
+Deno.test("overload: a client sends more to a silent server only if that answers its echo", async () => {
+  const putsSent = async (onEcho: Action): Promise<number> => {
+    using _narrow = setThresholds({ "window.initial": 1_024 });
+    await using cluster = await FakeCluster.start(1);
+    await using clerk = cluster.clerk({ timeoutMs: 10_000 });
+    await clerk.put("k", "");
+    cluster.seen.length = 0;
+    cluster.script = ({ request }) => request.kind === "execute" ? { kind: "serveAfter", delayMs: 500 } : onEcho;
+    const first = clerk.put("k", "x".repeat(1_024));
+    await cluster.clock.advance(0);
+    const second = clerk.put("k", "");
+    await cluster.clock.advance(400);
+    const { length } = cluster.seen.flatMap(operationsIn);
+    await cluster.after(1_000, Promise.all([first, second]));
+    return length;
+  };
+  assertEquals(await putsSent({ kind: "serve" }), 2);
+  assertEquals(await putsSent({ kind: "ignore" }), 1);
+});

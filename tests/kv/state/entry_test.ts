@@ -1,0 +1,75 @@
+/** An entry in a slab behaves as the object from which it was written. */
+import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
+import { answerShape } from "../../../kv/operations/answers.ts";
+import {
+  EncodedText,
+  Entry,
+  entryCodec,
+  entryForReply,
+  isBinary,
+  LooseEntry,
+  memoryOf,
+  owned,
+  type StoreEntry,
+  valueForReply,
+  writeValue,
+} from "../../../kv/state/entry.ts";
+import { Slab } from "../../../kv/state/packed/slab.ts";
+import { emptyHash, measure, type Value } from "../../../kv/values.ts";
+import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
+
+const ascii = [0, 1, 48, 49, 8_192].map((length) => "x".repeat(length));
+/** The last has the highest charge of all packed values. */
+const texts = ["é", "\ufeffa", "😀".repeat(20), `${"x".repeat(8_190)}\u0100`];
+const values: Value[] = [...ascii, ...texts, new Uint8Array(), new Uint8Array([0, 128, 255])];
+
+function entryOf(value: Value, version = 1): StoreEntry {
+  const { bytes, hash } = measure(emptyHash, value);
+  return new Entry(value, version, bytes, hash);
+}
+
+/** Writes an entry between two bytes, which must not change. */
+function pack(entry: StoreEntry): { slab: Slab; borrowed: StoreEntry } {
+  const size = entryCodec.sizeOf(entry);
+  assert(size !== null);
+  const slab = new Slab(size + 2, { repackIfDue() {} });
+  entryCodec.write(entry, slab.bytes.fill(7), 1);
+  assertEquals([slab.bytes[0], slab.bytes.at(-1)], [7, 7]);
+  return { slab, borrowed: entryCodec.read(slab, 1, 1 + size) };
+}
+
+function encodingsOf(entry: StoreEntry): Uint8Array {
+  const writer = new CborWriter();
+  writeValue(writer, entry);
+  answerShape.write(writer, entryForReply(entry));
+  return writer.finish();
+}
+
+Deno.test("entry: packing changes no field, charge or encoding", () => {
+  const versions = [2 ** 16, 2 ** 31, 2 ** 32 - 1, 2 ** 32, Number.MAX_SAFE_INTEGER];
+  for (const entry of [...values.map((value) => entryOf(value)), ...versions.map((version) => entryOf("", version))]) {
+    const { borrowed } = pack(entry);
+    for (const read of [owned, memoryOf, isBinary, encodingsOf]) assertEquals(read(borrowed), read(entry), read.name);
+  }
+});
+
+Deno.test("entry: owned entries and replies outlive their slab, and a borrowed value throws", () => {
+  for (const value of values) {
+    const { slab, borrowed } = pack(entryOf(value));
+    const copies = [owned(borrowed), entryForReply(borrowed), { value: valueForReply(borrowed) }];
+    slab.retire();
+    for (const copy of copies) assertEquals(copy.value, value);
+    assertThrows(() => borrowed.value, Error, "the store has changed");
+  }
+});
+
+Deno.test("entry: only packed text that is not ASCII is answered from its bytes", () => {
+  assertEquals(values.filter((value) => entryForReply(pack(entryOf(value)).borrowed) instanceof EncodedText), texts);
+  const entry = entryOf("é");
+  assertStrictEquals(entryForReply(entry), entry);
+});
+
+Deno.test("entry: a value above 8 KiB and a loose entry stay objects", () => {
+  assertEquals(entryCodec.sizeOf(entryOf(`${"x".repeat(8_191)}é`)), null);
+  assertEquals(entryCodec.sizeOf(new LooseEntry("", 1, 0, 0)), null);
+});
