@@ -102,7 +102,8 @@ Deno.test("list and range steps: no cursor leads outside the prefix", () =>
       assertEquals([...entries.map(({ key }) => key), ...folders], cursor <= "b/" ? ["b/1", "b/folder/"] : [], cursor);
       for (const reverse of [false, true]) {
         const { results: [page] } = await clerk.txn({ then: [{ kind: "range", prefix: "b/", cursor, reverse }] });
-        assertEquals(page?.kind === "range" && page.entries.length, cursor <= "b/" === reverse ? 0 : 2, cursor);
+        const isPastPrefix = cursor !== "" && cursor <= "b/" === reverse;
+        assertEquals(page?.kind === "range" && page.entries.length, isPastPrefix ? 0 : 2, cursor);
       }
     }
   }));
