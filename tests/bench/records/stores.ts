@@ -106,7 +106,7 @@ async function balsaStore(
   const clerk = stack.use(new Clerk(nodes.addresses, { timeoutMs: 180_000 }));
   const client = clientOf(clerk, "linearizable", records);
   await nodes.leader();
-  let countedTerm = await termOf(nodes);
+  const elections = await electionCounter(nodes);
   await fill(client, records);
   const pids = nodes.ids.map((id) => nodes.pid(id));
   const byLease = storeOf(`${name}, lease reads`, pids, clientOf(clerk, "lease", records), records);
@@ -115,11 +115,7 @@ async function balsaStore(
     byLease,
     nodes,
     client,
-    async elections() {
-      const before = countedTerm;
-      countedTerm = await termOf(nodes);
-      return countedTerm - before;
-    },
+    elections,
     async addMember() {
       const id = `n${nodes.ids.length + 1}`;
       const join = nodes.addresses;
@@ -129,6 +125,16 @@ async function balsaStore(
       await untilListening(Number(settings.listen.split(":")[1]));
       await new MembersClient(join, { ...realPlatform, timeoutMs: 600_000 }).add(id, settings.listen);
     },
+  };
+}
+
+/** Returns a function that counts the terms that have begun since its previous call, or since now. */
+export async function electionCounter(nodes: ProcessCluster): Promise<() => Promise<number>> {
+  let countedTerm = await termOf(nodes);
+  return async () => {
+    const before = countedTerm;
+    countedTerm = await termOf(nodes);
+    return countedTerm - before;
   };
 }
 

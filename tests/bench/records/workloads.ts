@@ -59,7 +59,7 @@ export interface RecordClient {
 }
 
 /** Scatters consecutive numbers, so that popular keys are not neighbours. */
-function keyOf(number: number): string {
+export function keyOf(number: number): string {
   return `user${String(Math.imul(number, 2654435761) >>> 0).padStart(10, "0")}`;
 }
 
@@ -104,7 +104,7 @@ export type Latencies = Readonly<Record<"calls" | "p50Ms" | "p99Ms" | "p999Ms" |
  * for every put that it delays.
  */
 export async function steadyPuts(
-  client: RecordClient,
+  client: Pick<RecordClient, "put">,
   { keys, record }: Records,
   period: Promise<unknown>,
 ): Promise<Latencies> {

@@ -10,8 +10,24 @@ import type { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
-import { allStores, type BalsaStore, balsaStores, type StartStore, type Store } from "../records/stores.ts";
-import { fill, type Latencies, record, type Records, steadyPerSecond, steadyPuts } from "../records/workloads.ts";
+import { type HeapTable, heapTables } from "../records/heap_tables.ts";
+import {
+  allStores,
+  type BalsaStore,
+  balsaStores,
+  electionCounter,
+  type StartStore,
+  type Store,
+} from "../records/stores.ts";
+import {
+  fill,
+  keyOf,
+  type Latencies,
+  record,
+  type Records,
+  steadyPerSecond,
+  steadyPuts,
+} from "../records/workloads.ts";
 import { type Findings, shownNumber, shownRange, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
@@ -20,8 +36,13 @@ const lengthFactor = 10;
 /** Each poll of a catch-up opens connections, so frequent ones would add to the load. */
 const pollMs = 100;
 const maxTrials = 3;
+/** The sizes at which a growing table is measured, as shares of `--keys`. */
+const tableShares = [1 / 4, 1 / 2, 1];
+const keysPerCommand = 100;
 
 type Row = Latencies & Usage;
+
+type Servers = Store | Pick<BalsaStore, "nodes" | "elections">;
 
 interface Usage {
   readonly name: string;
@@ -31,11 +52,11 @@ interface Usage {
   readonly peakMebibytes: number;
 }
 
-async function rowOf(name: string, store: Store | BalsaStore, latencies: Latencies): Promise<Row> {
+async function rowOf(name: string, store: Servers, latencies: Latencies): Promise<Row> {
   return { ...latencies, ...await usageOf(name, store) };
 }
 
-async function usageOf(name: string, store: Store | BalsaStore): Promise<Usage> {
+async function usageOf(name: string, store: Servers): Promise<Usage> {
   const pids = "nodes" in store ? store.nodes.ids.map((id) => store.nodes.pid(id)) : store.pids;
   const elections = await store.elections?.() ?? NaN;
   return { name, elections, peakMebibytes: Math.max(...pids.map(peakMebibytesOf)) };
@@ -157,6 +178,34 @@ export async function steadyRecovery(sizes: Sizes): Promise<Findings> {
     await measure("a new member catches up", store.addMember());
   }
   return findingsOf("Latency at a steady rate, while nodes recover", sizes, rows);
+}
+
+/** Measures the table of Deno KV and a `ReplicatedMap` once, at several sizes. */
+export async function steadyTables(sizes: Sizes): Promise<Findings> {
+  const { record } = recordsOf(sizes);
+  const rows: Row[] = [];
+  for (const start of heapTables) {
+    await using stack = new AsyncDisposableStack();
+    const table = start(stack, record);
+    const servers = { nodes: table.nodes, elections: await electionCounter(table.nodes) };
+    const client = { put: (key: string) => table.put([key]) };
+    let filledKeys = 0;
+    for (const keys of tableShares.map((share) => Math.ceil(share * sizes.keys))) {
+      await grow(table, filledKeys, keys);
+      filledKeys = keys;
+      await steadyPuts(client, { keys, record }, sleep(1000 * sizes.seconds));
+      const latencies = await steadyPuts(client, { keys, record }, sleep(1000 * lengthFactor * sizes.seconds));
+      rows.push(await rowOf(`${table.name}, ${shownNumber(keys)} records`, servers, latencies));
+    }
+  }
+  return findingsOf("Latency at a steady rate, of tables on the heap", sizes, rows);
+}
+
+async function grow(table: HeapTable, fromKeys: number, toKeys: number): Promise<void> {
+  for (let first = fromKeys; first < toKeys; first += keysPerCommand) {
+    const length = Math.min(keysPerCommand, toKeys - first);
+    await table.put(Array.from({ length }, (_, at) => keyOf(first + at)));
+  }
 }
 
 function inBothOrders<Item>(items: readonly Item[], trials: number): readonly Item[] {
