@@ -10,7 +10,7 @@
 import { Buffer } from "node:buffer";
 import type { Value } from "../values.ts";
 import { firstWhere, KeyIndex, type WatchSelection } from "./key_index.ts";
-import { LooseEntry, type StoreEntry } from "./entry.ts";
+import { LooseEntry, maxPackedBytes, type StoreEntry } from "./entry.ts";
 
 /** The position after the last change that was read. It is valid on every node. */
 export interface WatchPosition {
@@ -30,8 +30,8 @@ export function isBefore(left: WatchPosition, right: WatchPosition): boolean {
   return left.index === right.index ? left.offset < right.offset : left.index < right.index;
 }
 
-/** Values up to this length are joined. A longer one is an object in the store too (`entry.ts`). */
-const maxJoinedLength = 8 * 1024;
+/** Values up to this length are joined. A longer one is an object in the store too. */
+const maxJoinedLength = maxPackedBytes;
 
 /** The same for loose entries. They share their value with the store, and the results of appends also with each other. */
 const maxJoinedLooseLength = 256;

@@ -12,9 +12,12 @@ import { type CborWriter, Pool } from "../../raft/common/encoding/cbor_writer.ts
 import { decodeAscii } from "../../raft/common/encoding/latin1.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 
+/** Maximum size of a value in a slab. Few larger values fit into the quota, and repacks would copy them often. */
+export const maxPackedBytes = 8 * 1024;
+
 const thresholds = defineThresholds("kvEntry", {
-  /** Maximum size of a value in a slab. Few larger values fit into the quota, and repacks would copy them often. */
-  packedBytes: { normal: 8 * 1024, tiny: 8 },
+  /** See {@link maxPackedBytes}. */
+  packedBytes: { normal: maxPackedBytes, tiny: 8 },
   /**
    * A store with fewer keys is *small*. So few objects do not delay the collector, whereas a slab costs each put a copy,
    * and cannot share its values with the watch history.

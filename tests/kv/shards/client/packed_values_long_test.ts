@@ -5,7 +5,7 @@ import { setThresholds } from "../../../support/thresholds.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 300 }, (_, at) => `${at % 2 === 0 ? "é" : "€"}${at}`).sort();
-const texts = ["", "ascii", "\ufeffé", "😀".repeat(20), "x".repeat(300)];
+const strings = ["", "ascii", "\ufeffé", "😀".repeat(20), "x".repeat(300)];
 
 Deno.test("shards: packed values and TTLs survive overwrites during a move, a restart and a backup", async () => {
   using _packAll = setThresholds({ "kvEntry.smallStoreKeys": 0 });
@@ -13,7 +13,7 @@ Deno.test("shards: packed values and TTLs survive overwrites during a move, a re
     const controller = world.controller();
     await controller.join(world.groups(1));
     const clerk = world.clerk();
-    const textAt = (at: number): string => texts[at % texts.length] ?? "";
+    const textAt = (at: number): string => strings[at % strings.length] ?? "";
     const write = (shift: number): Promise<unknown> =>
       Promise.all(keys.map((key, at) => clerk.put(key, textAt(at + shift), { ttlMs: 60_000 })));
     await write(0);
