@@ -106,6 +106,8 @@ async function measureEach(
 
 interface Restart extends Usage {
   readonly seconds: number;
+  /** How often a leader that was still replaying its log gave way to a node that had finished. */
+  readonly transfers: number;
 }
 
 /** Kills all nodes, and measures the time from their start to the first linearizable read. */
@@ -116,18 +118,22 @@ async function restart(store: BalsaStore): Promise<Restart> {
   for (const id of nodes.ids) nodes.start(id);
   await client.get("key");
   const seconds = (performance.now() - startMs) / 1000;
-  return { ...await usageOf(name, store), seconds };
+  const usage = await usageOf(name, store);
+  const transfers = nodes.ids.flatMap((id) => nodes.log(id).match(/ leaderStalled: /g) ?? []).length;
+  return { ...usage, seconds, transfers };
 }
 
 function restartTable(restarts: readonly Restart[]): Table {
   return {
     title: "A restart of all nodes after that load",
-    note: "until the first linearizable read; one election is necessary",
-    columns: ["store", "seconds", "peak MiB", "elections"],
+    note: "until the first linearizable read; one election is necessary, " +
+      "and one more for each transfer to a node that has replayed its log sooner",
+    columns: ["store", "seconds", "peak MiB", "transfers", "elections"],
     rows: [...Map.groupBy(restarts, ({ name }) => name)].map(([name, runs]) => [
       name,
       shownRange(runs.map((run) => run.seconds)),
       shownRange(runs.map((run) => run.peakMebibytes)),
+      runs.map((run) => run.transfers).join(", "),
       runs.map((run) => run.elections).join(", "),
     ]),
   };
