@@ -186,9 +186,7 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
 
 /** Calls a callback of the program. Its failure must not stop the mirror. */
 function notify<Argument>(callback: ((argument: Argument) => void) | undefined, argument: Argument): void {
-  try {
-    callback?.(argument);
-  } catch (error) {
-    console.error("Balsa: a callback of mirror() has thrown", error);
-  }
+  // The callback may be async, and an unhandled rejection would end the process.
+  new Promise<void>((resolve) => resolve(callback?.(argument)))
+    .catch((error) => console.error("Balsa: a callback of mirror() has thrown", error));
 }

@@ -1,5 +1,6 @@
 /** `Clerk.mirror`, in virtual time. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -74,4 +75,21 @@ slow.test("mirror: follows a sharded store through a move, and is stale while on
     world.turnOn(2);
     await simulation.sleep(15_000);
     assertEquals([mirror.size, mirror.isStale], [20, false]);
+  }));
+
+Deno.test("mirror: logs a callback that throws or rejects, and continues", () =>
+  inCluster(async (cluster) => {
+    await cluster.startAll();
+    await using clerk = cluster.client();
+    const logged: string[] = [];
+    using _ = stub(console, "error", (_message, error) => void logged.push(String(error)));
+    const onChange = ([key]: readonly string[]) => {
+      if (key === "config/throws") throw new Error(key);
+      return Promise.reject(new Error(key));
+    };
+    await using _config = await clerk.mirror({ prefix: "config/" }, { onChange });
+    for (const key of ["config/throws", "config/rejects", "config/last"]) {
+      await clerk.put(key, "1");
+      await cluster.until(`the error of ${key}`, () => logged.includes(`Error: ${key}`));
+    }
   }));
