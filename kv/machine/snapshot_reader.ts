@@ -76,7 +76,7 @@ export class SnapshotReader {
   #index = 0;
   #clusterTimeMs = 0;
 
-  /** `onRest` receives the bytes that follow the snapshot. Only tests pass `options`. */
+  /** `onRest` receives the bytes that follow the snapshot. */
   constructor(options: StoreOptions & LockTableOptions & LeaseTableOptions = {}, onRest?: (bytes: Uint8Array) => void) {
     this.#frames = new FrameReader((item) => this.#frame(item), onRest);
     this.#store = new Store(options);
