@@ -1,5 +1,5 @@
 /** Tests which scheduled backups are deleted, and the order of their names. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import { openBackup, saveFile } from "../../../raft/backup/file.ts";
 import { Scheduler } from "../../../raft/backup/scheduler.ts";
 import { type Clock, realRandom, sleep } from "../../../raft/common/ports/clock.ts";
@@ -153,3 +153,25 @@ for (const { who, state, voters, waits } of closings) {
     assertEquals(events, waits ? ["backupFailed", "finished"] : ["finished"]);
   });
 }
+
+Deno.test("a close that times out after the save warns only about the old backups", async () => {
+  using folder = new TemporaryFolder();
+  await checkOn([today - 2, today - 1], folder.path, 2);
+  const clock = new ManualClock();
+  clock.wallOffsetMs = Date.UTC(2030, 0, today) - clock.wallMs();
+  const warnings: string[] = [];
+  const scheduler = new Scheduler({ directory: folder.path, everyMs: dayMs, keep: 2 }, {
+    name: "n1",
+    clock,
+    random: realRandom,
+    emit: (event, message) => event === "backupSaved" ? clock.advanceNow(5_000) : warnings.push(message),
+    metrics: undefined,
+    clusterId: () => "c",
+    save: (path) => saveFile(path, () => Promise.resolve(emptyState("c")), {}),
+  });
+  await scheduler.finish({ state: "running", configuration: { ...emptyConfiguration, voters: ["n1"] } });
+  await scheduler.close();
+  // A later run waits for the abandoned check, so that no file is open when the test ends.
+  assertEquals(await checkOn([today], folder.path, 2), []);
+  assertMatch(warnings.join(), /^Saved a backup .* cannot check and delete the old ones .* lower `keep`/);
+});
