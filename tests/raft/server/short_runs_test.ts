@@ -93,6 +93,7 @@ for (const [layer, start] of Object.entries(layers)) {
     await node.add();
     const info = await node.saveBackup(path);
     await assertRejects(() => node.saveBackup(folder.path), BackupError, "it is not a file");
+    await assertRejects(() => node.saveBackup(`${folder.path}/new/backup`), BackupError, "check that the directory");
     await node.add();
     await node.close();
     await assertRejects(() => node.saveBackup(path), BackupError, "stopped");
