@@ -18,6 +18,7 @@ import { connectValkey, ValkeyClient } from "../peers/valkey_client.ts";
 import { checkOut, load, type Version } from "../sections/releases.ts";
 import {
   fill,
+  fillInFlight,
   inFlight,
   type Latencies,
   type Mix,
@@ -167,7 +168,7 @@ async function valkeyStore(stack: AsyncDisposableStack, records: Records): Promi
 
 async function etcdStore(stack: AsyncDisposableStack, { keys, record }: Records): Promise<Store> {
   const cluster = stack.use(await EtcdCluster.start());
-  await cluster.load("fill", { keys, record, "in-flight": 256 });
+  await cluster.load("fill", { keys, record, "in-flight": fillInFlight });
   return {
     name: cluster.name,
     pids: cluster.pids,

@@ -7,6 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fail, runCount } from "../load.ts";
 
 export const inFlight = 64;
+export const fillInFlight = 256;
 export const steadyPerSecond = 2_000;
 const maxScanned = 100;
 const largeKeys = 200;
@@ -75,7 +76,7 @@ function randomBelow(bound: number): number {
 /** Inserts the records that the workloads expect. */
 export async function fill(client: RecordClient, { keys, record }: Records): Promise<void> {
   let serial = 0;
-  await runCount(inFlight, keys, (done) => void client.insert(keyOf(serial++), record).then(done, fail));
+  await runCount(fillInFlight, keys, (done) => void client.insert(keyOf(serial++), record).then(done, fail));
 }
 
 /** Makes one call of a mix. */
