@@ -97,3 +97,17 @@ slow.test("shards: the timeout applies to each request of a Clerk's first call, 
     }
   }, { latency: { minMs: 50, maxMs: 50 } });
 });
+
+Deno.test("shards: a transaction with too many steps is invalid, as in an unsharded store", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 2 }, async (world) => {
+    await world.controller().join(world.groups(1));
+    await using clerk = world.clerk();
+    const then = Array.from({ length: 129 }, () => ({ kind: "put", key: "k", value: "v" } as const));
+    for (const method of ["txn", "transaction"] as const) {
+      for (const options of [{}, { idempotencyKey: "once" }]) {
+        const error = await assertRejects(() => clerk[method]({ then }, options), ClerkError, "at most 128");
+        assertEquals(error.code, "invalid");
+      }
+    }
+  });
+});
