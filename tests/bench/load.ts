@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { existsSync } from "node:fs";
 import process from "node:process";
 import type { Clerk, TlsOptions } from "../../mod.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
@@ -192,4 +193,10 @@ export async function probe(address: string, seconds: number): Promise<ProbeStat
   } finally {
     worker.terminate();
   }
+}
+
+/** Returns the highest resident memory of a process so far, or NaN except on Linux. */
+export function peakMebibytesOf(pid: number): number {
+  const path = `/proc/${pid}/status`;
+  return existsSync(path) ? Number(/VmHWM:\s+(\d+)/.exec(Deno.readTextFileSync(path))?.[1]) / 1024 : NaN;
 }

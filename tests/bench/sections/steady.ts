@@ -4,10 +4,10 @@
  *
  * @module
  */
-import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
+import { peakMebibytesOf } from "../load.ts";
 import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
 import { type HeapTable, heapTables } from "../records/heap_tables.ts";
@@ -60,12 +60,6 @@ async function usageOf(name: string, store: Servers): Promise<Usage> {
   const pids = "nodes" in store ? store.nodes.ids.map((id) => store.nodes.pid(id)) : store.pids;
   const elections = await store.elections?.() ?? NaN;
   return { name, elections, peakMebibytes: Math.max(...pids.map(peakMebibytesOf)) };
-}
-
-/** Returns NaN except on Linux. */
-function peakMebibytesOf(pid: number): number {
-  const path = `/proc/${pid}/status`;
-  return existsSync(path) ? Number(/VmHWM:\s+(\d+)/.exec(Deno.readTextFileSync(path))?.[1]) / 1024 : NaN;
 }
 
 function recordsOf({ keys, valueBytes, ttlSeconds }: Sizes): Records {

@@ -1,0 +1,25 @@
+/**
+ * The outcome of a trial, and whether it shows that the limit holds.
+ *
+ * @module
+ */
+import type { Disturbance } from "./bystander.ts";
+import type { Trial } from "./trial.ts";
+
+export interface Outcome extends Disturbance {
+  /** Whether the trial's own calls and checks succeeded. */
+  readonly hasPassed: boolean;
+  /** What the trial has done, or its error. */
+  readonly note: string;
+  /** NaN if a node no longer answers. */
+  readonly elections: number;
+  /** The highest resident memory of any node since its start. */
+  readonly peakMebibytes: number;
+}
+
+/** Pauses and memory depend on the machine, so they are only reported. */
+export function holds(outcome: Outcome, { mayStarveOthers }: Pick<Trial, "mayStarveOthers">): boolean {
+  if (!outcome.hasPassed || outcome.elections !== 0) return false;
+  if (mayStarveOthers) return true;
+  return outcome.failedCalls === 0 && outcome.lock !== "lost";
+}

@@ -1,0 +1,94 @@
+/**
+ * The limits on a node's connections.
+ *
+ * @module
+ */
+import { assert, assertEquals } from "@std/assert";
+import { realPlatform } from "../../../../mod.ts";
+import { diallerTerms } from "../../../../raft/wire/connection.ts";
+import { dial } from "../../../../raft/wire/dial.ts";
+import { anonymousHello } from "../../../../raft/wire/hello.ts";
+import { wireLimits } from "../../../../raft/wire/limits.ts";
+import { until } from "../../../support/until.ts";
+import { HttpConnection } from "../http_connection.ts";
+import { clerkOf, statusOf, type Target } from "../target.ts";
+import { stores, times, type Trial } from "../trial.ts";
+
+async function metricOf({ leader }: Target, series: string): Promise<number> {
+  const lines = (await (await fetch(`http://${leader.http}/metrics`)).text()).split("\n");
+  return Number(lines.find((line) => line.startsWith(`${series} `))?.slice(series.length));
+}
+
+function connectionsOf(target: Target, role: string): Promise<number> {
+  return metricOf(target, `balsa_connections{role="${role}"}`);
+}
+
+/** Fills the slots of a role with connections that only shake hands: 256 real nodes do not fit on one machine. */
+async function fillReservedSlots(target: Target, role: "peer" | "member"): Promise<string> {
+  const { network, clock } = realPlatform;
+  const { clusterName, clusterId, memberId } = await statusOf(target.leader);
+  let closed = 0;
+  const open = async (at: number): Promise<void> => {
+    const peer = { clusterName, clusterId, nodeId: `extra${at}`, targetNodeId: memberId };
+    const hello = { ...anonymousHello, role, ...role === "peer" && peer };
+    const outcome = await dial(network, target.leader.listen, { hello, clock, limits: wireLimits, timeoutMs: 5_000 });
+    if (outcome.kind !== "connected") throw new Error(outcome.reason);
+    outcome.connection.open(diallerTerms(role === "peer" ? "peer" : "client", wireLimits), {
+      frame() {},
+      closed: () => closed++,
+    });
+  };
+  await times(256 - await connectionsOf(target, role), 16, open);
+  assertEquals(await connectionsOf(target, role), 256);
+  assertEquals(closed, 0);
+  await open(256);
+  await until("an idle connection to be closed", () => closed === 1, { timeoutMs: 5_000 });
+  assertEquals(await connectionsOf(target, role), 256);
+  return "256 idle connections; one more replaces one";
+}
+
+export const connectionTrials: readonly Trial[] = [{
+  name: "connections/clients",
+  row: "Clients",
+  layers: stores,
+  ownCluster: {},
+  async run(target) {
+    const open = async (at: number) => {
+      const clerk = clerkOf(target);
+      await clerk.put(`client/${at}`, "v");
+      return clerk;
+    };
+    const clerks = await times(4_096 - await connectionsOf(target, "client"), 32, open);
+    // All at once would stall this process, whose Clerks would then suspect the leader and dial every node.
+    await times(3 * clerks.length, 256, async (at) => await clerks[at % clerks.length]?.put(`client/${at}`, "v"));
+    await times(8, 1, open);
+    assertEquals(await connectionsOf(target, "client"), 4_096);
+    assert(await metricOf(target, "balsa_connections_displaced_total") > 0);
+    return "4,096 clients write, 256 at a time; further ones replace idle ones";
+  },
+}, {
+  name: "connections/members",
+  row: "Members",
+  layers: stores,
+  run: (target) => fillReservedSlots(target, "peer"),
+}, {
+  name: "connections/commands",
+  row: "The `balsa member` and `balsa leader` commands",
+  layers: stores,
+  run: (target) => fillReservedSlots(target, "member"),
+}, {
+  name: "connections/monitoring",
+  row: "The `--http` port",
+  layers: stores,
+  async run({ leader }) {
+    const connections = await times(512, 16, async () => {
+      const connection = await HttpConnection.open(leader.http);
+      assertEquals(await connection.request("GET /livez"), 200);
+      return connection;
+    });
+    using extra = await HttpConnection.open(leader.http);
+    assertEquals(await extra.request("GET /livez"), "closed");
+    await times(512, 16, async (at) => assertEquals(await connections[at]?.request("GET /metrics"), 200));
+    return "512 connections get /metrics, 16 at a time";
+  },
+}];

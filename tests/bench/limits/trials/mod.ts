@@ -1,0 +1,29 @@
+/**
+ * All trials, in the order of `docs/limits.md`.
+ *
+ * @module
+ */
+import type { Trial } from "../trial.ts";
+import { connectionTrials } from "./connections.ts";
+import { httpTrials } from "./http.ts";
+import { linkTrials } from "./link.ts";
+import { lockTrials } from "./locks.ts";
+import { replicateTrials } from "./replicate.ts";
+import { storeTrials } from "./store.ts";
+import { watchTrials } from "./watches.ts";
+
+export const trials: readonly Trial[] = [
+  ...storeTrials,
+  ...lockTrials,
+  ...watchTrials,
+  ...replicateTrials,
+  ...connectionTrials,
+  ...httpTrials,
+  ...linkTrials,
+];
+
+/** The rows that have no trial, each with the reason. */
+export const untriedRows: Readonly<Record<string, string>> = {
+  "Clients from one address, except loopback":
+    "The trials use only loopback; tests/raft/wire/listener_test.ts checks this limit with scripted sockets.",
+};
