@@ -71,7 +71,7 @@ export interface RaftConfig {
 }
 
 /** A longer election or write counts as this many election timeouts in later waits. A disk may hang for hours. */
-const maxWaitTimeouts = 16;
+export const maxWaitTimeouts = 16;
 
 /** Returns {@link maxWaitTimeouts} in ticks. */
 export function maxWaitTicks({ electionTimeoutTicks }: Pick<RaftConfig, "electionTimeoutTicks">): number {
