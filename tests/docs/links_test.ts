@@ -4,11 +4,8 @@ import { readdirSync, readFileSync } from "node:fs";
 
 const root = new URL("../../", import.meta.url);
 const forContributors = ["architecture.md", "testing.md"];
-/** Guides that still have such links. */
-const exempt = ["embed.md", "limits.md", "store.md"];
 const guides = readdirSync(new URL("docs/", root))
   .filter((name) => name.endsWith(".md") && !forContributors.includes(name))
-  .filter((name) => !exempt.includes(name))
   .map((name) => `docs/${name}`);
 
 function linksOf(page: string): string[] {
