@@ -6,7 +6,7 @@
 import { existsSync } from "node:fs";
 import type { Metrics } from "./cells.ts";
 
-export const releases = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0"];
+export const releases = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"];
 
 /** Returns the releases before `version`; all of them if it is not listed yet. */
 export function releasesBefore(version: string): string[] {

@@ -56,6 +56,7 @@ export const commits: Readonly<Record<string, string>> = {
   "0.6.0": "3b3e9b68",
   "0.7.0": "de61a00c",
   "0.8.0": "36b9ae3c",
+  "0.9.0": "dc66a813",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
@@ -133,6 +134,11 @@ export const releases: readonly Release[] = [
     clusterVersion: 10,
     namesHash: "2cf3f3a6f1f7af6896241ed3ca805ffd9500f187fe0451d82fcb4c4ba82bd1b7",
   },
+  {
+    name: "0.9.0",
+    clusterVersion: 10,
+    namesHash: "865e96faac094fcde48c236af4512ebedaf1058417d5a5c7e7a7cc4a2fbec398",
+  },
 ];
 
 /** A release that this code is compared with. It has the files `replay.json` and `bundle.js.gz`. */
@@ -151,4 +157,5 @@ export const comparedReleases: readonly ComparedRelease[] = [
   { name: "0.6.0", clusterVersion: 10, hasApi: true },
   { name: "0.7.0", clusterVersion: 10, hasApi: true },
   { name: "0.8.0", clusterVersion: 10, hasApi: true },
+  { name: "0.9.0", clusterVersion: 10, hasApi: true },
 ];
