@@ -109,6 +109,15 @@ slow.test("--data: refuses a copy until it is adopted, and a damaged directory",
   await store.assertRefused(/meta file is missing.*balsa disk verify/);
 });
 
+slow.test("--data: reports a write that a crash has interrupted", async () => {
+  using store = new StoppedStore();
+  await store.create();
+  Deno.writeTextFileSync(`${store.dataDir}/wal-000000000001.log`, "half a record", { append: true });
+  const { code, results, notes } = await run(["get", "color", "--data", store.dataDir]);
+  assertEquals([code, results], [0, "blue"], notes);
+  assertMatch(notes, /^balsa: Dropped \d+ bytes at the end of wal-/);
+});
+
 slow.test("--data: is no setting, overrides the setting servers, and excludes that flag", async () => {
   using store = new StoppedStore();
   await store.create();
