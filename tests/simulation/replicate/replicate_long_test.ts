@@ -3,6 +3,9 @@ import { assertEquals } from "@std/assert";
 import { Follow } from "../../../raft/rsm/replicate/feed/follow.ts";
 import { runReplicate } from "./replicate.ts";
 
+/** It writes a real file, which cannot happen in virtual time. `tests/raft/server/short_runs_test.ts` calls it. */
+const notSimulated = ["node.saveBackup"];
+
 Deno.test("replicate scenario: each public method is called", async () => {
   const [offered, used] = [new Set<string>(), new Set<string>()];
   function record<Target extends object>(kind: string, target: Target): Target {
@@ -23,9 +26,9 @@ Deno.test("replicate scenario: each public method is called", async () => {
     return proxy;
   }
   const unused = (): string[] => [...offered].filter((name) => !used.has(name));
-  for (let seed = 1; seed === 1 || (seed <= 10 && unused().length > 0); seed++) {
+  for (let seed = 1; seed === 1 || (seed <= 10 && unused().length > notSimulated.length); seed++) {
     assertEquals((await runReplicate(seed, {}, record)).violation, null, `seed ${seed}`);
   }
-  assertEquals(unused(), []);
+  assertEquals(unused(), notSimulated);
   assertEquals([offered.has("node.follow().next"), offered.has("client.follow().next")], [true, true]);
 });
