@@ -10,13 +10,7 @@ import { keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
 import { isRead, readSteps, type Step, StepResults, type WriteStep, writeSteps } from "./steps.ts";
 import { type Value, valuesEqual } from "../values.ts";
-import {
-  type Definition,
-  FieldInspector,
-  type Fields,
-  type ListLimits,
-  OneOf,
-} from "../../raft/common/encoding/shape.ts";
+import { type Definition, type Fields, type ListLimits, OneOf } from "../../raft/common/encoding/shape.ts";
 import { ShapeError } from "../../raft/common/encoding/fields.ts";
 import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
 
@@ -139,8 +133,7 @@ function branchesOf<Item extends Step>(io: Fields, it: Branches<Item>, shape: On
   const then = io.list(it.then, shape, thenLimits);
   const otherwise = io.list(it.else, shape, elseLimits);
   const count = comparisons.length + then.length + otherwise.length;
-  // A ShardClerk inspects the keys before the encoding, whose errors become the code "invalid".
-  if (count > maxTransactionOperations && !(io instanceof FieldInspector)) {
+  if (count > maxTransactionOperations) {
     throw new ShapeError(
       `the transaction has ${count} comparisons and operations; use at most ${maxTransactionOperations}`,
     );
