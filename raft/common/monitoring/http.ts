@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { afterEvents } from "../ports/host_time.ts";
 import { describeListenError, formatAddress, parseAddress } from "../ports/network.ts";
 import { livePage } from "./live_page.ts";
 import { type NodeMetrics, prometheusText, prometheusType } from "./metrics.ts";
@@ -43,10 +44,25 @@ export async function handleRequest({ method, url }: RequestLine, sources: HttpS
     case "/readyz":
       return health(sources.whyNotReady());
     case "/metrics":
-      return new Response(prometheusText(sources.metrics.read()), { headers: { "content-type": prometheusType } });
+      return new Response(await scrape(sources.metrics), { headers: { "content-type": prometheusType } });
     default:
       return text(404, "not found; try /, /status.json, /livez, /readyz or /metrics");
   }
+}
+
+const pendingScrapes = new WeakMap<NodeMetrics, Promise<string>>();
+
+/**
+ * Returns the metrics as of the end of this turn of the event loop. The requests of one turn share them, because each
+ * reading takes about a millisecond, and hundreds would delay the heartbeats.
+ */
+function scrape(metrics: NodeMetrics): Promise<string> {
+  const pending = pendingScrapes.get(metrics) ?? new Promise<void>(afterEvents).then(() => {
+    pendingScrapes.delete(metrics);
+    return prometheusText(metrics.read());
+  });
+  pendingScrapes.set(metrics, pending);
+  return pending;
 }
 
 function health(problem: string | null): Response {

@@ -62,3 +62,15 @@ Deno.test("http: the server relays responses and handler errors until it is disp
   await server[Symbol.asyncDispose]();
   await assertRejects(() => request("/a"));
 });
+
+Deno.test("http: simultaneous requests for /metrics share one reading, and a later one gets a new one", async () => {
+  const metrics = new NodeMetrics();
+  let readings = 0;
+  metrics.onRead(() => void readings++);
+  const sources = { whyNotAlive: () => null, whyNotReady: () => null, metrics, clusterStatus: () => null };
+  const scrape = async () => (await handleRequest({ method: "GET", url: "http://n1/metrics" }, sources)).text();
+  for (const page of await Promise.all([scrape(), scrape(), scrape()])) assertStringIncludes(page, "# TYPE balsa_");
+  assertEquals(readings, 1);
+  await scrape();
+  assertEquals(readings, 2);
+});
