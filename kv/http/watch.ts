@@ -136,13 +136,16 @@ async function* events(
   target: WatchTarget,
   from: Position | null,
   feed: Feed,
-  signal: AbortSignal,
+  stopped: AbortSignal,
 ): AsyncGenerator<string, void> {
-  const { clerk } = call;
-  feed.isWide = await reserveMemory(call, target, signal);
+  const { clerk, watchPace } = call;
+  feed.isWide = await reserveMemory(call, target, stopped);
+  const signal = feed.isWide ? watchPace.delayed(stopped, clerk.clock) : stopped;
   // "reset" tells the client that it has missed changes.
   let name = from === null ? "start" : "reset";
   while (true) {
+    if (feed.isWide) await watchPace.turn(clerk.clock);
+    stopped.throwIfAborted();
     let watch: Watch = clerk.watch(target, { signal });
     Object.assign(feed, { watch, start: undefined });
     try {
@@ -165,6 +168,7 @@ async function* events(
           watch = clerk.watch(target, { signal, fromIndex: from.index });
         }
       }
+      stopped.throwIfAborted();
       Object.assign(feed, { watch, start: position });
       yield `retry: 1000\n${event(name, position, { index: position.index - 1 })}`;
       const changes = new ChangeEvents(watch, position);

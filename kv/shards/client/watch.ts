@@ -128,6 +128,8 @@ export class ShardsWatch implements WatchSource {
     const [received] = this.#received.splice(0, 1) as [Received];
     if (received.kind === "failed") {
       this.#requests.abort();
+      // After an abort, this request fails with the error that the caller expects.
+      if (signal.aborted) await this.#sources[0]?.ask(fromNow, 0, signal);
       throw received.error;
     }
     const { cursor, reading } = received;
@@ -203,6 +205,8 @@ function allowManyListeners(signal: AbortSignal): void {
 async function nextOf(cursor: ShardCursor, signal: AbortSignal): Promise<WatchReading> {
   const changes: KeyChange[] = [];
   for (let from = cursor.position;;) {
+    // A request would fail too, but an error for each of 256 shards takes 10 ms.
+    if (signal.aborted) throw signal.reason;
     const reading = await cursor.source.ask(from, clerkWatchWaitMs, signal);
     if (reading.kind === "compacted") return reading;
     for (const change of reading.changes) changes.push(change);

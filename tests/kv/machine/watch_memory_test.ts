@@ -119,3 +119,21 @@ Deno.test("watch memory: the parts of a watch share one signal, without Node's l
   await watch.ask({ index: 1, offset: 0 }, 1, signal);
   assertEquals([...signals].map((shared) => getMaxListeners(shared)), [Infinity]);
 });
+
+Deno.test("watch memory: an aborted watch creates one error, not one for each shard", async () => {
+  const reading = { kind: "changes", changes: [], index: 1, offset: 0, isAll: true } as const;
+  let errors = 0;
+  // Like a watch set, it hands an aborted watch back.
+  const ask: WatchSource["ask"] = (_, waitMs, signal) => {
+    if (signal.aborted) return Promise.reject(new Error(`abort ${++errors}`));
+    if (waitMs === 0) return Promise.resolve(reading);
+    return new Promise((resolve) => signal.addEventListener("abort", () => resolve(reading)));
+  };
+  const watch = new ShardsWatch(() => Promise.resolve(Array(16).fill({ ask, progress: () => ({ index: null }) })));
+  const stop = new AbortController();
+  await watch.ask(fromNow, 0, stop.signal);
+  const waiting = watch.ask(reading, 1, stop.signal);
+  stop.abort();
+  await assertRejects(() => waiting, Error, "abort 1");
+  assertEquals(errors, 1);
+});

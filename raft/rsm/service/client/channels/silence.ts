@@ -83,8 +83,7 @@ export class SilenceDetector {
     for (const link of this.#channel.links) {
       const { oldest } = link.inFlight;
       if (oldest === null) continue;
-      let { dueMs } = oldest;
-      if (oldest.kind === "wait") { for (const poll of link.inFlight) dueMs = Math.min(dueMs, poll.dueMs); }
+      const dueMs = oldest.kind === "wait" ? earliestDueMs(link.inFlight) : oldest.dueMs;
       const lateMs = nowMs - dueMs;
       const { progressBytes } = link.client;
       if (progressBytes > link.progressBytes) Object.assign(link, { progressBytes, lastBytesMs: nowMs });
@@ -152,6 +151,17 @@ export class SilenceDetector {
     this.#channel.group.leader = null;
     for (const channel of this.#channel.group.channels.values()) channel.replace(link.client.server.nodeId, leader);
   }
+}
+
+/** Returns when the first answer is due. Long polls wait for different times, so it need not be that of the oldest. */
+function earliestDueMs(polls: LinkState["inFlight"]): number {
+  let dueMs = Infinity;
+  for (const poll of polls) {
+    // The remaining ones were sent later still. They can be thousands, and the client of every shard checks them.
+    if (poll.sentAtMs >= dueMs) break;
+    dueMs = Math.min(dueMs, poll.dueMs);
+  }
+  return dueMs;
 }
 
 /** The minimum silence before another server is asked for the leader, in milliseconds. */
