@@ -137,13 +137,15 @@ const failureMessages: Readonly<Record<WriteFailure, string>> = {
   leaseFull: "the lease already has 10000 keys",
 };
 
-const tooManyLocks = `the store already has ${maxLocks} locks; release some, or wait until they expire`;
+const tooManyLocks = `the quota allows no more locks, or the store already has ${maxLocks} locks; release some, wait ` +
+  "until they expire, or raise --quota";
 
 /** Explains "storeFull" for operations that are limited by the number of locks or leases, not by the store's size. */
 const limitMessages: Readonly<Partial<Record<Operation["kind"], string>>> = {
   acquireLock: tooManyLocks,
   enqueueLock: tooManyLocks,
-  grantLease: `the store already has ${maxLeases} leases; revoke some, or attach several keys to one lease`,
+  grantLease: `the quota allows no more leases, or the store already has ${maxLeases} leases; revoke some, attach ` +
+    "several keys to one lease, or raise --quota",
 };
 
 /** Returns the error for an operation that failed or that returned an unexpected kind of result. */

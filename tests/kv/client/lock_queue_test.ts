@@ -161,9 +161,9 @@ Deno.test("lock queue: each limit on locks, waiters and leases is reported by it
   await using clerk = cluster.clerk();
   await clerk.acquireLock("l", 60_000);
   const calls = [
-    [() => new Lock(clerk, "other").acquire(), /already has \d+ locks;/],
+    [() => new Lock(clerk, "other").acquire(), /quota allows no more.*already has \d+ locks;/],
     [() => new Lock(clerk, "l").acquire(), /already has \d+ waiters for locks;/],
-    [() => clerk.grantLease(1_000), /already has \d+ leases;/],
+    [() => clerk.grantLease(1_000), /quota allows no more.*already has \d+ leases;/],
   ] as const;
   for (const [call, pattern] of calls) {
     const { code, message } = await assertRejects(call, ClerkError);
