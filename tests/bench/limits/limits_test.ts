@@ -1,13 +1,13 @@
 import { assertEquals } from "@std/assert";
-import { holds, type Outcome } from "./outcome.ts";
-import { trials, untriedRows } from "./trials/mod.ts";
+import { type Outcome, verdictOf } from "./outcome.ts";
+import { trials } from "./trials/mod.ts";
 
 Deno.test("bench:limits: each row of limits.md has a trial, and each trial a row", async () => {
   const page = await Deno.readTextFile(new URL("../../../docs/limits.md", import.meta.url));
   const lines = page.slice(0, page.indexOf("## Platforms")).split("\n");
   const isRule = (line = ""): boolean => line.startsWith("| -");
   const rows = lines.filter((line, at) => line.startsWith("|") && !isRule(line) && !isRule(lines[at + 1]));
-  const covered = [...new Set(trials.map(({ row }) => row)), ...Object.keys(untriedRows)];
+  const covered = [...new Set(trials.map(({ row }) => row))];
   assertEquals(rows.map((row) => row.split("|")[1]?.trim()).sort(), covered.sort());
 });
 
@@ -25,7 +25,7 @@ Deno.test("bench:limits: a failed check, an election, a silent node, a failed ca
     failedCalls: 1,
   }, { lock: "lost" }];
   const verdicts = (mayStarveOthers: boolean) =>
-    changes.map((change) => holds({ ...calm, ...change }, { mayStarveOthers }));
-  assertEquals(verdicts(false), [true, false, false, false, false, false]);
-  assertEquals(verdicts(true), [true, false, false, false, true, true]);
+    changes.map((change) => verdictOf({ ...calm, ...change }, { mayStarveOthers }));
+  assertEquals(verdicts(false), ["holds", "FAILS", "FAILS", "FAILS", "FAILS", "FAILS"]);
+  assertEquals(verdicts(true), ["holds", "FAILS", "FAILS", "FAILS", "harms", "harms"]);
 });

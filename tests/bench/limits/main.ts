@@ -13,10 +13,10 @@ import { peakMebibytesOf } from "../load.ts";
 import { shownNumber } from "../report.ts";
 import { disturbanceBy } from "./bystander.ts";
 import { TrialCluster } from "./cluster.ts";
-import { holds, type Outcome } from "./outcome.ts";
+import { type Outcome, verdictOf } from "./outcome.ts";
 import { type Layer, layers, type Target } from "./target.ts";
 import type { Trial } from "./trial.ts";
-import { trials, untriedRows } from "./trials/mod.ts";
+import { trials } from "./trials/mod.ts";
 
 const trialTimeoutMs = 180_000;
 /** The bystander stays for an election timeout, because the end of a trial's connections is work for the nodes too. */
@@ -61,7 +61,7 @@ async function measure(trial: Trial, cluster: TrialCluster): Promise<Outcome> {
   return { ...result, ...disturbance, elections, peakMebibytes: Math.max(...cluster.pids.map(peakMebibytesOf)) };
 }
 
-/** Runs a trial and prints its row. Returns whether the limit holds. */
+/** Runs a trial and prints its row. Returns whether the page is right. */
 async function report(trial: Trial, layer: Layer, starting: Promise<TrialCluster>): Promise<boolean> {
   const name = `${trial.name}/${layer}`;
   const startMs = performance.now();
@@ -69,12 +69,12 @@ async function report(trial: Trial, layer: Layer, starting: Promise<TrialCluster
     const cluster = await starting;
     const outcome = await measure(trial, cluster);
     const { hasPassed, note, elections, failedCalls, lock, pauseMs, peakMebibytes } = outcome;
-    const isHeld = holds(outcome, trial);
+    const verdict = verdictOf(outcome, trial);
     const metrics = [elections, failedCalls, lock, pauseMs, peakMebibytes, (performance.now() - startMs) / 1000];
-    printRow([name, isHeld ? "holds" : "FAILS", ...metrics, hasPassed ? note : ""]);
+    printRow([name, verdict, ...metrics, hasPassed ? note : ""]);
     if (!hasPassed) console.error(note);
-    if (!isHeld) console.error(cluster.logs);
-    return isHeld;
+    if (verdict === "FAILS") console.error(cluster.logs);
+    return verdict !== "FAILS";
   } catch (error) {
     printRow([name, "FAILS"]);
     console.error(error);
@@ -112,7 +112,4 @@ for (const layer of layers) {
   const selected = selectedFor(layer);
   await runTogether(layer, selected.filter(({ ownCluster }) => ownCluster === undefined));
   for (const trial of selected) if (trial.ownCluster !== undefined) await runTogether(layer, [trial]);
-}
-if (Deno.args.length === 0) {
-  for (const [row, reason] of Object.entries(untriedRows)) console.log(`\nNot tried: "${row}". ${reason}`);
 }

@@ -17,9 +17,12 @@ export interface Outcome extends Disturbance {
   readonly peakMebibytes: number;
 }
 
+/** "harms": other clients have suffered, as the page warns that they do. */
+type Verdict = "holds" | "harms" | "FAILS";
+
 /** Pauses and memory depend on the machine, so they are only reported. */
-export function holds(outcome: Outcome, { mayStarveOthers }: Pick<Trial, "mayStarveOthers">): boolean {
-  if (!outcome.hasPassed || outcome.elections !== 0) return false;
-  if (mayStarveOthers) return true;
-  return outcome.failedCalls === 0 && outcome.lock !== "lost";
+export function verdictOf(outcome: Outcome, { mayStarveOthers }: Pick<Trial, "mayStarveOthers">): Verdict {
+  if (!outcome.hasPassed || outcome.elections !== 0) return "FAILS";
+  if (outcome.failedCalls === 0 && outcome.lock !== "lost") return "holds";
+  return mayStarveOthers ? "harms" : "FAILS";
 }

@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { HttpConnection } from "../http_connection.ts";
-import { addToken, clerkOf, statusOf, type Target } from "../target.ts";
+import { addToken, clerkOf, type Target } from "../target.ts";
 import { kibibyte, mebibyte, stores, times, type Trial } from "../trial.ts";
 
 /** Begins a request that stays in flight, and returns its first status. */
@@ -29,7 +29,7 @@ async function newCaller(target: Target): Promise<Target> {
 }
 
 function hold({ leader, token }: Target, count: number, begin: Begin): Promise<HttpConnection[]> {
-  return times(count, 8, async (at) => {
+  return times(count, 128, async (at) => {
     const connection = await HttpConnection.open(leader.api, token);
     const status = await begin(connection, at);
     assert(status === 100 || status === 200, `request ${at + 1} of ${count} got ${status}`);
@@ -93,14 +93,14 @@ export const httpTrials: readonly Trial[] = [{
   layers: ["sharded"],
   ownCluster,
   async run(target) {
-    const held = (await times(128, 1, () => hold(target, 1, watch("prefix=news/")))).flat();
+    const caller = await newCaller(target);
+    const held = await hold(caller, 256, watch("prefix=news/"));
+    await assertOverloaded(caller, watch("prefix=news/"));
     await deliver(target, held);
-    // Opening and closing costs the node work for each shard.
-    for (const connection of held) {
-      connection[Symbol.dispose]();
-      await statusOf(target.leader);
-    }
-    return "128 watches of all 256 shards open one by one, get a change, and close one by one";
+    for (const connection of held) connection[Symbol.dispose]();
+    // A new watch waits its turn behind the closing ones.
+    await hold(await newCaller(target), 1, watch("prefix=news/"));
+    return "256 watches of all 256 shards open 128 at a time, get a change, and close at once";
   },
 }, {
   name: "http/bodies",

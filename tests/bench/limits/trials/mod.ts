@@ -21,9 +21,3 @@ export const trials: readonly Trial[] = [
   ...httpTrials,
   ...linkTrials,
 ];
-
-/** The rows that have no trial, each with the reason. */
-export const untriedRows: Readonly<Record<string, string>> = {
-  "Clients from one address, except loopback":
-    "The trials use only loopback; tests/raft/wire/listener_test.ts checks this limit with scripted sockets.",
-};

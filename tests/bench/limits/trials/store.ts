@@ -162,6 +162,22 @@ export const storeTrials: readonly Trial[] = [{
     return "a lease with 10,000 keys of 1 KiB expires";
   },
 }, {
+  name: "store/leases",
+  row: "Leases",
+  layers: stores,
+  ownCluster: {},
+  async run(target) {
+    const clerk = clerkOf(target);
+    // A shard grants a lease only for its first key.
+    const grant = async (at: number): Promise<void> => {
+      const { id: lease } = await clerk.lease({ ttlMs: 600_000 });
+      await clerk.put(`{leases}/${at}`, "v", { lease });
+    };
+    await times(100_000, 256, grant);
+    await assertRefused("storeFull", grant(100_000));
+    return "100,000 leases of 10 minutes, each with a key";
+  },
+}, {
   name: "store/tokens",
   row: "Access tokens",
   layers: stores,
