@@ -1,5 +1,5 @@
 #!/bin/sh
-# Replaces the outdated pods of kubernetes.yaml, one at a time; see ../deploy.md.
+# Replaces the outdated pods of kubernetes.yaml, one at a time; see ../kubernetes.md.
 # It evicts them, so the disruption budget refuses to stop a pod while another one is unready.
 # Usage: sh rollout.sh [NAMESPACE [SECONDS]]. It exits with 1 after SECONDS without progress.
 set -eu
