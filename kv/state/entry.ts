@@ -25,8 +25,11 @@ const thresholds = defineThresholds("kvEntry", {
   smallStoreKeys: { normal: 32_768, tiny: 0 },
 });
 
-/** A node may host hundreds of shards, so each is small only up to this share of those keys. */
-const shardShare = 1 / 128;
+/**
+ * A node may host hundreds of shards, so each is small only up to this share of those keys. Their histories together
+ * hold up to 256 MiB, so sharing the values is worth more objects than in one store.
+ */
+const shardShare = 1 / 32;
 
 /** Whether a store or shard with `keyCount` keys creates its entries as {@link LooseEntry}. */
 export function isSmallStore(keyCount: number, isShard: boolean): boolean {

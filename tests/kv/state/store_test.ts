@@ -269,7 +269,7 @@ Deno.test("Store: a shared quota applies to one command, and leaves the store's 
 
 Deno.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {
   const { write } = entryCodec;
-  for (const [isShard, smallKeys] of [[false, 32_768], [true, 256]] as const) {
+  for (const [isShard, smallKeys] of [[false, 32_768], [true, 1_024]] as const) {
     let packed = 0;
     using _write = stub(entryCodec, "write", (...args) => {
       packed++;
