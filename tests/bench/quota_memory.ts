@@ -33,7 +33,7 @@ if (import.meta.main) {
   const [heap = "256", ...names] = Deno.args;
   console.log("| Data | Keys | Quota | Full | Peak under writes | Peak in catch-up | Peak in restart |");
   console.log(`|${" --- |".repeat(7)}`);
-  for (const name of names.length > 0 ? names : ["ASCII", "wide text", "bytes", "tiny keys"]) {
+  for (const name of names.length > 0 ? names : ["ASCII", "wide text", "bytes", "records", "tiny keys"]) {
     console.log(`| ${(await rowOf(name, Number(heap))).join(" | ")} |`);
   }
 }

@@ -70,6 +70,7 @@ export const dataKinds = {
   "wide keys": put("", `€${text.slice(0, 2_000)}`),
   "bytes": put(new Uint8Array(20_000).fill(7)),
   "small bytes": put(new Uint8Array(65)),
+  "records": put(text.slice(0, 1_000)),
   "tiny keys": put("1"),
   // The first 64 keys fill a leaf of the store's tree, and each later one sorts directly after them.
   "descending keys": (serial) => ({ kind: "put", key: serial < 64 ? `a${serial}` : `b${1e7 - serial}`, value: "1" }),

@@ -15,7 +15,7 @@ export interface Disturbance {
   readonly failedCalls: number;
   /** The duration of its slowest write. */
   readonly pauseMs: number;
-  /** `replicate()` has no locks. */
+  /** `replicate()` has no locks. Only a trial that outlasts the lease of 10 s depends on renewals. */
   readonly lock: "kept" | "lost" | "none";
 }
 

@@ -10,6 +10,7 @@ import { until } from "../../../support/until.ts";
 import { clerkOf } from "../target.ts";
 import { assertRefused, stores, times, type Trial } from "../trial.ts";
 
+/** The trials stay at their limit for this long, because a lock that is not renewed survives any shorter time. */
 const defaultLeaseMs = 10_000;
 const longLeaseMs = 600_000;
 
@@ -26,7 +27,7 @@ export const lockTrials: readonly Trial[] = [{
     const leaseOf = (at: number): number => at < 5_000 ? defaultLeaseMs : longLeaseMs;
     const locks = await times(99_999, 256, (at) => clerk.lock(nameOf(at), { leaseMs: leaseOf(at) }));
     await assertRefused("storeFull", clerk.lock(nameOf(100_000)));
-    await sleep(defaultLeaseMs / 2);
+    await sleep(defaultLeaseMs);
     assertEquals(locks.filter(({ isHeld }) => !isHeld).length, 0, "lost locks");
     return "one client holds 100,000 locks: 5,000 with the default lease, the others with 10 minutes";
   },
@@ -47,7 +48,7 @@ export const lockTrials: readonly Trial[] = [{
     }
     await until("a refusal", () => errors.length > 0);
     await assertRefused("storeFull", Promise.reject(errors[0]));
-    await sleep(defaultLeaseMs / 2);
+    await sleep(defaultLeaseMs);
     assert(await first.release(), "the holder has kept its lock");
     await until("500 turns", () => turns >= 500);
     assertEquals(errors.length, 1);
