@@ -71,14 +71,14 @@ function keepalive({ watch, start }: Feed): string {
 }
 
 /**
- * Reserves the memory for a watch of several shards until `signal` is aborted, or throws. Returns false for any other
- * watch, for which the limit on streams is enough.
+ * Reserves the memory for a watch of several shards until `signal` is aborted, or throws. Returns the number of
+ * shards. For a watch of one shard or store, the limit on streams is enough.
  */
-async function reserveMemory({ clerk, watchMemory }: Call, target: WatchTarget, signal: AbortSignal): Promise<boolean> {
-  if (watchMemory === null || clerk instanceof Clerk || "key" in target) return false;
+async function reserveMemory({ clerk, watchMemory }: Call, target: WatchTarget, signal: AbortSignal): Promise<number> {
+  if (watchMemory === null || clerk instanceof Clerk || "key" in target) return 1;
   const shards = await clerk.countShardsWith(target.prefix, signal);
   signal.throwIfAborted();
-  if (shards === 1) return false;
+  if (shards === 1) return 1;
   if (!watchMemory.takeStream(shards)) {
     throw new Problem(
       "tooManyWatches",
@@ -88,7 +88,7 @@ async function reserveMemory({ clerk, watchMemory }: Call, target: WatchTarget, 
     );
   }
   signal.addEventListener("abort", () => watchMemory.releaseStream(shards));
-  return true;
+  return shards;
 }
 
 /** Turns changes into events. Unlike a loop in a generator, it keeps no value in memory while the watch is idle. */
@@ -139,12 +139,19 @@ async function* events(
   stopped: AbortSignal,
 ): AsyncGenerator<string, void> {
   const { clerk, watchPace } = call;
-  feed.isWide = await reserveMemory(call, target, stopped);
-  const signal = feed.isWide ? watchPace.delayed(stopped, clerk.clock) : stopped;
+  const shards = await reserveMemory(call, target, stopped);
+  feed.isWide = shards > 1;
+  const closing = new AbortController();
+  const { signal } = closing;
+  stopped.addEventListener("abort", async () => {
+    // A watch that has not started closes at once, because its request must be answered at the timeout.
+    if (feed.isWide && feed.start !== undefined) await watchPace.turn(shards, clerk.clock);
+    closing.abort();
+  });
   // "reset" tells the client that it has missed changes.
   let name = from === null ? "start" : "reset";
   while (true) {
-    if (feed.isWide) await watchPace.turn(clerk.clock);
+    if (feed.isWide) await watchPace.turn(shards, clerk.clock, stopped);
     stopped.throwIfAborted();
     let watch: Watch = clerk.watch(target, { signal });
     Object.assign(feed, { watch, start: undefined });
@@ -168,7 +175,6 @@ async function* events(
           watch = clerk.watch(target, { signal, fromIndex: from.index });
         }
       }
-      stopped.throwIfAborted();
       Object.assign(feed, { watch, start: position });
       yield `retry: 1000\n${event(name, position, { index: position.index - 1 })}`;
       const changes = new ChangeEvents(watch, position);

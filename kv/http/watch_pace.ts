@@ -6,21 +6,46 @@
  */
 import { type Clock, yieldToEvents } from "../../raft/common/ports/clock.ts";
 
+/** A turn takes no further watch once its watches span this many shards. Opening them takes about 10 ms. */
+const shardsPerTurn = 256;
+
+interface Waiter {
+  readonly shards: number;
+  /** Leaves the queue, and resumes the caller. */
+  readonly release: () => void;
+}
+
 /** A queue in which nothing waits for the cluster, so a group that is down blocks no other watch. */
 export class WatchPace {
-  #nextTurn: Promise<void> = Promise.resolve();
+  readonly #waiters = new Set<Waiter>();
+  #shardsInTurn = 0;
 
-  /** Resolves for one caller in each turn of the event loop; at once if nobody else has had this turn. */
-  turn(clock: Clock): Promise<void> {
-    const turn = this.#nextTurn;
-    this.#nextTurn = turn.then(() => new Promise((resolve) => yieldToEvents(clock, resolve)));
-    return turn;
+  /** Resolves when a watch of this many shards may open or close, or earlier if `signal` gets aborted. */
+  turn(shards: number, clock: Clock, signal?: AbortSignal): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const release = (): void => {
+      this.#waiters.delete(waiter);
+      signal?.removeEventListener("abort", release);
+      resolve();
+    };
+    const waiter = { shards, release };
+    signal?.addEventListener("abort", release);
+    this.#waiters.add(waiter);
+    this.#fillTurn(clock);
+    return promise;
   }
 
-  /** Returns a signal that follows `signal`, which is not aborted yet, in a turn of its own. */
-  delayed(signal: AbortSignal, clock: Clock): AbortSignal {
-    const delayed = new AbortController();
-    signal.addEventListener("abort", () => void this.turn(clock).then(() => delayed.abort()));
-    return delayed.signal;
+  #fillTurn(clock: Clock): void {
+    for (const { shards, release } of this.#waiters) {
+      if (this.#shardsInTurn >= shardsPerTurn) return;
+      if (this.#shardsInTurn === 0) yieldToEvents(clock, () => this.#beginTurn(clock));
+      this.#shardsInTurn += shards;
+      release();
+    }
+  }
+
+  #beginTurn(clock: Clock): void {
+    this.#shardsInTurn = 0;
+    this.#fillTurn(clock);
   }
 }

@@ -1,14 +1,17 @@
-/** Watches of all shards open and close one in each turn of the event loop. */
+/** Watches of several shards open and close a few in each turn of the event loop. */
 import { assertEquals } from "@std/assert";
 import { HttpApi } from "../../../kv/http/api.ts";
+import { WatchPace } from "../../../kv/http/watch_pace.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
+import { slow } from "../../support/slow.ts";
 import { inWorld } from "../shards/in_world.ts";
 import { ApiClient } from "./client.ts";
 
 /** Counts the watches of all ShardClerks that have opened, and whose signal is not aborted yet. */
 function countWatches() {
   const { watch } = ShardClerk.prototype;
-  const counter = { open: 0, [Symbol.dispose]: () => void Reflect.deleteProperty(ShardClerk.prototype, "watch") };
+  const counter = { open: 0, [Symbol.dispose]: () => void Object.assign(ShardClerk.prototype, { watch }) };
   ShardClerk.prototype.watch = function (target, options) {
     counter.open++;
     options?.signal?.addEventListener("abort", () => counter.open--);
@@ -17,26 +20,24 @@ function countWatches() {
   return counter;
 }
 
-for (
-  const [prefix, opening, closing] of [
-    ["users/", [1, 2, 3], [2, 1, 0]],
-    ["users/{ada}/", [3, 3, 3], [0, 0, 0]],
-  ] as const
-) {
-  Deno.test(`http watch: of three watches of ${prefix}, ${opening[0]} open or close in the first turn`, () =>
-    inWorld({ groups: [1], servers: 1, shardCount: 4, hashTags: true }, async (world, simulation) => {
+const turnMs = 1_000;
+const cases = [
+  { prefix: "users/", opening: [2, 4, 5], closing: [3, 1, 0] },
+  { prefix: "users/{ada}/", opening: [5, 5, 5], closing: [0, 0, 0] },
+];
+
+for (const { prefix, opening, closing } of cases) {
+  slow.test(`watch pace: with 128 shards, ${opening[0]} of five watches of ${prefix} open or close in a turn`, () =>
+    inWorld({ groups: [1], servers: 1, shardCount: 128, hashTags: true }, async (world, simulation) => {
       await world.controller().join(world.groups(1));
-      const { network, clock, random } = simulation.process("api").start();
-      const turnMs = 100;
-      const slowTurns = {
-        monotonicMs: () => clock.monotonicMs(),
-        wallMs: () => clock.wallMs(),
-        after: clock.after.bind(clock),
-        afterEvents: (callback: () => void) => void clock.after(turnMs, callback),
+      const { network, clock: fast, random } = simulation.process("api").start();
+      const clock = {
+        monotonicMs: () => fast.monotonicMs(),
+        wallMs: () => fast.wallMs(),
+        after: fast.after.bind(fast),
+        afterEvents: (callback: () => void) => void fast.after(turnMs, callback),
       };
-      const client = new ApiClient(
-        new HttpApi(world.controllers, { sharded: true, network, clock: slowTurns, random }),
-      );
+      const client = new ApiClient(new HttpApi(world.controllers, { sharded: true, network, clock, random }));
       await client.brief("GET /v1/kv/connect");
       using watches = countWatches();
       const countInThreeTurns = async () => {
@@ -49,11 +50,29 @@ for (
         return counts;
       };
 
-      const requests = Promise.all([1, 2, 3].map(() => client.open(`GET /v1/watch?prefix=${prefix}`)));
-      assertEquals(await countInThreeTurns(), [...opening]);
-      const responses = await requests;
-      assertEquals(responses.map(({ status }) => status), [200, 200, 200]);
-      for (const { body } of responses) await body?.cancel();
-      assertEquals(await countInThreeTurns(), [...closing]);
+      const requests = Promise.all(Array.from({ length: 5 }, () => client.open(`GET /v1/watch?prefix=${prefix}`)));
+      assertEquals(await countInThreeTurns(), opening);
+      for (const { status, body } of await requests) {
+        assertEquals(status, 200);
+        await body?.cancel();
+      }
+      assertEquals(await countInThreeTurns(), closing);
     }));
 }
+
+Deno.test("watch pace: a watch that times out in the queue leaves at once, and uses no turn", async () => {
+  const turns: (() => void)[] = [];
+  const clock = { ...realClock, afterEvents: (callback: () => void) => void turns.push(callback) };
+  const pace = new WatchPace();
+  const timeout = new AbortController();
+  const released: number[] = [];
+  for (const [at, signal] of [undefined, timeout.signal, undefined, undefined].entries()) {
+    void pace.turn(256, clock, signal).then(() => released.push(at));
+  }
+  timeout.abort();
+  await Promise.resolve();
+  assertEquals(released, [0, 1]);
+  turns.shift()?.();
+  await Promise.resolve();
+  assertEquals(released, [0, 1, 2]);
+});
