@@ -128,8 +128,8 @@ export class ShardsWatch implements WatchSource {
     const [received] = this.#received.splice(0, 1) as [Received];
     if (received.kind === "failed") {
       this.#requests.abort();
-      // After an abort, this request fails with the error that the caller expects.
-      if (signal.aborted) await this.#sources[0]?.ask(fromNow, 0, signal);
+      // `nextOf` has thrown the bare reason. This request fails with the error that the caller expects.
+      if (signal.aborted && received.error === signal.reason) await this.#sources[0]?.ask(fromNow, 0, signal);
       throw received.error;
     }
     const { cursor, reading } = received;
@@ -171,7 +171,9 @@ export class ShardsWatch implements WatchSource {
   }
 
   #reading(changes: readonly KeyChange[]): WatchReading {
-    return { kind: "changes", changes, index: this.#index, offset: 0, isAll: true };
+    // Without the progress of quiet shards: asking each of them would be most of the cost of a change.
+    const index = this.#cursors.reduce((sum, { position }) => sum + position.index - 1, 1);
+    return { kind: "changes", changes, index, offset: 0, isAll: true };
   }
 
   /** Waits for the next changes of a shard. */

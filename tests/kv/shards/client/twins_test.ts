@@ -102,12 +102,28 @@ Deno.test("shards: a transaction with too many steps is invalid, as in an unshar
   await inWorld({ groups: [1], servers: 1, shardCount: 2 }, async (world) => {
     await world.controller().join(world.groups(1));
     await using clerk = world.clerk();
-    const then = Array.from({ length: 129 }, () => ({ kind: "put", key: "k", value: "v" } as const));
+    const then = Array.from({ length: 64 }, () => ({ kind: "put", key: "k", value: "v" } as const));
     for (const method of ["txn", "transaction"] as const) {
+      await clerk[method]({ then, else: then });
+      const tooMany = { then, else: [...then, { kind: "delete", key: "k" } as const] };
       for (const options of [{}, { idempotencyKey: "once" }]) {
-        const error = await assertRejects(() => clerk[method]({ then }, options), ClerkError, "at most 128");
+        const error = await assertRejects(() => clerk[method](tooMany, options), ClerkError, "at most 128");
         assertEquals(error.code, "invalid");
       }
     }
+  });
+});
+
+Deno.test("shards: a watch that is aborted just before its Clerk closes fails as aborted", async () => {
+  await inWorld({ groups: [1], servers: 1, shardCount: 2 }, async (world, simulation) => {
+    await world.controller().join(world.groups(1));
+    const clerk = world.clerk();
+    await clerk.count();
+    const stop = new AbortController();
+    const failure = assertRejects(() => clerk.watch({ key: "k" }, { signal: stop.signal }).next(), ClerkError);
+    await simulation.sleep(1_000);
+    stop.abort();
+    await clerk.close();
+    assertEquals((await failure).code, "aborted");
   });
 });
