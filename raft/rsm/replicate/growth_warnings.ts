@@ -63,6 +63,6 @@ function entriesMessage<State extends object>(state: PlainState<State>): string 
 }
 
 function bytesMessage(bytes: number): string {
-  return `The state has ${(bytes / mebibyte).toFixed(1)} MiB, and should stay below ${advisedBytes / mebibyte} MiB: ` +
-    `every node pauses to encode it, and long pauses cost a cluster its leader. ${advice}`;
+  return `The state had ${(bytes / mebibyte).toFixed(1)} MiB when it was last measured, and should stay below ` +
+    `${advisedBytes / mebibyte} MiB: nodes pause to encode it, which delays calls and can cause elections. ${advice}`;
 }

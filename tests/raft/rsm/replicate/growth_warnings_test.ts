@@ -55,6 +55,6 @@ slow.test("growth: 10 MiB outside the ReplicatedMaps cause one warning, and call
       await passCheckpoint();
       assertEquals(warnings.length, 1);
     }
-    assertMatch(warnings.join(), /has 10\.0 MiB.*ReplicatedMap/);
+    assertMatch(warnings.join(), /had 10\.0 MiB.*ReplicatedMap/);
   }, { timeoutMs: 600_000 });
 });
