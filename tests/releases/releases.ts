@@ -56,7 +56,7 @@ export const commits: Readonly<Record<string, string>> = {
   "0.6.0": "3b3e9b68",
   "0.7.0": "de61a00c",
   "0.8.0": "36b9ae3c",
-  "0.9.0": "dc66a813",
+  "0.9.0": "653456fa",
 };
 
 /** The files in a release's folder. Only the late 0.1.0 has the last two. */
