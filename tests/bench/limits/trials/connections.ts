@@ -50,7 +50,10 @@ async function fillSlots(target: Target, role: ConnectionRole, count: number, ad
     });
   };
   await times(count, 16, open);
-  assert(await connectionsOf(target, role) >= count);
+  const connections = await connectionsOf(target, role);
+  // The metric also counts the clients on loopback, which come and go.
+  if (role === "client") assert(connections >= count);
+  else assertEquals(connections, 256);
   assertEquals(closed, 0);
   await open(count);
   await until("an idle connection to be closed", () => closed === 1, { timeoutMs: 5_000 });
