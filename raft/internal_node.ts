@@ -14,6 +14,7 @@ export {
   findLoss,
   inspectDataDirectory,
   salvageDataDirectory,
+  summarizeDataDirectory,
 } from "./rsm/admin/disk.ts";
 export {
   type Backup,

@@ -14,18 +14,22 @@ import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { ShapeError } from "../common/encoding/fields.ts";
 import { FrameReader } from "../common/encoding/snapshot_frames.ts";
 import { openSnapshot } from "../common/encoding/snapshot_header.ts";
+import type { FileSystem } from "../common/ports/file_system.ts";
 import type { ReadDirectory } from "../storage/directory.ts";
+import { storedEntries } from "../storage/stored_entries.ts";
 
 /** Each `MachineKind` that can lack the record. */
 type RecognizedKind = "store" | "program" | "group" | "coordinator" | "custom";
 
 /** Returns the kinds that can have written the snapshot, or else the first commands; none if there are neither. */
 export async function kindsOf(
-  { found: { intact: [snapshot] }, state }: ReadDirectory,
+  fileSystem: FileSystem,
+  content: ReadDirectory,
 ): Promise<readonly RecognizedKind[]> {
+  const [snapshot] = content.found.intact;
   if (snapshot !== undefined) return await kindsOfSnapshot(snapshot.chunks());
   let hasPut = false;
-  for (const entry of state.suffix) {
+  for await (const entry of storedEntries(fileSystem, content)) {
     const kinds = kindsOfEntry(entry);
     if (kinds.length === 1) return kinds;
     hasPut ||= kinds.length > 1;

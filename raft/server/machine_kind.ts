@@ -45,7 +45,7 @@ export function kindCheck(
     let kinds: readonly string[] = [];
     // The data overrides the record, because the wrong kind of server may have joined with an empty directory.
     if (recorded !== kind && recorded !== "custom" && recorded !== "log") {
-      kinds = await (content ? kindsOf(content) : readKinds(fileSystem, meta));
+      kinds = await (content ? kindsOf(fileSystem, content) : readKinds(fileSystem, meta));
     }
     if (recorded !== undefined && (kinds.length === 0 || kinds.includes(recorded))) kinds = [recorded];
     if (kind === "log" && kinds.length === 0) kinds = ["a state machine"];
@@ -64,5 +64,5 @@ export function kindCheck(
 async function readKinds(fileSystem: FileSystem, meta: Meta): Promise<readonly MachineKind[]> {
   const content = await readDirectory(fileSystem, meta).catch(() => null);
   if (content === null) return [];
-  return await kindsOf(content).finally(() => content.found.intact.forEach((file) => file.close()));
+  return await kindsOf(fileSystem, content).finally(() => content.found.intact.forEach((file) => file.close()));
 }

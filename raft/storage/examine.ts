@@ -11,17 +11,18 @@ import { readEntry } from "../common/encoding/entry_codec.ts";
 import { shellWord } from "../common/ports/advice.ts";
 import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
-import { isSetAside, latestConfiguration, readDirectory, restoringName } from "./directory.ts";
+import { configurationOf, isSetAside, lastEntryOf, readDirectory, restoringName } from "./directory.ts";
 import { parseSpareName } from "./file_names.ts";
-import { runsOf, type TermRun } from "./known_log.ts";
+import type { TermRun } from "./known_log.ts";
 import { type Meta, metaName, readMeta } from "./meta.ts";
 import { recordTypes, type StoredRecord } from "./record.ts";
+import { type ScannedBatch, SegmentScan } from "./segment_scan.ts";
 import { parseSnapshotName, SnapshotFile } from "./snapshot_file.ts";
 import { snapshotNames } from "./snapshot_store.ts";
 import { spareNames } from "./spare_snapshot.ts";
 import { readSyncMarker, syncMarkerName } from "./sync_marker.ts";
 import { readHardState, readSegment, readSegmentHeader, segmentName, segmentNumbers } from "./wal.ts";
-import { scanSegment, type TornTail } from "./wal_recovery.ts";
+import type { TornTail } from "./wal_recovery.ts";
 
 /** A problem in a directory. */
 export interface DirectoryProblem {
@@ -118,13 +119,27 @@ export interface DirectoryReport {
   readonly problems: readonly DirectoryProblem[];
 }
 
+/** A report that lists no records, so that its size does not depend on the length of the log. */
+export interface DirectorySummary extends DirectoryReport {
+  /** The number of records in the complete batches. */
+  readonly recordCount: number;
+}
+
 /**
  * Examines a directory that is not in use by a node. Throws a {@link StorageError} only if the directory cannot be read
  * at all.
  */
 export async function examineDirectory(fileSystem: FileSystem): Promise<DirectoryReport> {
   using _lock = await lockToRead(fileSystem);
-  return await new Examination(fileSystem, await listDirectory(fileSystem)).run();
+  return await new Examination(fileSystem, await listDirectory(fileSystem), { listsRecords: true }).run();
+}
+
+/** Like {@link examineDirectory}, with the same checks. */
+export async function summarizeDirectory(fileSystem: FileSystem): Promise<DirectorySummary> {
+  using _lock = await lockToRead(fileSystem);
+  const examination = new Examination(fileSystem, await listDirectory(fileSystem), { listsRecords: false });
+  const report = await examination.run();
+  return { ...report, recordCount: examination.recordCount };
 }
 
 async function listDirectory(fileSystem: FileSystem): Promise<string[]> {
@@ -148,6 +163,8 @@ export async function lockToRead(fileSystem: FileSystem): Promise<Disposable | n
 }
 
 class Examination {
+  recordCount = 0;
+  readonly #listsRecords: boolean;
   readonly #fileSystem: FileSystem;
   readonly #names: readonly string[];
   /**
@@ -157,7 +174,8 @@ class Examination {
   readonly #problems: (Omit<DirectoryProblem, "remedy"> & Partial<DirectoryProblem>)[] = [];
   #meta: Meta | null = null;
 
-  constructor(fileSystem: FileSystem, names: readonly string[]) {
+  constructor(fileSystem: FileSystem, names: readonly string[], { listsRecords }: { listsRecords: boolean }) {
+    this.#listsRecords = listsRecords;
     this.#fileSystem = fileSystem;
     this.#names = names;
   }
@@ -228,19 +246,18 @@ class Examination {
   async #segment(number: number): Promise<SegmentReport> {
     const name = segmentName(number);
     const bytes = await readSegment(this.#fileSystem, number);
-    const { batches } = scanSegment(bytes, this.#fileSystem.directory, name);
     const records: RecordReport[] = [];
-    for (const batch of batches) {
-      let offset = batch.start;
-      for (const record of batch.records) {
-        const { type, content } = describeRecord(record);
-        records.push({ offset, bytes: record.bytes, type, batch: batch.number, content });
-        offset += record.bytes;
-      }
-      const content = `the log ends with ${describeId(batch.commit.last)}`;
-      records.push({ offset, bytes: batch.end - offset, type: "commit", batch: batch.number, content });
+    let batches = 0;
+    let recordCount = 0;
+    for (const batch of new SegmentScan(bytes, this.#fileSystem.directory, name)) {
+      // A description also proves that the record can be decoded.
+      const described = describeBatch(batch);
+      if (this.#listsRecords) records.push(...described);
+      recordCount += described.length;
+      batches++;
     }
-    return { name, bytes: bytes.length, batches: batches.length, records };
+    this.recordCount += recordCount;
+    return { name, bytes: bytes.length, batches, records };
   }
 
   async #snapshot(name: string): Promise<SnapshotReport> {
@@ -275,24 +292,16 @@ class Examination {
   /** Checks the directory as a whole, as a node does on startup. */
   #checkRecovery(meta: Meta): Promise<Pick<DirectoryReport, "state" | "torn" | "isConfirmed"> | null> {
     return this.#attempt("the log", async () => {
-      const { found, log, state } = await readDirectory(this.#fileSystem, meta);
+      const content = await readDirectory(this.#fileSystem, meta);
+      const { found, log, state } = content;
       for (const file of found.intact) file.close();
-      const last = state.suffix.at(-1) ?? state.snapshot.last;
-      const configuration = latestConfiguration({
-        snapshot: state.snapshot,
-        entries: state.suffix,
-      });
       return {
         state: {
           hardState: log.hardState,
           snapshot: state.snapshot.last,
-          last: { index: last.index, term: last.term },
-          configuration,
-          terms: runsOf(
-            new Map(
-              [state.snapshot.last, ...state.suffix].map(({ index, term }) => [index, term]),
-            ),
-          ),
+          last: lastEntryOf({ ...state, entries: state.suffix }),
+          configuration: configurationOf(content),
+          terms: termsOf(state.snapshot.last, state.evicted?.runs ?? []),
         },
         torn: log.torn,
         isConfirmed: log.unproven === null,
@@ -339,6 +348,26 @@ function remedyOf(directory: string, damaged: DamagedLog | null): string {
   return `Start the node. It fetches ${describeMissing(missing)} of ${damaged.last.index} from any member that ` +
     "has an intact copy, and keeps these files as damaged-…. " +
     `If no member has a copy and a majority of the members is up, the node ${startEmpty}`;
+}
+
+/** Returns one run for each term, from a snapshot's last entry and the runs that follow it. */
+function termsOf(snapshot: EntryId, runs: readonly TermRun[]): TermRun[] {
+  const byTerm = new Map([[snapshot.term, { term: snapshot.term, first: snapshot.index, last: snapshot.index }]]);
+  for (const { term, first, last } of runs) byTerm.set(term, { term, first: byTerm.get(term)?.first ?? first, last });
+  return [...byTerm.values()];
+}
+
+function describeBatch(batch: ScannedBatch): RecordReport[] {
+  const records: RecordReport[] = [];
+  let offset = batch.start;
+  for (const record of batch.records) {
+    const { type, content } = describeRecord(record);
+    records.push({ offset, bytes: record.bytes, type, batch: batch.number, content });
+    offset += record.bytes;
+  }
+  const content = `the log ends with ${describeId(batch.commit.last)}`;
+  records.push({ offset, bytes: batch.end - offset, type: "commit", batch: batch.number, content });
+  return records;
 }
 
 function describeId({ index, term }: EntryId): string {

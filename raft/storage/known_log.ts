@@ -18,6 +18,9 @@
  */
 import { invariant } from "../core/invariant.ts";
 import type { Entry, EntryId, LogIndex, Term } from "../core/types.ts";
+import { CborReader } from "../common/encoding/cbor_reader.ts";
+import { CborWriter } from "../common/encoding/cbor_writer.ts";
+import { readEntry, writeEntry } from "../common/encoding/entry_codec.ts";
 
 /** Indexes and terms of some entries of one log. */
 type LogTerms = ReadonlyMap<LogIndex, Term>;
@@ -35,7 +38,8 @@ export interface TermRun {
 /** Groups consecutive entries of the same term into runs, in ascending order. */
 export function runsOf(terms: LogTerms): TermRun[] {
   const runs: TermRun[] = [];
-  for (const [index, term] of [...terms].sort(([one], [other]) => one - other)) {
+  for (const index of Float64Array.from(terms.keys()).sort()) {
+    const term = terms.get(index) ?? 0;
     const run = runs.at(-1);
     if (run !== undefined && run.term === term && run.last === index - 1) {
       runs[runs.length - 1] = { ...run, last: index };
@@ -155,30 +159,41 @@ export function propagateTerms(logs: readonly KnownLog[]): void {
   } while (hasChanged);
 }
 
-/** A collection of intact entries, which may come from different logs. Entries are looked up by index and term. */
+/** An {@link EntryPool} begins a new page once the last one has this many bytes. */
+const pageBytes = 1024 * 1024;
+
+/**
+ * A collection of intact entries, which may come from different logs. Entries are looked up by index and term. They
+ * stay encoded, because the objects of a long log would not fit into the heap that was enough to write it.
+ */
 export class EntryPool {
-  readonly #entries = new Map<LogIndex, readonly Entry[]>();
+  readonly #fullPages: Uint8Array[] = [];
+  #lastPage = new CborWriter();
+  /** Where each entry begins, by term and index: the page's number times `pageBytes`, plus the offset. */
+  readonly #places = new Map<Term, Map<LogIndex, number>>();
 
   /** Adds an entry. */
   add(entry: Entry): void {
-    if (this.find(entry) === undefined) {
-      this.#entries.set(entry.index, [...this.#entries.get(entry.index) ?? [], entry]);
-    }
+    const places = this.#places.get(entry.term) ?? new Map<LogIndex, number>();
+    if (places.has(entry.index)) return;
+    this.#places.set(entry.term, places);
+    places.set(entry.index, this.#fullPages.length * pageBytes + this.#lastPage.length);
+    writeEntry(this.#lastPage, entry);
+    if (this.#lastPage.length < pageBytes) return;
+    this.#fullPages.push(this.#lastPage.view());
+    this.#lastPage = new CborWriter();
   }
 
   /** Returns the entry of this index and term, if the pool has it. */
   find({ index, term }: EntryId): Entry | undefined {
-    return this.#entries.get(index)?.find((entry) => entry.term === term);
+    const place = this.#places.get(term)?.get(index);
+    if (place === undefined) return undefined;
+    const page = this.#fullPages[Math.floor(place / pageBytes)] ?? this.#lastPage.view();
+    return readEntry(new CborReader(page.subarray(place % pageBytes)));
   }
 
   /** The entries in the pool as runs, grouped by term. */
   get runs(): TermRun[] {
-    const byTerm = new Map<Term, Map<LogIndex, Term>>();
-    for (const { index, term } of [...this.#entries.values()].flat()) {
-      const terms = byTerm.get(term) ?? new Map<LogIndex, Term>();
-      terms.set(index, term);
-      byTerm.set(term, terms);
-    }
-    return [...byTerm.values()].flatMap(runsOf);
+    return [...this.#places].flatMap(([term, places]) => runsOf(new Map(places.keys().map((index) => [index, term]))));
   }
 }

@@ -29,12 +29,17 @@ import { openSnapshots } from "./snapshot_store.ts";
 import { openSpare } from "./spare_snapshot.ts";
 import { readSegment, readSegmentHeader } from "./wal.ts";
 
+/** Decodes entries one at a time, because there may be too many for the heap. */
+type LazyEntries = () => IteratorObject<Entry>;
+
 /** A snapshot with the consecutive intact entries after it. */
 export interface LogPrefix {
   /** The snapshot's file; null for the empty state. */
   readonly file: SnapshotFile | null;
   readonly snapshot: SnapshotMeta;
-  readonly entries: readonly Entry[];
+  readonly entries: LazyEntries;
+  /** The last entry, which may be that of the snapshot. */
+  readonly last: EntryId;
   /** The first of the entries that another leader may have replaced in an unreadable write, or null. */
   readonly unconfirmedFrom: LogIndex | null;
 }
@@ -53,7 +58,7 @@ export interface Salvage extends Disposable {
   /** The latest readable configuration, which may be among the lost entries. */
   readonly configuration: Configuration;
   /** The intact entries after the newest prefix. */
-  readonly lost: readonly Entry[];
+  readonly lost: LazyEntries;
   /** The highest term that any file mentions. */
   readonly term: Term;
   readonly remains: LogRemains;
@@ -76,23 +81,26 @@ export async function readSalvage(disk: FileSystem): Promise<Salvage | null> {
     const remains = await readRemains(fileSystem, meta.memberId, intact[0]?.snapshot.last ?? zeroEntryId);
     const [first = null, ...rest] = [...intact, null];
     const newest = prefixFrom(first, remains, meta.memberId);
-    if (first === null && !newest.entries.some(({ kind }) => kind === "command")) {
+    if (first === null && !newest.entries().some(({ kind }) => kind === "command")) {
       throw noStateError(disk.directory, "it has no intact snapshot, and its log breaks off before the first command");
     }
     const older = rest.map((file) => prefixFrom(file, remains, meta.memberId))
-      .filter((prefix) => lastOf(prefix).index >= newest.snapshot.last.index);
+      .filter((prefix) => prefix.last.index >= newest.snapshot.last.index);
     const snapshots = names.flatMap((name) => parseSnapshotName(name) ?? []);
     if (spare !== null) snapshots.push(spare.snapshot.last);
     const runs = [...remains.former, remains.log].flatMap(({ runs }) => runs);
     const logEnd = remains.end?.last.index ?? Math.max(0, ...runs.map(({ last }) => last));
-    const lost = intactAfter(lastOf(newest).index, remains);
+    const lost = intactAfter(newest.last.index, remains);
+    const changes = [newest.entries(), lost()].flatMap((
+      entries,
+    ) => [...entries.filter(({ kind }) => kind === "configuration")]);
     return {
       meta,
       isMetaLost: stored === null,
       newest,
       older,
       lost,
-      configuration: latestConfiguration({ snapshot: newest.snapshot, entries: [...newest.entries, ...lost] }),
+      configuration: latestConfiguration({ snapshot: newest.snapshot, entries: changes }),
       lastIndex: Math.max(logEnd, ...snapshots.map(({ index }) => index)),
       term: Math.max(remains.end?.hardState.currentTerm ?? 0, ...[...runs, ...snapshots].map(({ term }) => term)),
       remains,
@@ -114,11 +122,6 @@ function lacksMeta(names: readonly string[]): boolean {
   return !names.includes(metaName) && segmentNumbers(names).length > 0;
 }
 
-/** Returns the last entry that a prefix contains. */
-export function lastOf({ snapshot, entries }: LogPrefix): EntryId {
-  return entries.at(-1) ?? snapshot.last;
-}
-
 async function isDamaged(fileSystem: FileSystem, names: readonly string[]): Promise<boolean> {
   if (names.includes(restoringName)) return false;
   if (!names.includes(metaName)) return lacksMeta(names);
@@ -135,7 +138,7 @@ function nullIfDamage(error: unknown): null {
 function prefixFrom(file: SnapshotFile | null, remains: LogRemains, memberId: NodeId): LogPrefix {
   const snapshot = file?.snapshot ?? emptySnapshot;
   const logs = [...remains.former, remains.log];
-  const entries: Entry[] = [];
+  const indexes: LogIndex[] = [];
   let unconfirmedFrom: LogIndex | null = null;
   let { last, configuration } = snapshot;
   while (last.index < (remains.end?.last.index ?? Infinity)) {
@@ -151,17 +154,26 @@ function prefixFrom(file: SnapshotFile | null, remains: LogRemains, memberId: No
     if (!follows) break;
     if (log !== remains.log && !isFinal) unconfirmedFrom ??= index;
     if (entry.kind === "configuration") configuration = entry.configuration;
-    entries.push(entry);
+    indexes.push(index);
     last = entry;
   }
-  return { file, snapshot, entries, unconfirmedFrom };
+  return { file, snapshot, entries: entriesAt(indexes, remains), last, unconfirmedFrom };
 }
 
-function intactAfter(keptIndex: LogIndex, { former, log, entries }: LogRemains): Entry[] {
-  const terms = new Map([...former, log].flatMap(({ terms }) => [...terms]));
-  return [...terms].filter(([index]) => index > keptIndex)
-    .flatMap(([index, term]) => entries.find({ index, term }) ?? [])
-    .sort((one, other) => one.index - other.index);
+function intactAfter(keptIndex: LogIndex, remains: LogRemains): LazyEntries {
+  const known = [...remains.former, remains.log].values().flatMap(({ terms }) => terms.keys());
+  const later = new Set(known.filter((index) => index > keptIndex));
+  return entriesAt([...later].sort((one, other) => one - other), remains);
+}
+
+/** Returns the last entry that was written at each index, unless it is damaged. */
+function entriesAt(indexes: readonly LogIndex[], { former, log, entries }: LogRemains): LazyEntries {
+  const logs = [...former, log];
+  const termAt = (index: LogIndex): Term => logs.findLast(({ terms }) => terms.has(index))?.terms.get(index) ?? 0;
+  return () =>
+    indexes.values().map((index) => entries.find({ index, term: termAt(index) })).filter((entry) =>
+      entry !== undefined
+    );
 }
 
 function isOnlyVoter({ voters, outgoing }: Configuration, memberId: NodeId): boolean {

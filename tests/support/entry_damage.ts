@@ -7,7 +7,7 @@ import type { EntryId, LogIndex } from "../../raft/core/types.ts";
 import { CborReader } from "../../raft/common/encoding/cbor_reader.ts";
 import { readEntry } from "../../raft/common/encoding/entry_codec.ts";
 import { recordHeaderBytes, recordTypes } from "../../raft/storage/record.ts";
-import { scanSegment } from "../../raft/storage/wal_recovery.ts";
+import { SegmentScan } from "../../raft/storage/segment_scan.ts";
 import type { DirectoryImage } from "../../raft/testing/mod.ts";
 
 /** The location of an entry on disk. */
@@ -28,7 +28,7 @@ export interface EntryPlace {
 export function entryPlaces(image: DirectoryImage): Map<LogIndex, EntryPlace> {
   const places = new Map<LogIndex, EntryPlace>();
   for (const file of [...image.keys()].filter((name) => /^wal-\d+\.log$/.test(name)).sort()) {
-    const { batches } = scanSegment(image.get(file) ?? new Uint8Array(0), "image", file);
+    const batches = new SegmentScan(image.get(file) ?? new Uint8Array(0), "image", file);
     for (const { start, records } of batches) {
       let offset = start;
       for (const { type, payload, bytes } of records) {

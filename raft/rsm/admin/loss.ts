@@ -4,7 +4,7 @@
  * @module
  */
 import { openSnapshot, SnapshotFormatError } from "../../common/encoding/snapshot_header.ts";
-import { lastOf, type Salvage } from "../../storage/salvage.ts";
+import type { Salvage } from "../../storage/salvage.ts";
 
 /** What a damaged directory has lost. Times are cluster times, in milliseconds since the Unix epoch. */
 export interface DirectoryLoss {
@@ -23,12 +23,12 @@ export interface DirectoryLoss {
 /** Compares the newest state of a damaged directory with the end of its log. */
 export async function lossOf(salvage: Salvage): Promise<DirectoryLoss> {
   const { newest, lastIndex, lost } = salvage;
-  const keptIndex = lastOf(newest).index;
-  const keptTimeMs = newest.entries.reduce(
+  const keptIndex = newest.last.index;
+  const keptTimeMs = newest.entries().reduce(
     (ms, entry) => Math.max(ms, entry.clusterTimeMs),
     await snapshotTime(salvage),
   );
-  const lastTimeMs = lost.findLast(({ index }) => index === lastIndex)?.clusterTimeMs;
+  const lastTimeMs = lost().find(({ index }) => index === lastIndex)?.clusterTimeMs;
   const warnings = warningsOf(salvage);
   return { keptIndex, keptTimeMs: keptTimeMs || null, lastIndex, lastTimeMs: lastTimeMs || null, warnings };
 }
@@ -52,7 +52,7 @@ function warningsOf({ newest, remains, lastIndex, meta, isMetaLost, lost, term }
   if (newest.unconfirmedFrom !== null) {
     warnings.push(`A later leader may have replaced the kept entries from ${newest.unconfirmedFrom} on.`);
   }
-  const keptIndex = lastOf(newest).index;
+  const keptIndex = newest.last.index;
   if (lastIndex > keptIndex) {
     warnings.push(
       "A recovery skips the lost fencing tokens, but uses the lost log indexes and key versions again, " +
@@ -61,7 +61,7 @@ function warningsOf({ newest, remains, lastIndex, meta, isMetaLost, lost, term }
   }
   // The entry of an interrupted recovery has a higher term, and has never taken effect.
   const begun = meta.firstEntry !== null && meta.firstEntry.term <= term ? [meta.firstEntry] : [];
-  const losesRecovery = [...lost, ...begun]
+  const losesRecovery = [...lost().filter(({ kind }) => kind === "configuration"), ...begun]
     .some((entry) => entry.kind === "configuration" && entry.isRecovery && entry.index > keptIndex);
   if (losesRecovery) {
     warnings.push(

@@ -16,6 +16,7 @@ import { readDirectory } from "../../storage/directory.ts";
 import { lockToRead } from "../../storage/examine.ts";
 import { mayBeDamage, readSalvage } from "../../storage/salvage.ts";
 import type { SnapshotFile } from "../../storage/snapshot_file.ts";
+import { storedEntries } from "../../storage/stored_entries.ts";
 import { metaOf } from "./disk.ts";
 import { type DirectoryLoss, lossOf } from "./loss.ts";
 
@@ -75,7 +76,8 @@ async function replayIntact<Machine extends AnyMachine>(
 ): Promise<Replay<Machine>> {
   const meta = await metaOf(fileSystem, "read");
   using _lock = await lockToRead(fileSystem);
-  const { found, log } = await readDirectory(fileSystem, meta, { keepsPast: true });
+  const content = await readDirectory(fileSystem, meta, { keepsPast: true });
+  const { found, log } = content;
   try {
     const starts: Start[] = [];
     for (const file of [...found.intact, null]) {
@@ -83,7 +85,8 @@ async function replayIntact<Machine extends AnyMachine>(
       const continuation = log.image.continuationOf(snapshot);
       // The newest snapshot is a valid state even if it came from the leader and has replaced the log.
       if (continuation.kind !== "continues" && starts.length > 0) break;
-      const entries = continuation.kind === "continues" ? continuation.suffix : [];
+      const entries: Start["entries"] = () =>
+        continuation.kind === "continues" ? storedEntries(fileSystem, content, continuation) : [];
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
     return await replayFrom(starts, create(meta.clusterName), limit, fileSystem.directory);
@@ -103,18 +106,24 @@ async function replayFrom<Machine extends AnyMachine>(
   const oldest = starts.at(-1) ?? emptyStart;
   const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
   const reached = start === undefined ? null : await replay(machine, start, limit, directory);
-  const clusterTimeMs = latest.entries.reduce((ms, entry) => Math.max(ms, entry.clusterTimeMs), latest.clusterTimeMs);
-  const last = idOf(latest.entries.at(-1) ?? latest.last);
-  return { machine, reached, oldest: pointOf(oldest), newest: { last, clusterTimeMs } };
+  return { machine, reached, oldest: pointOf(oldest), newest: await endOf(latest) };
+}
+
+async function endOf({ last, clusterTimeMs, entries }: Start): Promise<LogPoint> {
+  for await (const entry of entries()) {
+    last = entry;
+    clusterTimeMs = Math.max(clusterTimeMs, entry.clusterTimeMs);
+  }
+  return { last: idOf(last), clusterTimeMs };
 }
 
 /** A snapshot, or the empty state, with the entries after it. */
 interface Start extends LogPoint {
   readonly file: SnapshotFile | null;
-  readonly entries: readonly Entry[];
+  readonly entries: () => Iterable<Entry> | AsyncIterable<Entry>;
 }
 
-const emptyStart: Start = { file: null, last: zeroEntryId, clusterTimeMs: 0, entries: [] };
+const emptyStart: Start = { file: null, last: zeroEntryId, clusterTimeMs: 0, entries: () => [] };
 
 function idOf({ index, term }: EntryId): EntryId {
   return { index, term };
@@ -151,7 +160,7 @@ async function replay(
   }
   const codec = machine.commandCodec ?? cborCodec<unknown>();
   let { last } = start;
-  for (const entry of start.entries) {
+  for await (const entry of start.entries()) {
     if (!isBefore(limit, entry.index, entry.clusterTimeMs)) break;
     if (entry.kind === "configuration") checkVersion(entry.configuration.version);
     timeline.enter(entry);

@@ -9,7 +9,7 @@ import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { encodePreamble, magics, preambleBytes, recordTypes, RecordWriter } from "../../../raft/storage/record.ts";
 import { segmentFileId, writeCommit, writeHardState } from "../../../raft/storage/wal.ts";
-import { scanSegment } from "../../../raft/storage/wal_recovery.ts";
+import { SegmentScan } from "../../../raft/storage/segment_scan.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { openTiny } from "./full_run.ts";
 import { batch, command, commands, inChunks, pattern, snapshotAt } from "./samples.ts";
@@ -157,16 +157,16 @@ function segment(term: number, sequence: number, commitStart = 0): { bytes: Uint
 Deno.test("a commit record from another write of the same batch does not complete the batch", () => {
   const one = segment(5, 2);
   const other = segment(6, 2);
-  assertEquals(scanSegment(one.bytes, "d", "f").batches.length, 2);
+  assertEquals([...new SegmentScan(one.bytes, "d", "f")].length, 2);
   const mixed = one.bytes.slice();
   mixed.set(other.bytes.subarray(other.commitAt), other.commitAt);
-  const scanned = scanSegment(mixed, "d", "f");
-  assertEquals(scanned.batches.length, 1);
-  assertEquals(scanned.tornAt, one.commitAt);
-  assertEquals(scanned.tornReason, "a record does not continue the one before it");
+  const scanned = new SegmentScan(mixed, "d", "f");
+  assertEquals([...scanned].length, 1);
+  assertEquals(scanned.torn?.at, one.commitAt);
+  assertEquals(scanned.torn?.reason, "a record does not continue the one before it");
 });
 
 Deno.test("a batch that is out of sequence, or whose commit record does not match, is not accepted", () => {
-  assertEquals(scanSegment(segment(5, 1).bytes, "d", "f").batches.length, 1);
-  assertEquals(scanSegment(segment(5, 2, 8).bytes, "d", "f").batches.length, 1);
+  assertEquals([...new SegmentScan(segment(5, 1).bytes, "d", "f")].length, 1);
+  assertEquals([...new SegmentScan(segment(5, 2, 8).bytes, "d", "f")].length, 1);
 });

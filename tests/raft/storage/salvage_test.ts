@@ -19,7 +19,7 @@ Deno.test("a salvage leaves out replaced entries, and marks those that may have 
   for (const [index, entries, unconfirmedFrom] of cases) {
     const places = [...entryPlaces(files).values()].filter(({ id }) => id.index === index);
     using salvage = await readSalvage(CrashFileSystem.of(withDamagedEntries(files, places)));
-    assertEquals(salvage?.newest.entries, entries);
+    assertEquals(salvage?.newest.entries().toArray(), entries);
     assertEquals([salvage?.newest.unconfirmedFrom, salvage?.lastIndex], [unconfirmedFrom, 10]);
   }
 });
