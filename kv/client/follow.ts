@@ -5,7 +5,7 @@
  */
 import type { Watch, WatchEvent } from "./watch.ts";
 import type { ReadResult } from "../state/store.ts";
-import { valuesEqual } from "../values.ts";
+import { copyOfValue, valuesEqual } from "../values.ts";
 
 const missing: ReadResult = { value: "", version: 0 };
 
@@ -23,7 +23,7 @@ export async function* follow(createWatch: () => Watch): AsyncIterableIterator<R
     const isUnchanged = event.kind === "snapshot" && state.version === last?.version &&
       valuesEqual(state.value, last.value);
     last = state;
-    if (!isUnchanged) yield state;
+    if (!isUnchanged) yield { ...state, value: copyOfValue(state.value) };
   }
 }
 
