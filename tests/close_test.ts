@@ -225,9 +225,37 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
       await simulation.sleep(700);
       await server.close();
       await simulation.sleep(500);
+      if (whenClosing.endsWith("Lost") || name === "lead() in the background") {
+        assert(!outcome.endsWith("Lost"), `${name} must not interrupt the shutdown`);
+        assertEquals(clock.timers.size, 1, `${name} keeps the process alive for its signal`);
+        await simulation.sleep(10_000);
+      }
       assertEquals([outcome, clock.timers.size], [whenClosing, 0], name);
     });
   }
+});
+
+Deno.test("close: after a server without a port, a lock ends by its lease, its release or its Clerk", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const clock = new CountingClock(simulation.clock);
+    const server = await startAsInMemory(simulation, clock);
+    const clerk = server.clerk();
+    const short = await clerk.lock("short", { leaseMs: 2_000 });
+    const released = await clerk.lock("released");
+    const kept = await clerk.lock("kept");
+    await server.close();
+    await simulation.sleep(500);
+    assertEquals(clock.timers.size, 0, "nobody can be waiting for a signal");
+    const aborts = (): boolean[] => [short, released, kept].map(({ signal }) => signal.aborted);
+    assertEquals([aborts(), clock.timers.size], [[false, false, false], 3]);
+    assertEquals(await released.release(), false);
+    await simulation.sleep(1_500);
+    assertEquals([aborts(), clock.timers.size], [[true, false, false], 1]);
+    await clerk.close();
+    assertEquals([aborts(), clock.timers.size], [[true, false, true], 0]);
+    assertEquals(await kept.release(), false);
+  });
 });
 
 Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
