@@ -110,7 +110,7 @@ export class ReplicaBackups {
     this.#releaseAbandoned();
     const views = this.#views.get(client) ?? viewsOf(this.#server);
     this.#views.set(client, views);
-    return await (view === 0 ? views.first(undefined) : views.next(view, undefined));
+    return await (view === 0 ? views.first(undefined, client) : views.next(view, undefined));
   }
 
   /** The next backup may be waiting for the view of a client that has gone. */

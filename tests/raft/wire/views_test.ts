@@ -6,6 +6,7 @@ import { ManualClock } from "../../support/manual_clock.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
 const chunk = new Uint8Array(256 * 1024);
+const client = { isOpen: true };
 const gone = "this server no longer holds this snapshot; start over";
 
 async function* endless(): AsyncGenerator<Uint8Array> {
@@ -39,18 +40,18 @@ function assertRefused(reply: ViewChunk | Refusal, message: string): void {
 
 Deno.test("views: a fifth snapshot is refused until an earlier one expires", async () => {
   const { views, clock, snapshots } = setUp();
-  for (let count = 0; count < 4; count++) idOf(await views.first(undefined));
+  for (let count = 0; count < 4; count++) idOf(await views.first(undefined, client));
   const message = "this server already holds 4 snapshots or partial copies for other clients";
-  assertRefused(await views.first(undefined), message);
+  assertRefused(await views.first(undefined, client), message);
   assertEquals(snapshots.held, 4);
   clock.advanceNow(30_000);
-  idOf(await views.first(undefined));
+  idOf(await views.first(undefined, client));
   assertEquals(snapshots.held, 1);
 });
 
 Deno.test("views: a snapshot expires 30 s after its last request", async () => {
   const { views, clock, snapshots } = setUp();
-  const view = idOf(await views.first(undefined));
+  const view = idOf(await views.first(undefined, client));
   for (let request = 0; request < 2; request++) {
     clock.advanceNow(29_999);
     idOf(await views.next(view, undefined));
@@ -62,7 +63,7 @@ Deno.test("views: a snapshot expires 30 s after its last request", async () => {
 
 Deno.test("views: a request for a partial snapshot cannot fetch the next chunk of a full snapshot", async () => {
   const { views } = setUp();
-  const view = idOf(await views.first(undefined));
+  const view = idOf(await views.first(undefined, client));
   assertRefused(await views.next(view, "prefix"), gone.replace("snapshot", "partial copy"));
   assertEquals(idOf(await views.next(view, undefined)), view);
 });
@@ -72,7 +73,7 @@ Deno.test("views: a state that cannot be encoded is refused, and its snapshot is
     yield chunk;
     throw new Error("out of memory");
   });
-  const view = idOf(await views.first(undefined));
+  const view = idOf(await views.first(undefined, client));
   const message = "cannot encode the state: out of memory";
   assertRefused(await views.next(view, undefined), message);
   assertEquals([snapshots.held, clock.pendingTimers], [0, 0]);
@@ -80,9 +81,20 @@ Deno.test("views: a state that cannot be encoded is refused, and its snapshot is
 
 Deno.test("views: close releases all snapshots and timers", async () => {
   const { views, clock, snapshots } = setUp();
-  const view = idOf(await views.first(undefined));
-  idOf(await views.first("prefix"));
+  const view = idOf(await views.first(undefined, client));
+  idOf(await views.first("prefix", client));
   views.close();
   assertEquals([snapshots.held, clock.pendingTimers], [0, 0]);
   assertRefused(await views.next(view, undefined), gone);
+});
+
+Deno.test("views: the snapshots of closed connections make way, and those of open ones stay", async () => {
+  const { views, snapshots } = setUp();
+  const kept = idOf(await views.first(undefined, client));
+  const leaving = { isOpen: true };
+  for (let count = 0; count < 3; count++) idOf(await views.first("prefix", leaving));
+  leaving.isOpen = false;
+  idOf(await views.first(undefined, client));
+  assertEquals(snapshots.held, 2);
+  assertEquals(idOf(await views.next(kept, undefined)), kept);
 });
