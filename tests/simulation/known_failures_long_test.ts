@@ -7,18 +7,13 @@
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { runSeed } from "./run_seed.ts";
 
-const knownFailures = [
-  {
-    seed: 3100,
-    fault: "calls time out under a leader that has tried a migration, until an operator acts",
-    message: /the leader has tried the migration to version 3 on a copy/,
-  },
-  {
-    seed: 3116,
-    fault: "a transfer of leadership times out beside a disk whose syncs take 1.5 s",
-    message: /a transfer of leadership failed.*has not taken over/,
-  },
-];
+interface KnownFailure {
+  readonly seed: number;
+  readonly fault: string;
+  readonly message: RegExp;
+}
+
+const knownFailures: readonly KnownFailure[] = [];
 
 for (const { seed, fault, message } of knownFailures) {
   Deno.test(`known failure of seed ${seed}: ${fault}`, async () => {
