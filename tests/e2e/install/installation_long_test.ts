@@ -10,6 +10,7 @@ import manifest from "../../../package.json" with { type: "json" };
 import { buildRelease } from "../../../tools/release.ts";
 import { oldest } from "../../../tools/targets.ts";
 import { avoidingDefaultPort } from "../../support/default_port.ts";
+import { nodeFlags } from "../../../shell/process/node_settings.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
@@ -123,6 +124,18 @@ async function checkNpmPackage(test: Deno.TestContext, folder: Folder): Promise<
       ${balsa} get color --servers ${address} --timeout 500ms || echo stopped`);
     assertMatch(text, /^blue$[^]*^stopped$/m);
     assertMatch(await folder.do(`${balsa} get color --data signal`), /^blue$/m);
+  });
+
+  await test.step("the launcher tunes a node as balsa start does, and keeps the user's settings", async () => {
+    const deno = '[ "$1" = eval ] && echo "2.9.6 $0" || echo "--v8-flags=$DENO_V8_FLAGS;$DENO_TOKIO_EVENT_INTERVAL"';
+    const path = await onlyWith("tuning", "node", { deno });
+    const tuningOf = async (command: string, variables = ""): Promise<string> =>
+      (await folder.do(`unset DENO_V8_FLAGS DENO_TOKIO_EVENT_INTERVAL; ${variables} ${path} ${balsa} ${command}`))
+        .trim();
+    assertEquals(await tuningOf("node"), `${nodeFlags[0]};1`);
+    assertEquals(await tuningOf("shards node"), `${nodeFlags[0]};1`);
+    assertEquals(await tuningOf("node", "DENO_V8_FLAGS=--own DENO_TOKIO_EVENT_INTERVAL=9"), `${nodeFlags[0]},--own;9`);
+    assertEquals(await tuningOf("get node"), "--v8-flags=;");
   });
 
   await test.step("the launcher fetches Deno if the installed one is too old", async () => {
