@@ -241,6 +241,8 @@ Deno.test("close: after a server without a port, a lock ends by its lease, its r
     const clock = new CountingClock(simulation.clock);
     const server = await startAsInMemory(simulation, clock);
     const clerk = server.clerk();
+    await clerk.election("renewed").campaign("");
+    await simulation.sleep(5_000);
     const short = await clerk.lock("short", { leaseMs: 2_000 });
     const released = await clerk.lock("released");
     const kept = await clerk.lock("kept");

@@ -317,7 +317,10 @@ export class Leadership implements AsyncDisposable {
   /** Writes the key again, unless this or a later leader has written it. A concurrent `proclaim` wins. */
   async #restoreKey(): Promise<void> {
     const key = electionKey(this.#name);
-    const limits = { timeoutMs: this.#held.remainingMs, signal: this.#held.signal };
+    // Reading the lock's own signal would keep the process alive after its server has closed.
+    const gone = whenGone(this.#clerk.lifetime?.server);
+    using _gone = gone; // See `tests/minify_long_test.ts`.
+    const limits = { timeoutMs: this.#held.remainingMs, signal: gone.signal };
     const { value, version } = await this.#clerk.getValue(key, limits);
     if ((parse(value)?.token ?? 0) >= this.token || !this.#held.isHeld) return;
     await this.#clerk.putIfVersion(key, proclamation({ token: this.token, value: this.#value }), version, limits);
