@@ -104,7 +104,7 @@ export function examineInput(path: string): InputFile {
     if (format === "zstd") return { path, textBytes: Math.max(size, zstdContentBytes(bytes)) };
     if (format === null || size < 4) return { path, textBytes: size };
     file.seekSync(-4, Deno.SeekMode.End);
-    file.readSync(bytes);
+    if (file.readSync(bytes) !== 4) return { path, textBytes: size };
     return { path, textBytes: Math.max(size, new DataView(bytes.buffer).getUint32(0, true)) };
   } catch (error) {
     const reason = error instanceof Error ? error.message : String(error);

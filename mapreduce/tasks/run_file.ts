@@ -21,6 +21,7 @@
 import { crc32 } from "node:zlib";
 import { JobError, MissingRunError } from "../errors.ts";
 import { blockCharacters, maxBlockBytes, maxPairCharacters } from "../limits.ts";
+import { writeUtf8 } from "../../raft/common/encoding/utf8.ts";
 
 /**
  * Approximate limit on how many numbers (lengths and counts) a block holds. Without this limit, a block of very short
@@ -119,7 +120,7 @@ export class RunWriter {
     const numbers = new Uint32Array(payload.buffer, 0, 1 + count);
     numbers[0] = count;
     numbers.set(this.#numbers, 1);
-    const { written } = new TextEncoder().encodeInto(text, payload.subarray(head));
+    const written = writeUtf8(text, payload.subarray(head));
     const bytes = payload.subarray(0, head + written);
     this.#writeHeader(bytes.length, crc32(bytes));
     this.#writeAll(bytes);
