@@ -47,12 +47,18 @@ import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
  * character, because some decoders produce the two-byte form for it.
  */
 export function stringMemory(text: string, bytes: number = utf8Bytes(text)): number {
-  return bytes === text.length ? bytes : Math.max(bytes, 2 * text.length);
+  return encodedMemory(false, text.length, bytes);
 }
 
 /** Returns the charge for a value whose encoded size is `bytes`. */
 export function valueMemory(value: Value, bytes: number): number {
-  return typeof value === "string" ? stringMemory(value, bytes) : bytes + binaryOverheadBytes;
+  return encodedMemory(typeof value !== "string", value.length, bytes);
+}
+
+/** Like {@link valueMemory}, for a value that would have this `length` if it were decoded. */
+export function encodedMemory(isBinary: boolean, length: number, bytes: number): number {
+  if (isBinary) return bytes + binaryOverheadBytes;
+  return bytes === length ? bytes : Math.max(bytes, 2 * length);
 }
 
 /** Returns the charge for a key of `bytes` UTF-8 bytes, without its value. */

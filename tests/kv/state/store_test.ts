@@ -4,13 +4,17 @@ import { setThresholds } from "../../support/thresholds.ts";
 import { entryCodec } from "../../../kv/state/entry.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
-import { continueHash, emptyHash } from "../../../kv/values.ts";
+import { continueHash, emptyHash, measure } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { cpuMsOf } from "../../support/cpu_time.ts";
 import { slow } from "../../support/slow.ts";
 
 const bytesOf = (...values: number[]): Uint8Array => new Uint8Array(values);
 const failed = (reason: WriteFailure): Outcome => ({ kind: "failed", reason });
+
+function load(store: Store, key: string, value: string | Uint8Array, version: number): void {
+  store.reload(key, { value, version, ...measure(emptyHash, value) });
+}
 
 Deno.test("Store: a missing key reads as the empty string at version 0", () => {
   assertEquals(new Store().read("nothing"), { value: "", version: 0 });
@@ -156,7 +160,7 @@ Deno.test("Store: a full store accepts only writes that add no bytes", () => {
   assertEquals(store.delete("c"), 1);
   assertEquals(store.bytes, 9 + keyOverheadBytes);
   assertEquals(store.put("c", ""), 1);
-  store.load("d", "1234567890", 1);
+  load(store, "d", "1234567890", 1);
   assertEquals(store.put("d", "123"), 2, "a store that is over its quota may shrink");
 });
 
@@ -197,7 +201,7 @@ Deno.test("Store: contents, sizes and hashes agree with a naive model under rand
     const rebuilt = new Store();
     let bytes = 0;
     for (const [key, { value, version }] of [...model].reverse()) {
-      rebuilt.load(key, value, version);
+      load(rebuilt, key, value, version);
       bytes += new TextEncoder().encode(key + value).length + keyOverheadBytes;
       assertEquals({ value: store.read(key).value, version: store.read(key).version }, { value, version });
     }
@@ -211,7 +215,7 @@ Deno.test("Store: contents, sizes and hashes agree with a naive model under rand
 Deno.test("Store: the hash depends on key, value, type and version", () => {
   const hashOf = (...loads: [string, string | Uint8Array, number][]): string => {
     const store = new Store();
-    for (const [key, value, version] of loads) store.load(key, value, version);
+    for (const [key, value, version] of loads) load(store, key, value, version);
     return store.hash();
   };
   const hashes = [

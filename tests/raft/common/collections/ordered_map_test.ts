@@ -3,6 +3,7 @@ import { OrderedMap, type OrderedMapView } from "../../../../raft/common/collect
 import { seededRandom } from "../../../support/seeded_random.ts";
 import { scaled } from "../../../support/scaled.ts";
 import { slow } from "../../../support/slow.ts";
+import { arrayLeaf } from "../../../../raft/common/collections/leaf.ts";
 
 function sortedPairs(model: Map<string, number>): [string, number][] {
   return [...model].sort(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
@@ -135,5 +136,24 @@ Deno.test("OrderedMap: nodes are at least half full after insertions in any orde
     const map = new OrderedMap<number>();
     for (let at = 0; at < count; at++) map.set(keyOf(at), at);
     assertEquals([map.size, map.nodeCount() <= count / 30], [count, true], `${name}: ${map.nodeCount()} nodes`);
+  }
+});
+
+Deno.test("OrderedMap: appended leaves make a tree that can be searched, counted and emptied", () => {
+  for (const count of [1, 2, 64, 65, 64 * 64 + 1]) {
+    const map = new OrderedMap<number>();
+    const keys = Array.from({ length: count }, (_, at) => `k${10_000 + at}`);
+    let view = map.snapshotView();
+    for (const [at, key] of keys.entries()) {
+      if (at === count >>> 1) view = map.snapshotView();
+      map.appendLeaf((owner) => {
+        const leaf = arrayLeaf<number>(owner);
+        leaf.insert(0, key, at);
+        return leaf;
+      });
+    }
+    assert(keys.every((key, at) => map.get(key) === at && map.count(key) === count - at));
+    for (let at = count - 1; at >= 0; at--) assert(map.delete(keys[at]!) === at && map.size === at);
+    assertEquals([...view.range()].map(([key]) => key), keys.slice(0, count >>> 1));
   }
 });
