@@ -4,23 +4,20 @@
  * @module
  */
 import type { DirectoryLoss } from "../raft/mod.ts";
-import { type LogPoint, replayDataDirectory, type ReplayLimit } from "../raft/rsm/admin/replay.ts";
+import type { LogPoint, ReplayLimit } from "../raft/rsm/admin/replay.ts";
 import { encodeSnapshotHeader } from "../raft/common/encoding/snapshot_header.ts";
-import { RealFileSystem } from "../raft/common/platform/real_file_system.ts";
-import { Sessions } from "../raft/rsm/service/server/sessions.ts";
 import type { SnapshotOptions } from "./client/options.ts";
 import { entriesOf } from "./machine/backup_reading.ts";
-import { KvMachine } from "./machine/machine.ts";
 import type { SnapshotEntry } from "./operations/answers.ts";
 import { entriesOfShard } from "./shards/backup/file.ts";
-import { groupOfCluster } from "./shards/config.ts";
 import { ShardGroupMachine } from "./shards/machine/machine.ts";
+import { rebuildStore, type WrongValues } from "./stopped_store.ts";
 
 /** Which keys to export. TTLs are what remains at `nowMs`, in milliseconds since the Unix epoch. */
 type ExportOptions = SnapshotOptions & { readonly nowMs: number };
 
 /** A past state of a store, and how far the directory reaches. */
-export interface PastKeys {
+export interface PastKeys extends WrongValues {
   /** The entry after which the store had these keys; null if the directory does not reach back so far. */
   readonly reached: LogPoint | null;
   /** The oldest state that the directory can rebuild. */
@@ -35,11 +32,7 @@ export interface PastKeys {
 
 /** Rebuilds, in memory, the state before `limit`. Throws if the directory is in use, has no state, or is not a store's. */
 export async function pastKeysIn(directory: string, limit: ReplayLimit): Promise<PastKeys> {
-  const fileSystem = new RealFileSystem(directory, { readOnly: true });
-  const { machine, ...points } = await replayDataDirectory(fileSystem, limit, (clusterName) => {
-    const group = groupOfCluster(clusterName);
-    return group === null ? new Sessions(new KvMachine()) : new ShardGroupMachine(group);
-  });
+  const { machine, ...points } = await rebuildStore(directory, limit);
   const { last: applied, clusterTimeMs } = points.reached ?? points.oldest;
   async function* entries(options: ExportOptions): AsyncGenerator<SnapshotEntry> {
     if (machine instanceof ShardGroupMachine) {

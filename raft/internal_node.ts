@@ -13,7 +13,6 @@ export {
   findForeignCommands,
   findLoss,
   inspectDataDirectory,
-  salvageDataDirectory,
   summarizeDataDirectory,
 } from "./rsm/admin/disk.ts";
 export {

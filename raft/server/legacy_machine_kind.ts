@@ -76,7 +76,7 @@ function kindsOfCommand(reader: CborReader): readonly RecognizedKind[] {
 }
 
 /** Returns the kinds that can have written a snapshot. Reads its sessions, and the first frames of the state. */
-async function kindsOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly RecognizedKind[]> {
+export async function kindsOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly RecognizedKind[]> {
   const heads: { outer?: CborValue; inner?: CborValue } = {};
   const inner = new FrameReader((item) => {
     heads.inner ??= item;

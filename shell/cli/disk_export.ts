@@ -9,7 +9,7 @@ import type { LogPoint, ReplayLimit } from "../../raft/internal_node.ts";
 import type { Command, Flags } from "../common/command.ts";
 import { CommandFailed, exitFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { describeLoss } from "./disk_loss.ts";
+import { describeLoss, describeWrongValues } from "./disk_loss.ts";
 import { prefixOption, printKeys } from "./snapshot.ts";
 
 /** The `disk export` command. */
@@ -24,7 +24,7 @@ export const diskExportCommand: Command<Output> = {
     "changes no data, works on a read-only mount as `disk verify` does, and needs",
     "as much memory as the node. In a sharded store, run it for one server of",
     "each group. Of a damaged directory, it prints the newest intact state,",
-    "says what is lost, and exits with 1.",
+    "says what is lost or wrong, and exits with 1.",
   ],
   options: [
     [
@@ -43,7 +43,7 @@ export const diskExportCommand: Command<Output> = {
 async function exportPast(output: Output, flags: Flags, [directory = ""]: readonly string[]): Promise<number> {
   const before = flags.text("before");
   const limit = before === null ? { index: Infinity } : readLimit(before);
-  const { reached, oldest, newest, loss, entries } = await pastKeysIn(directory, limit).catch((error) => {
+  const past = await pastKeysIn(directory, limit).catch((error) => {
     if (error instanceof StorageError || !(error instanceof Error)) throw error;
     const isSystemError = "errno" in error;
     if (isSystemError) throw new CommandFailed(`Cannot read ${directory}: ${error.message}`);
@@ -51,6 +51,8 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
       `Cannot print the keys of ${directory}: its state is not that of a key/value store (${error.message})`,
     );
   });
+  const { reached, oldest, newest, loss, entries } = past;
+  if (past.wrongSnapshots.length > 0) output.note(describeWrongValues(past));
   if (loss !== undefined) output.note(`${directory} is damaged.\n${describeLoss(loss)}`);
   const reach = `reaches from ${describe(oldest)} to ${describe(newest)}`;
   if (reached === null) {
@@ -65,7 +67,7 @@ async function exportPast(output: Output, flags: Flags, [directory = ""]: readon
   if (before === null) output.note("To get the keys before a mistake, add --before with its time.");
   await printKeys(output, flags, directory, entries);
   // A script must not take a partial export for a complete one.
-  return loss === undefined ? exitOk : exitFailed;
+  return loss === undefined && past.doubts === null ? exitOk : exitFailed;
 }
 
 /** Requires a zone, because a guess that is an hour off would export the wrong state without an error. */

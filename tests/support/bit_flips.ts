@@ -6,6 +6,8 @@
 import { stub } from "@std/testing/mock";
 import { entryCodec } from "../../kv/state/entry.ts";
 import { Store } from "../../kv/state/store.ts";
+import { SnapshotCheck } from "../../kv/machine/snapshot_check.ts";
+import { setThresholds } from "./thresholds.ts";
 
 /** Flips bits in the last byte of a value, and returns how the value is stored. */
 export function flipBits(store: Store, key: string, bits = 1): "packed" | "loose" {
@@ -45,4 +47,12 @@ export class WrittenStores implements Disposable {
   [Symbol.dispose](): void {
     Store.prototype.put = this.#put;
   }
+}
+
+/** Packs even a small store, and lets it save snapshots of wrong values. */
+export function withoutValueChecks(): Disposable {
+  const stack = new DisposableStack();
+  stack.use(setThresholds({ "kvEntry.smallStoreKeys": 0, "kvPackedMap.leafSize": 4, "kvScrub.keys": 0 }));
+  stack.use(stub(SnapshotCheck.prototype, "checkFrame", () => {}));
+  return stack;
 }

@@ -9,7 +9,7 @@ import { emptyConfiguration } from "../../core/configuration.ts";
 import { type Entry, type EntryId, zeroEntryId } from "../../core/types.ts";
 import { currentVersion } from "../../core/version.ts";
 import { openSnapshot } from "../../common/encoding/snapshot_header.ts";
-import { cborCodec, type StateMachine } from "../machine/state_machine.ts";
+import { cborCodec } from "../machine/state_machine.ts";
 import { Timeline } from "../machine/timeline.ts";
 import { type FileSystem, StorageError } from "../../common/ports/file_system.ts";
 import { readDirectory } from "../../storage/directory.ts";
@@ -19,8 +19,10 @@ import type { SnapshotFile } from "../../storage/snapshot_file.ts";
 import { storedEntries } from "../../storage/stored_entries.ts";
 import { metaOf } from "./disk.ts";
 import { type DirectoryLoss, lossOf } from "./loss.ts";
+import { type AnyMachine, tryRestore, type WrongSnapshot } from "./wrong_snapshots.ts";
 
-type AnyMachine = StateMachine<unknown, unknown, never, unknown>;
+/** Restores a wrong snapshot as well as it can. */
+type RestoreAnyway = (machine: AnyMachine, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
 
 /** The first entry to leave out: the one with this index, or the first one at or after this cluster time. */
 export type ReplayLimit = { readonly index: number } | { readonly clusterTimeMs: number };
@@ -45,6 +47,8 @@ export interface Replay<Machine> {
   readonly newest: LogPoint;
   /** Set if the directory is damaged. {@link newest} is then the last entry before the loss. */
   readonly loss?: DirectoryLoss;
+  /** The snapshots that were tried and proved wrong, newest first. */
+  readonly wrongSnapshots: readonly WrongSnapshot[];
 }
 
 /** Applies the directory's entries before `limit` to the machine that `create` returns for the directory's cluster. */
@@ -52,9 +56,12 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
   fileSystem: FileSystem,
   limit: ReplayLimit,
   create: (clusterName: string) => Machine,
+  restoreAnyway: RestoreAnyway = (machine, chunks) => machine.restore(chunks),
 ): Promise<Replay<Machine>> {
+  const replayWith = (starts: readonly Start[], clusterName: string): Promise<Replay<Machine>> =>
+    replayFrom(starts, create(clusterName), limit, fileSystem.directory, restoreAnyway);
   try {
-    return await replayIntact(fileSystem, limit, create);
+    return await replayIntact(fileSystem, replayWith);
   } catch (error) {
     if (!await mayBeDamage(fileSystem, error)) throw error;
     using _lock = await lockToRead(fileSystem);
@@ -64,15 +71,14 @@ export async function replayDataDirectory<Machine extends AnyMachine>(
     for (const { file, snapshot, entries } of [salvage.newest, ...salvage.older]) {
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
-    const replayed = await replayFrom(starts, create(salvage.meta.clusterName), limit, fileSystem.directory);
+    const replayed = await replayWith(starts, salvage.meta.clusterName);
     return { ...replayed, loss: await lossOf(salvage) };
   }
 }
 
 async function replayIntact<Machine extends AnyMachine>(
   fileSystem: FileSystem,
-  limit: ReplayLimit,
-  create: (clusterName: string) => Machine,
+  replayWith: (starts: readonly Start[], clusterName: string) => Promise<Replay<Machine>>,
 ): Promise<Replay<Machine>> {
   const meta = await metaOf(fileSystem, "read");
   using _lock = await lockToRead(fileSystem);
@@ -89,24 +95,42 @@ async function replayIntact<Machine extends AnyMachine>(
         continuation.kind === "continues" ? storedEntries(fileSystem, content, continuation) : [];
       starts.push({ file, last: snapshot.last, clusterTimeMs: await timeOf(file), entries });
     }
-    return await replayFrom(starts, create(meta.clusterName), limit, fileSystem.directory);
+    return await replayWith(starts, meta.clusterName);
   } finally {
     for (const file of found.intact) file.close();
   }
 }
 
-/** Replays from the first of `starts`, which are ordered newest first, that is before the limit. */
+/** Replays from the first of `starts`, which are ordered newest first, that is before the limit and not wrong. */
 async function replayFrom<Machine extends AnyMachine>(
   starts: readonly Start[],
   machine: Machine,
   limit: ReplayLimit,
   directory: string,
+  restoreAnyway: RestoreAnyway,
 ): Promise<Replay<Machine>> {
   const latest = starts[0] ?? emptyStart;
   const oldest = starts.at(-1) ?? emptyStart;
-  const start = starts.find(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
+  const usable = starts.filter(({ last, clusterTimeMs }) => isBefore(limit, last.index, clusterTimeMs));
+  const wrongSnapshots: WrongSnapshot[] = [];
+  for (const { file } of usable) {
+    if (file === null) break;
+    checkVersion(file.snapshot.configuration.version, directory);
+    const wrong = await tryRestore(machine, file);
+    if (wrong === null) break;
+    wrongSnapshots.push(wrong);
+    // After the oldest one, the log supplies the most values.
+    const isOldest = wrongSnapshots.length === usable.length;
+    if (isOldest) await restoreAnyway(machine, (await openSnapshot(file.chunks())).chunks);
+  }
+  const start = usable[wrongSnapshots.length] ?? usable.at(-1);
   const reached = start === undefined ? null : await replay(machine, start, limit, directory);
-  return { machine, reached, oldest: pointOf(oldest), newest: await endOf(latest) };
+  return { machine, reached, wrongSnapshots, oldest: pointOf(oldest), newest: await endOf(latest) };
+}
+
+function checkVersion(version: number, directory: string): void {
+  if (version <= currentVersion) return;
+  throw new StorageError("io", `Cannot read ${directory}: it uses cluster version ${version}; use a newer Balsa`);
 }
 
 async function endOf({ last, clusterTimeMs, entries }: Start): Promise<LogPoint> {
@@ -141,28 +165,20 @@ async function timeOf(file: SnapshotFile | null): Promise<number> {
   return file === null ? 0 : (await openSnapshot(file.chunks())).header.clusterTimeMs;
 }
 
+/** Applies the entries of `start` to a machine that has restored its snapshot. */
 async function replay(
   machine: AnyMachine,
   start: Start,
   limit: ReplayLimit,
   directory: string,
 ): Promise<LogPoint> {
-  const checkVersion = (version: number): void => {
-    if (version <= currentVersion) return;
-    throw new StorageError("io", `Cannot read ${directory}: it uses cluster version ${version}; use a newer Balsa`);
-  };
   const timeline = new Timeline(machine);
-  if (start.file !== null) {
-    const { version } = start.file.snapshot.configuration;
-    checkVersion(version);
-    await machine.restore((await openSnapshot(start.file.chunks())).chunks);
-    timeline.restored(start.clusterTimeMs, version);
-  }
+  if (start.file !== null) timeline.restored(start.clusterTimeMs, start.file.snapshot.configuration.version);
   const codec = machine.commandCodec ?? cborCodec<unknown>();
   let { last } = start;
   for await (const entry of start.entries()) {
     if (!isBefore(limit, entry.index, entry.clusterTimeMs)) break;
-    if (entry.kind === "configuration") checkVersion(entry.configuration.version);
+    if (entry.kind === "configuration") checkVersion(entry.configuration.version, directory);
     timeline.enter(entry);
     last = idOf(entry);
     if (entry.kind !== "command") continue;
