@@ -119,7 +119,7 @@ export interface View {
 
 /** A case in which a stored value behaves differently than it would in plain JavaScript; see `alterations.ts`. */
 export interface Alteration {
-  readonly kind: "alias" | "overlap" | "subclass" | "properties" | "reordered" | "reset";
+  readonly kind: "alias" | "overlap" | "subclass" | "properties" | "mapProperties" | "reordered" | "reset";
   readonly place: Place;
   /** The other position of the same object. */
   readonly other?: Place;
