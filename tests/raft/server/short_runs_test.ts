@@ -66,6 +66,13 @@ for (const [layer, start] of Object.entries(layers)) {
         const lateMs = Math.round(simulation.nowMs - startedMs) - (busyTimeoutMs ?? 0);
         assert(lateMs >= 0 && lateMs < 50, `${lateMs} ms late`);
       }
+      const stopping = new AbortController();
+      simulation.clock.after(1_000, () => stopping.abort(new Error("cancelled")));
+      await assertRejects(
+        () => start({ ...options, busyTimeoutMs: 5_000, busySignal: stopping.signal }),
+        Error,
+        "cancelled",
+      );
       const runs = [1, 2, 3].map(() => run({ ...options, busyTimeoutMs: Infinity }));
       await simulation.sleep(1_000);
       await holder.close();
