@@ -36,7 +36,9 @@ for (const layout of ["packed", "loose"]) {
         assertMatch(assertThrows(() => [...machine.snapshot()], CorruptStateError).message, message);
         flipBits(machine.state.store, victim, bit);
       }
-      assertEquals(restoredFrom(machine.snapshot()).figures(), machine.figures());
+      const restored = restoredFrom(machine.snapshot());
+      assertEquals(restored.figures(), machine.figures());
+      assertEquals(restored.state.store.entries.get(victim)?.value, value);
     }
   });
 
