@@ -47,10 +47,14 @@ export async function rebuildStore(
   let isSalvaged = false;
   // A shard that arrives through the log must be checked as strictly as it was at the time.
   let isRestoring = false;
+  const options: KvMachineOptions = {
+    salvage: () => isRestoring ? salvage : undefined,
+    onFull: () => salvage.refusedWrite(),
+  };
   const replay = await replayDataDirectory(
     platform.fileSystem(directory),
     limit,
-    (clusterName) => machineOf(clusterName, { salvage: () => isRestoring ? salvage : undefined }),
+    (clusterName) => machineOf(clusterName, options),
     async (machine, chunks) => {
       isSalvaged = true;
       isRestoring = true;

@@ -22,6 +22,8 @@ export interface Doubts {
   readonly mayBeMore: boolean;
   /** Whether an unknown entry of `Deno.openKv` is wrong. */
   readonly hasWrongOpenKvEntry: boolean;
+  /** Whether the replay may have refused writes that fitted at the time, because wrong text can take more of the quota. */
+  readonly mayLackWrites: boolean;
 }
 
 /** Receives the faults for which a restore would otherwise throw a `WrongContentsError`. */
@@ -29,6 +31,7 @@ export class SnapshotSalvage {
   readonly #wrongStores: Store[] = [];
   #mayBeMore = false;
   #hasWrongOpenKvEntry = false;
+  #mayLackWrites = false;
 
   /** Returns a marked substitute for text that is not UTF-8. It has "?" for the invalid bytes, so it is no longer. */
   readable(entry: EncodedEntry): StoreEntry {
@@ -53,12 +56,21 @@ export class SnapshotSalvage {
     this.#hasWrongOpenKvEntry = true;
   }
 
+  /** Called if the quota refuses a write of the log. */
+  refusedWrite(): void {
+    if (this.#wrongStores.length > 0) this.#mayLackWrites = true;
+  }
+
   /** Returns the doubts about the current state; null if later writes have replaced all that was wrong. */
   doubts(): Doubts | null {
     const wrong = this.#wrongStores.flatMap((store) => entriesWhere(store, (_key, entry) => !isIntact(entry)));
-    if (wrong.length === 0 && !this.#mayBeMore && !this.#hasWrongOpenKvEntry) return null;
-    const keys = wrong.map(([key]) => key).sort();
-    return { keys, mayBeMore: this.#mayBeMore, hasWrongOpenKvEntry: this.#hasWrongOpenKvEntry };
+    if (wrong.length === 0 && !this.#mayBeMore && !this.#hasWrongOpenKvEntry && !this.#mayLackWrites) return null;
+    return {
+      keys: wrong.map(([key]) => key).sort(),
+      mayBeMore: this.#mayBeMore,
+      hasWrongOpenKvEntry: this.#hasWrongOpenKvEntry,
+      mayLackWrites: this.#mayLackWrites,
+    };
   }
 
   /** Removes the marks, so that a snapshot of the state can be taken. */

@@ -101,7 +101,10 @@ function executeOnce<Inner extends { readonly kind: string }>(
 
   const { quotaBytes } = store;
   const recordBytes = idempotencyMemory(key, usualRecordBytes);
-  if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) return storeFull;
+  if (store.bytes + recordBytes > quotaBytes + (it.usesReserve ? idempotencyReserveBytes : 0)) {
+    store.onFull?.();
+    return storeFull;
+  }
   if (hasLimits && !leavesSpace(state, it.usesReserve)) return storeFull;
   const outcome = operation === undefined ? null : store.withReserve(recordBytes, () => execute(operation));
   if (outcome === null || isFinal(outcome, it.isAttempt)) {

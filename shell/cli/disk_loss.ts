@@ -19,12 +19,18 @@ export function describeLoss({ keptIndex, keptTimeMs, lastIndex, lastTimeMs, war
 export function describeWrongValues({ wrongSnapshots, doubts }: WrongValues): string {
   const lines = wrongSnapshots.map(({ name }) => `${name} holds a value that was wrong when it was saved.`);
   if (doubts === null) return [...lines, "The other files supply every value, so that costs nothing."].join("\n");
-  const { keys, mayBeMore, hasWrongOpenKvEntry } = doubts;
+  const { keys, mayBeMore, hasWrongOpenKvEntry, mayLackWrites } = doubts;
   for (const key of keys) lines.push(`WRONG: the value of ${JSON.stringify(key)}`);
   if (keys.length > 0) {
     lines.push('Such a value is kept as it was found, with "?" for unreadable bytes. Put it again, or delete its key.');
   }
   if (hasWrongOpenKvEntry) lines.push("UNVERIFIED: the entries of Deno KV. At least one of them was wrong.");
+  if (mayLackWrites) {
+    lines.push(
+      "UNVERIFIED: the latest writes while the store was full. A wrong value can take more of the quota, so those " +
+        "that barely fitted may be missing. Check them, and repeat them if needed.",
+    );
+  }
   if (mayBeMore) {
     lines.push(
       "UNVERIFIED: all other values, because a snapshot's hash identifies only a single wrong one. " +
