@@ -22,6 +22,12 @@ const maxTextLength = 4000;
 
 const builtIn = [TypeError, RangeError, ReferenceError, SyntaxError, URIError, EvalError];
 
+/**
+ * Bun adds these hidden properties to every error. It also adds `line` and `column`, but those are sent: they stay hidden
+ * when a command assigns its own values.
+ */
+const positionKeys = new Set(["sourceURL", "originalLine", "originalColumn"]);
+
 /** One error of a chain of causes. The value of each property is encoded. */
 type Link = readonly [name: string, message: string, stack: string, properties: Map<string, Uint8Array>];
 
@@ -45,6 +51,7 @@ export function detailsOf(thrown: unknown): Uint8Array | undefined {
       for (const key of Object.getOwnPropertyNames(error)) {
         if (key === "name" || key === "stack") continue;
         if (key === "message" && error instanceof Error) continue;
+        if (isEnginePosition(error, key)) continue;
         const value: unknown = Object.getOwnPropertyDescriptor(error, key)?.value;
         if (key === "cause" && value instanceof Error) cause = value;
         const bytes = value === undefined ? null : encodeIfPlain(value);
@@ -59,6 +66,10 @@ export function detailsOf(thrown: unknown): Uint8Array | undefined {
     // A getter or a proxy has thrown. The chain so far is still useful.
   }
   return chain.length === 0 ? undefined : encodePlain(chain, "error") as Uint8Array;
+}
+
+function isEnginePosition(error: object, key: string): boolean {
+  return positionKeys.has(key) && !Object.prototype.propertyIsEnumerable.call(error, key);
 }
 
 function encodeIfPlain(value: unknown): Uint8Array | null {

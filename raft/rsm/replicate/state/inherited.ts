@@ -151,5 +151,7 @@ export class InheritedNames {
 
 /** Whether the runtime's `isDeepStrictEqual` is running. It compares the constructors of objects. */
 function isComparing(): boolean {
-  return String(new Error().stack).includes("internal/util/comparisons");
+  const stack = String(new Error().stack);
+  // The second name is Bun's.
+  return stack.includes("internal/util/comparisons") || stack.includes("jsFunctionIsDeepStrictEqual");
 }
