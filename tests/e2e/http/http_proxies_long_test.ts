@@ -5,6 +5,7 @@ import { eventsOf } from "../../kv/http/client.ts";
 import { startApiCluster, untilReady } from "../../support/api_cluster.ts";
 import { startRelay } from "../../support/cutting_relay.ts";
 import { freeAddress } from "../../support/free_ports.ts";
+import { lacks } from "../../support/requirements.ts";
 
 /** nginx's main file. It compresses, as that of a distribution may, and keeps all files in its prefix directory. */
 const nginxMain = `daemon off; master_process off; pid pid; error_log stderr crit; events {}
@@ -18,10 +19,6 @@ const proxies = {
   nginx: { file: "nginx.conf", argsOf: (dir: string) => ["-e", "stderr", "-p", dir, "-c", "main.conf"] },
   haproxy: { file: "haproxy.cfg", argsOf: (dir: string) => ["-q", "-db", "-f", `${dir}/haproxy.cfg`] },
 };
-
-function isMissing(program: string): Promise<boolean> {
-  return Promise.try(() => new Deno.Command(program, { args: ["-v"] }).output()).then(() => false, () => true);
-}
 
 /** Starts a proxy with its example configuration, and returns its address. */
 async function startProxy(cleanup: AsyncDisposableStack, name: keyof typeof proxies, nodes: string[]): Promise<string> {
@@ -64,7 +61,7 @@ async function assertPassesThrough(address: string): Promise<void> {
 for (const name of ["nginx", "haproxy"] as const) {
   Deno.test({
     name: `api: ${name} passes requests on unchanged, and resends only those that are safe to resend`,
-    ignore: !Deno.env.has("REQUIRE_PROXIES") && await isMissing(name),
+    ignore: lacks(name),
     async fn() {
       await using cleanup = new AsyncDisposableStack();
       const { cluster, apis } = await startApiCluster(cleanup, { hosts: ["kv.test"] });

@@ -7,6 +7,7 @@ import type { ClusterStatus } from "../../../raft/server/status.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { Machines } from "../../support/machines.ts";
+import { lacks } from "../../support/requirements.ts";
 import { until } from "../../support/until.ts";
 import { TestCertificates } from "../../support/certificates.ts";
 import { BrowserPage } from "../../runtimes/browser_page.ts";
@@ -61,12 +62,6 @@ Deno.test("monitoring: a node is ready while it has a leader, and status --check
   assertEquals([(await httpGet(first, "/livez")).status, (await httpGet(second, "/livez")).status], [200, 0]);
   assertMatch((await httpGet(first, "/metrics")).text, /^balsa_has_leader 0$/m);
 });
-
-async function isInstalled(command: string): Promise<boolean> {
-  const probe = new Deno.Command(command, { args: ["--version"], stdout: "null", stderr: "null" });
-  // `output()` throws synchronously if the command does not exist.
-  return await Promise.try(() => probe.output()).then(({ success }) => success, () => false);
-}
 
 Deno.test("monitoring: in a cluster with TLS, each node reports the status of all members", async () => {
   const { cert, key, ca } = (await TestCertificates.make()).of("node");
@@ -125,7 +120,7 @@ interface Alert {
 
 Deno.test({
   name: "monitoring: Prometheus scrapes three nodes, promtool accepts the metrics, and an alert fires when a node dies",
-  ignore: !await isInstalled("prometheus") || !await isInstalled("promtool"),
+  ignore: lacks("prometheus") || lacks("promtool"),
   async fn() {
     await using machines = new Machines(...names);
     const endpoints = startMonitored(machines);
