@@ -45,6 +45,7 @@ const allVersions: readonly (readonly [kind: keyof typeof programs, version: str
   ["node", oldest.node],
   ["node", "22"],
   ["node", "24"],
+  ["node", "latest"],
   ["bun", oldest.bun],
   ["bun", "latest"],
 ];
@@ -53,7 +54,7 @@ const versions = allVersions.filter((version) => only.test(version.join(" ")));
 const runtimes = versions.map(([kind, version]): Runtime & { readonly source: string } => ({
   name: `${kind} ${version}`,
   program: `${work}/${kind}-${version}`,
-  supportsUsing: kind !== "node" || Number(version) >= 24,
+  supportsUsing: kind !== "node" || !version.startsWith("22"),
   source: `npm:${kind}@${version}`,
 }));
 const certificates = await TestCertificates.make();

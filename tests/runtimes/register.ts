@@ -14,7 +14,7 @@ export function register(name: string, run: () => Promise<void>): void {
 const timeoutMs = 60_000;
 
 /** Runs a test, and rejects if it times out. */
-async function inTime(run: () => Promise<void>): Promise<void> {
+export async function inTime(run: () => Promise<void>): Promise<void> {
   const { promise, reject } = Promise.withResolvers<void>();
   const timer = setTimeout(() => reject(new Error(`the test timed out after ${timeoutMs} ms`)), timeoutMs);
   await Promise.race([(async () => await run())(), promise]).finally(() => clearTimeout(timer));
