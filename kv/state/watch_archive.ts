@@ -59,6 +59,11 @@ export class WatchArchive {
     this.#floor = floor;
   }
 
+  /** The archive answers no read from this index or an earlier one. */
+  get floor(): number {
+    return this.#floor;
+  }
+
   /**
    * Records that the history drops a change. Returns true if the key lies in a gap. Otherwise the caller must
    * {@link add} the change.

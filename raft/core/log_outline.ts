@@ -73,14 +73,14 @@ export class LogOutline {
     return run && lastOf(run);
   }
 
-  /** Adds the next entry, whose command has at most `bytes`. */
+  /** Adds the next entries of one term, up to `index`. Their commands have at most `bytes`, and fit into a run. */
   append({ index, term }: EntryId, bytes: number, { maxAppendBytes, maxAppendEntries }: RunLimits): void {
     const run = this.#growing;
     if (run?.term === term && index - run.first < maxAppendEntries && run.bytes + bytes <= maxAppendBytes) {
       run.last = index;
       run.bytes += bytes;
     } else {
-      this.#growing = { term, first: index, last: index, bytes };
+      this.#growing = { term, first: this.last.index + 1, last: index, bytes };
       this.#runs.push(this.#growing);
     }
   }

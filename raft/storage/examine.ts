@@ -94,7 +94,7 @@ export interface DirectoryReport {
   readonly meta: Meta | null;
   /** The log's segments, oldest first. */
   readonly segments: readonly SegmentReport[];
-  /** The snapshots, newest first, including a sole voter's spare. */
+  /** The snapshots, newest first, including the spare. */
   readonly snapshots: readonly SnapshotReport[];
   /** The content of the sync marker, a file that records the last durable batch; null if it is missing or damaged. */
   readonly syncMarker: { readonly batch: number; readonly last: EntryId } | null;

@@ -8,6 +8,7 @@ import { writeChart } from "./chart.ts";
 import { pageHtml } from "./page.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
+import { agedStart, largeStart } from "./sections/aged_start.ts";
 import { commands } from "./sections/commands.ts";
 import { concurrency } from "./sections/concurrency.ts";
 import { embedded } from "./sections/embedded.ts";
@@ -63,6 +64,8 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "members": memberCount,
   "non-voters": nonVoters,
   "start": start,
+  "aged-start": agedStart,
+  "large-start": largeStart,
   "idle": idle,
   "metrics": metrics,
   "catch-up": catchUp,

@@ -7,7 +7,9 @@
  */
 import type { Survives } from "../../../raft/testing/disk_directory.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
-import { found, openTiny, runWorkload } from "./full_run.ts";
+import { found, runWorkload } from "./full_run.ts";
+import { openQuickly } from "./quick_open.ts";
+import { owner } from "./samples.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
 type Files = Map<string, Uint8Array>;
@@ -29,7 +31,8 @@ const maxViolations = 5;
 /** Opens the directory, and throws unless its state is one of the allowed states. */
 export async function checkState(fileSystem: CrashFileSystem, allowed: readonly string[], at: string): Promise<void> {
   try {
-    await using storage = await openTiny(fileSystem);
+    await using storage = await openQuickly({ ...owner, fileSystem });
+    await storage.finishVerification();
     const state = await found(storage);
     if (!allowed.includes(state)) throw new Error(`found ${state}, expected ${allowed.join(" or ")}`);
   } catch (error) {
@@ -78,7 +81,7 @@ export async function runCrashStates(
       const at = `crash ${points}, before ${operation} of ${file}, ${name}`;
       crashes.push({ files: fileSystem.afterPowerFailure(survives), allowed, at });
     }
-  });
+  }, { savesSpares: true });
   const violations: string[] = [];
   const check = async (files: CrashFileSystem, allowed: readonly string[], at: string): Promise<void> => {
     try {

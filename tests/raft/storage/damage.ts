@@ -11,6 +11,7 @@ import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { StoredState } from "../../../raft/storage/storage.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
+import { allEntries, openQuickly, saveSpare } from "./quick_open.ts";
 import { batch, collect, command, configuration, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
 
 /** Names and bytes of all files of a directory. */
@@ -78,9 +79,19 @@ function open(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promi
   return FileStorage.open({ ...owner, fileSystem, walLimits });
 }
 
+/** Opens a directory as a node does, and again if its deferred check finds damage. */
+async function openVerified(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promise<FileStorage> {
+  const options = { ...owner, fileSystem, walLimits };
+  const storage = await openQuickly(options);
+  if (await storage.finishVerification().then(() => true, () => false)) return storage;
+  await storage[Symbol.asyncDispose]();
+  return await openQuickly(options);
+}
+
 /** Formats a state: meta, hard state, the snapshot and its checksum, and every entry with the checksum of its data. */
 async function stateOf(storage: FileStorage): Promise<string> {
-  const { hardState, snapshot, entries }: StoredState = storage.initial;
+  const { hardState, snapshot }: StoredState = storage.initial;
+  const entries = await allEntries(storage);
   const bytes = await collect(storage.readSnapshot());
   const log = entries.map((entry) => {
     const data = entry.kind === "command" ? crc32(entry.data) : JSON.stringify(entry);
@@ -96,7 +107,7 @@ async function stateOf(storage: FileStorage): Promise<string> {
  * Builds a directory with two snapshots and a multi-segment log that reaches back to the older snapshot. All its writes
  * are acknowledged.
  */
-export async function buildShape(size: ShapeSize): Promise<Shape> {
+export async function buildShape(size: ShapeSize, { hasSpare = false } = {}): Promise<Shape> {
   const fileSystem = new CrashFileSystem();
   const walLimits = { segmentBytes: size.segmentBytes, minimumSegmentBytes: Math.ceil(size.segmentBytes / 4) };
   const { commands, commandBytes, snapshotBytes } = size;
@@ -117,6 +128,7 @@ export async function buildShape(size: ShapeSize): Promise<Shape> {
     const hardState = { currentTerm: 2, votedFor: null };
     await storage.write(batch([command(commands, 2, "replaced")], { hardState }));
     await storage.write(batch([command(commands + 1, 2, "last"), command(commands + 2, 2, pattern(commandBytes))]));
+    if (hasSpare) await saveSpare(storage, commands, 2);
   }
   const files = fileSystem.snapshot();
   const newest = [...files.keys()].filter((name) => name.endsWith(".snap")).sort().at(-1) ?? "";
@@ -160,7 +172,7 @@ export async function classify(shape: Shape, damage: Damage): Promise<Verdict> {
   const copy = CrashFileSystem.of(new Map([...shape.files, ...damage.changed]));
   let storage: FileStorage;
   try {
-    storage = await open(copy, shape.walLimits);
+    storage = await openVerified(copy, shape.walLimits);
   } catch (error) {
     if (!(error instanceof StorageError)) return crash(error);
     // The error may name a related file. For example, if a segment is truncated, the error names the next segment.

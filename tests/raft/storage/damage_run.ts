@@ -77,7 +77,7 @@ async function run(
  * that write is damaged, recovery must refuse to open the directory.
  */
 export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTally[]> {
-  const shape = await buildShape(size);
+  const shape = await buildShape(size, { hasSpare: true });
   const tallies: DamageTally[] = [];
   for (const { name, damages } of damageKinds) {
     tallies.push(await run(name, shape, damages(shape.files), share, ["dropped"]));

@@ -10,6 +10,7 @@ import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import type { OpenOptions } from "../../../raft/storage/directory.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";
 import type { CrashFileSystem, FileOperation } from "./crash_file_system.ts";
+import { allEntries, saveSpare } from "./quick_open.ts";
 import { batch, collect, command, commands, inChunks, owner, pattern, sendChunk, snapshotAt } from "./samples.ts";
 
 /** The expected state. */
@@ -26,6 +27,8 @@ interface Step {
   readonly run: (storage: FileStorage) => Promise<unknown>;
   /** The number of earlier steps that must also be retried if this step fails on a full disk. The default is 0. */
   readonly stepsBack?: number;
+  /** Whether it saves a spare, whose failure does not stop the storage. */
+  readonly isSpare?: boolean;
 }
 
 /** Opens storage with tiny segments, so that even a short run creates and deletes several segments. */
@@ -60,6 +63,10 @@ function save(index: number, term: number): Step {
   };
 }
 
+function spare(index: number, term: number): Step {
+  return { change: () => {}, run: (storage) => saveSpare(storage, index, term), isSpare: true };
+}
+
 /**
  * Returns steps that receive a snapshot and then reset the log, so that it starts after the snapshot. The snapshot must
  * be newer than the log.
@@ -88,7 +95,9 @@ const workload: readonly Step[] = [
   save(3, 1),
   append(6, 9, 2),
   save(7, 2),
+  spare(8, 2),
   append(10, 12, 3),
+  spare(10, 3),
   append(12, 14, 4, 300),
   save(11, 3),
   append(15, 15, 4),
@@ -113,7 +122,8 @@ function expected({ term, entries, snapshot }: Model): string {
 
 /** Verifies the bytes of the snapshot and entries in a freshly opened storage, then formats its state. */
 export async function found(storage: FileStorage): Promise<string> {
-  const { hardState, snapshot, entries } = storage.initial;
+  const { hardState, snapshot } = storage.initial;
+  const entries = await allEntries(storage);
   const { index } = snapshot.last;
   assertEquals(await collect(storage.readSnapshot()), index === 0 ? new Uint8Array(0) : snapshotBytes(index));
   for (const entry of entries) {
@@ -131,6 +141,7 @@ export async function found(storage: FileStorage): Promise<string> {
 export async function runWorkload(
   fileSystem: CrashFileSystem,
   before: (allowed: readonly string[], operation: FileOperation, file: string) => void,
+  { savesSpares = false } = {},
 ): Promise<readonly string[]> {
   const model: Model = { term: 0, entries: [], snapshot: 0 };
   let allowed = [expected(model)];
@@ -139,6 +150,7 @@ export async function runWorkload(
   for (let next = 0; next < workload.length; next++) {
     const step = workload[next];
     assert(step !== undefined);
+    if (step.isSpare && !savesSpares) continue;
     const acknowledged = expected(model);
     step.change(model);
     allowed = [acknowledged, expected(model)];

@@ -1,0 +1,177 @@
+/** A store that starts from its spare snapshot, with the default thresholds. */
+import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { type Clerk, KvServer } from "../../../kv/mod.ts";
+import type { NodeEvent } from "../../../raft/mod.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
+import { setThresholds } from "../../support/thresholds.ts";
+import { inWorld, numberOf } from "../shards/in_world.ts";
+
+const writes = 40;
+
+interface Context {
+  readonly cluster: KvCluster;
+  readonly clerk: Clerk;
+  readonly events: NodeEvent[];
+}
+
+function test(
+  name: string,
+  options: { size: number; maxRaftState?: number },
+  body: (context: Context) => Promise<void>,
+): void {
+  Deno.test(`resumed start: ${name}`, async () => {
+    using simulation = new Simulation({ seed: 1, disk: { isShared: true } });
+    const events: NodeEvent[] = [];
+    const cluster = new KvCluster(simulation, { ...options, onEvent: (event) => void events.push(event) });
+    await simulation.run(async () => {
+      await cluster.startAll();
+      await body({ cluster, clerk: cluster.client(), events });
+    });
+  });
+}
+
+async function age(clerk: Pick<Clerk, "put">): Promise<void> {
+  for (let at = 0; at < writes; at++) await clerk.put("key", `${at}`.padEnd(4_000));
+}
+
+const diskOf = ({ simulation }: KvCluster) => simulation.process("n1").disk;
+const filesOf = (cluster: KvCluster, suffix: string) =>
+  diskOf(cluster).list(dataDir).filter((name) => name.endsWith(suffix));
+
+/** Counts the operations that all stores apply. */
+function countApplied(): Disposable & { count: number } {
+  const { apply } = KvMachine.prototype;
+  const stubbed = stub(KvMachine.prototype, "apply", function (this: KvMachine, ...args: Parameters<typeof apply>) {
+    counter.count++;
+    return apply.call(this, ...args);
+  });
+  const counter = { count: 0, [Symbol.dispose]: () => stubbed[Symbol.dispose]() };
+  return counter;
+}
+
+/** Restarts all nodes, and returns whether they have applied the writes again. */
+async function restartReplays({ cluster, clerk }: Context): Promise<boolean> {
+  await cluster.stopAll();
+  using apply = countApplied();
+  await cluster.startAll();
+  assertEquals(Number(await clerk.get("key")), writes - 1);
+  return apply.count >= writes;
+}
+
+async function expectAges(watch: AsyncIterator<object>, count: number): Promise<void> {
+  for (let at = 0; at < count * writes; at++) assertEquals(Number((await watch.next()).value.value), at % writes);
+}
+
+for (const size of [1, 3]) {
+  test(`${size} replay nothing after a close, or a kill some seconds later`, { size }, async (context) => {
+    const { cluster, clerk } = context;
+    await age(clerk);
+    assertEquals(await restartReplays(context), false);
+    await age(clerk);
+    await cluster.simulation.sleep(10_000);
+    for (const id of cluster.ids) cluster.kill(id);
+    assertEquals(await restartReplays(context), false);
+  });
+
+  test(`a slow watch misses nothing when ${size} restart`, { size }, async (context) => {
+    using _thresholds = setThresholds({ "snapshot.defaultLogBytes": 450_000 });
+    await context.cluster.stopAll();
+    await context.cluster.startAll();
+    for (let round = 0; round < size; round++) await age(context.clerk);
+    // The history is rebuilt from a regular snapshot, or else from the first entry.
+    if (size === 3) await context.cluster.until("a snapshot", () => filesOf(context.cluster, ".snap").length === 1);
+    await using watch = context.clerk.watch({ key: "key" });
+    await watch.started;
+    await age(context.clerk);
+    assertEquals(await restartReplays(context), false);
+    await age(context.clerk);
+    await expectAges(watch, 2);
+  });
+}
+
+test("an explicit maxRaftState replays the log", { size: 1, maxRaftState: 2 ** 25 }, async (context) => {
+  await age(context.clerk);
+  assertEquals(await restartReplays(context), true);
+});
+
+test("a follower that was down gets the skipped entries from the log", { size: 3 }, async (context) => {
+  const { cluster, clerk, events } = context;
+  await clerk.put("key", "");
+  await cluster.until("n1 to join", () => cluster.server("n1").status().keys === 1);
+  await cluster.stop("n1");
+  await age(clerk);
+  await restartReplays(context);
+  await cluster.until("n1", () => cluster.server("n1").status().lastApplied > writes);
+  assertEquals(events.filter(({ event }) => event === "catchUpStarted"), []);
+});
+
+test("a spare that cannot be restored costs one replay", { size: 1 }, async (context) => {
+  await age(context.clerk);
+  {
+    using _restoring = stub(KvMachine.prototype, "restoring", () => {
+      throw new Error("wrong contents");
+    });
+    assertEquals(await restartReplays(context), true);
+  }
+  assert(context.events.some(({ message }) => message.includes("wrong contents")));
+  assertEquals(await restartReplays(context), false);
+});
+
+test("after a failure, the spare stays, but the state comes from the log", { size: 1 }, async (context) => {
+  const { cluster, clerk, events } = context;
+  await age(clerk);
+  await restartReplays(context);
+  {
+    using _apply = stub(KvMachine.prototype, "apply", () => {
+      throw new Error("corrupt state");
+    });
+    await clerk.put("other", "", { timeoutMs: 500 }).catch(() => {});
+    await cluster.until("the failure", () => events.some(({ event }) => event === "failed"));
+  }
+  assertEquals(filesOf(cluster, ".spare").length, 1);
+  assertEquals(await restartReplays(context), true);
+  assertEquals(await restartReplays(context), false);
+});
+
+test("the loss of skipped entries causes a regular snapshot", { size: 1 }, async (context) => {
+  const { cluster, clerk } = context;
+  await clerk.put("key", "");
+  await cluster.stopAll();
+  const platform = { ...cluster.simulation.process("n1").start(), walLimits: { segmentBytes: 50_000 } };
+  {
+    await using _server = await KvServer.start({
+      id: "n1",
+      listen: cluster.address("n1"),
+      peers: cluster.peers,
+      dataDir,
+      platform,
+    });
+    await age(clerk);
+  }
+  cluster.kill("n1");
+  assertEquals(await restartReplays(context), false);
+  diskOf(cluster).directory(dataDir).remove(filesOf(cluster, ".log").sort()[0] ?? "");
+  await cluster.until("the snapshot", () => filesOf(cluster, ".snap").length === 1);
+});
+
+slow.test("resumed start: a slow watch of a shard misses nothing", async () => {
+  await inWorld({ groups: [1], maxRaftState: null }, async (world, simulation) => {
+    await world.settled(numberOf(await world.controller().join(world.groups(1))), [1]);
+    const clerk = world.clerk();
+    await using watch = clerk.watch({ key: "key" });
+    await watch.started;
+    await age(clerk);
+    await simulation.sleep(10_000);
+    for (const name of world.namesOf(1)) world.kill(name);
+    using apply = countApplied();
+    for (const name of world.namesOf(1)) world.start(name);
+    await clerk.get("key");
+    assert(apply.count < writes);
+    await age(clerk);
+    await expectAges(watch, 2);
+  });
+});
