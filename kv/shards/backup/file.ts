@@ -12,6 +12,8 @@
 import type { SnapshotOptions } from "../../client/options.ts";
 import type { SnapshotEntry } from "../../operations/answers.ts";
 import type { BackupContents } from "../../machine/backup_reading.ts";
+import { type Doubts, SnapshotSalvage } from "../../machine/snapshot_salvage.ts";
+import { WrongContentsError } from "../../state/corruption.ts";
 import { exportedTtlMs } from "../../operations/queries.ts";
 import { endOfPrefix } from "../../values.ts";
 import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";
@@ -89,15 +91,34 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
 /**
  * Yields the keys of a backup that start with `prefix`, with their values. The keys come shard by shard, and are sorted
  * within each shard. Only one shard is in memory at a time. The options are those of `entriesOf`.
+ *
+ * If values were wrong when the backup was saved, it leaves out those that it can identify, and throws at the end.
  */
 export async function* entriesOfShards(
   { offsets, chunks, clusterTimeMs = 0 }: ShardsBackup,
   { prefix = "", ttls = false, nowMs = 0 }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs?: number } = {},
 ): AsyncGenerator<SnapshotEntry> {
+  const allDoubts: Doubts[] = [];
   for (const offset of offsets.values()) {
-    const shard = await shardFromSnapshot(chunks(offset));
-    yield* entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) });
+    const salvage = new SnapshotSalvage();
+    const shard = await shardFromSnapshot(chunks(offset), salvage);
+    const doubts = salvage.doubts();
+    if (doubts !== null) allDoubts.push(doubts);
+    const wrongKeys = new Set(doubts?.keys);
+    for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) })) {
+      if (!wrongKeys.has(entry.key)) yield entry;
+    }
   }
+  if (allDoubts.length > 0) throw wrongValuesError(allDoubts);
+}
+
+function wrongValuesError(doubts: readonly Doubts[]): WrongContentsError {
+  const wrongKeys = JSON.stringify(doubts.flatMap(({ keys }) => keys));
+  const others = doubts.some(({ mayBeMore }) => mayBeMore) ? "but more may be wrong" : "and are verified";
+  return new WrongContentsError(
+    `a value was already wrong when the backup was saved. The keys ${wrongKeys} are left out, so put them again. ` +
+      `All others were exported, ${others}`,
+  );
 }
 
 /** Yields one shard's keys, with TTLs as of `nowMs`. An idle shard's own time may be far behind that of its group. */

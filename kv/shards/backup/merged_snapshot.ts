@@ -9,6 +9,7 @@ import type { GroupId, ShardConfiguration } from "../config.ts";
 import { configurationToCbor } from "../config_codec.ts";
 import { HostedShard } from "../machine/hosted_shard.ts";
 import { contentFrame, formatVersion, headerFrom, lastFrame, magic, servingFrame } from "../machine/snapshot.ts";
+import type { SnapshotSalvage } from "../../machine/snapshot_salvage.ts";
 import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { arrayFrom, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
@@ -97,8 +98,11 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
 }
 
 /** Restores one shard of a merged snapshot. `chunks` must start at the shard's offset in the {@link SnapshotIndex}. */
-export async function shardFromSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<HostedShard> {
-  const hosted = new HostedShard({});
+export async function shardFromSnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+  salvage?: SnapshotSalvage,
+): Promise<HostedShard> {
+  const hosted = new HostedShard({ salvage: () => salvage });
   const restoring = hosted.restoring();
   let hasContent = false;
   let isPastContent = false;
