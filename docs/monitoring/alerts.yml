@@ -153,6 +153,14 @@ groups:
           summary: "The store of {{ $labels.job }} is nearly full"
           description: When it is full, keys can only be read and deleted.
 
+      - alert: BalsaStateNearlyFull
+        expr: max by (job, limit) (balsa_state_usage_ratio) >= 0.8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The replicate() state of {{ $labels.job }} is near its limit ({{ $labels.limit }})"
+          description: At the limit, commands cannot add to it. Delete data, or see docs/monitoring.md.
+
       - alert: BalsaStoreAboveQuota
         expr: max by (job) (balsa_store_size_bytes / balsa_store_quota_bytes) > 1
         for: 5m

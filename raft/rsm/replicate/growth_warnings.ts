@@ -1,17 +1,20 @@
 /**
- * Warns before the part of a state that is outside its ReplicatedMaps gets too large.
+ * Warns before a state reaches one of its limits.
  *
  * @module
  */
+import { sizeText } from "./quota.ts";
 import { manyEntries, maxEntries, type PlainState } from "./state/state.ts";
 
 const mebibyte = 2 ** 20;
 
 /**
- * The advised maximum of `PlainState.bytes`. Each checkpoint takes about 5 ms per MiB, in one step. More is not refused,
- * because a single node has no election to lose.
+ * The advised maximum of `PlainState.bytes`. Each checkpoint takes about 2 ms per MiB, in one step.
  */
-const advisedBytes = 10 * mebibyte;
+export const advisedBytes: number = 10 * mebibyte;
+
+/** The share of the quota at which the state counts as nearly full. */
+const nearlyFullShare = 0.8;
 
 /** A warning is repeated only after the state has shrunk below this share of its threshold. */
 const rewarnShare = 0.9;
@@ -43,6 +46,7 @@ export class GrowthWarnings<State extends object> {
   readonly #warn: (message: string) => void;
   readonly #entries = new Threshold(manyEntries);
   readonly #bytes = new Threshold(advisedBytes);
+  readonly #quotaShare = new Threshold(nearlyFullShare);
 
   constructor(committed: PlainState<State>, warn: (message: string) => void) {
     this.#committed = committed;
@@ -50,7 +54,8 @@ export class GrowthWarnings<State extends object> {
   }
 
   /** Call it after a command has run on the speculative copy. Only the committed state knows its bytes. */
-  check(speculative: PlainState<State>): void {
+  check(speculative: PlainState<State>, usedBytes: number, quotaBytes: number): void {
+    if (this.#quotaShare.rises(usedBytes / quotaBytes)) this.#warn(quotaMessage(usedBytes, quotaBytes));
     if (this.#entries.rises(speculative.entries)) this.#warn(entriesMessage(speculative));
     if (this.#bytes.rises(this.#committed.bytes)) this.#warn(bytesMessage(this.#committed.bytes));
   }
@@ -62,7 +67,14 @@ function entriesMessage<State extends object>(state: PlainState<State>): string 
   return `The state has ${state.entries} of at most ${maxEntries} entries${share}. ${advice}`;
 }
 
+function quotaMessage(usedBytes: number, quotaBytes: number): string {
+  return `The state uses ${sizeText(usedBytes)} of its quota of ${
+    sizeText(quotaBytes)
+  }, beyond which commands cannot ` +
+    "add to it. Delete data, or restart the nodes with more memory or a higher `quotaBytes`";
+}
+
 function bytesMessage(bytes: number): string {
-  return `The state had ${(bytes / mebibyte).toFixed(1)} MiB when it was last measured, and should stay below ` +
+  return `The state had ${sizeText(bytes)} when it was last measured, and should stay below ` +
     `${advisedBytes / mebibyte} MiB: nodes pause to encode it, which delays calls and can cause elections. ${advice}`;
 }

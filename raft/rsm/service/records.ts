@@ -29,6 +29,12 @@ export class Records<Table extends string = string> {
   /** The number of records in each table, and their memory in bytes. The index is the table's character code. */
   #counts: number[] = [];
   #bytes: number[] = [];
+  #totalBytes = 0;
+
+  /** The approximate memory of all tables, in bytes. */
+  get totalBytes(): number {
+    return this.#totalBytes;
+  }
 
   /** The number of records in all tables. */
   get size(): number {
@@ -92,12 +98,15 @@ export class Records<Table extends string = string> {
     this.#digest = source.#digest;
     this.#counts = source.#counts.slice();
     this.#bytes = source.#bytes.slice();
+    this.#totalBytes = source.#totalBytes;
   }
 
   #account(key: string, value: string, sign: 1 | -1): void {
     const table = key.charCodeAt(0);
     this.#counts[table] = (this.#counts[table] ?? 0) + sign;
-    this.#bytes[table] = (this.#bytes[table] ?? 0) + sign * (key.length + value.length + recordOverhead);
+    const bytes = sign * (key.length + value.length + recordOverhead);
+    this.#bytes[table] = (this.#bytes[table] ?? 0) + bytes;
+    this.#totalBytes += bytes;
     this.#digest = (this.#digest + sign * finishMix(mixText(mixText(key.length, key), value))) | 0;
   }
 }

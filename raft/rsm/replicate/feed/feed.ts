@@ -120,6 +120,11 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
     this.#dropped += count;
   }
 
+  /** Frees the former states that no client is loading. */
+  dropUnusedTransfers(): void {
+    this.#transfers.dropUnused();
+  }
+
   /** Answers a query. */
   answer(query: FeedQuery): FeedAnswer {
     if (query.kind === "jobs") return none;

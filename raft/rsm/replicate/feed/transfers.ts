@@ -125,10 +125,20 @@ export class Transfers {
   /** Returns whether another transfer fits. If necessary, first drops a finished or idle transfer. */
   #makeSpace(): boolean {
     if (this.#transfers.size < thresholds.maxTransfers) return true;
-    const nowMs = this.#clock.monotonicMs();
-    for (const [address, { clients, usedMs }] of this.#transfers) {
-      if (clients === 0 || nowMs - usedMs > thresholds.idleMs) return this.#transfers.delete(address);
+    for (const [address, transfer] of this.#transfers) {
+      if (this.#isUnused(transfer)) return this.#transfers.delete(address);
     }
     return false;
+  }
+
+  /** Drops all finished and idle transfers. */
+  dropUnused(): void {
+    for (const [address, transfer] of this.#transfers) {
+      if (this.#isUnused(transfer)) this.#transfers.delete(address);
+    }
+  }
+
+  #isUnused({ clients, usedMs }: Transfer): boolean {
+    return clients === 0 || this.#clock.monotonicMs() - usedMs > thresholds.idleMs;
   }
 }

@@ -33,6 +33,9 @@ const sliceMs = 4;
 /** Selects a part of the state. */
 export type Selector = (state: never) => unknown;
 
+/** Stands for the answer while the state is being replaced. Viewers then wait for the next change. */
+export const noAnswer: unique symbol = Symbol("noAnswer");
+
 /** The state that viewers follow. */
 export interface Followed {
   readonly clock: Clock;
@@ -40,7 +43,7 @@ export interface Followed {
   readonly closed: AbortSignal;
   /** Resolves when {@link read} sees everything that was acknowledged before the call. */
   readonly catchUp: (signal: AbortSignal) => Promise<void>;
-  /** Returns a copy of a selector's current answer. */
+  /** Returns a copy of a selector's current answer, or {@link noAnswer}. */
   readonly read: (selector: Selector) => unknown;
   /**
    * Resolves when the state has changed since the call. Rejects if `signal` is aborted. Also rejects if this process
@@ -213,6 +216,7 @@ export class Viewers {
   #evaluate(selector: Selector): Evaluation | Failure {
     try {
       const answer = this.#followed.read(selector);
+      if (answer === noAnswer) return { kind: "answer", answer, fingerprint: "" };
       const maps: LargeCollection[] = [];
       const fingerprint = `${textOfBytes(encodeCopy(answer, maps))} ${maps.map(({ digest }) => digest).join()}`;
       return { kind: "answer", answer, fingerprint };
@@ -230,7 +234,7 @@ export class Viewers {
     const { answer, fingerprint } = evaluation;
     viewer.watch = watch;
     if (watch === this.#watch) watch.viewers.add(viewer);
-    if (fingerprint === viewer.last) return this.#advance(viewer);
+    if (answer === noAnswer || fingerprint === viewer.last) return this.#advance(viewer);
     viewer.last = fingerprint;
     this.#settle(viewer, { kind: "value", value: withPrototypes(isLast ? answer : copyPlain(answer, "answer")) });
   }

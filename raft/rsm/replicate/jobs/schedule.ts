@@ -151,6 +151,17 @@ export class Schedule {
     return this.#requestedBytes;
   }
 
+  /** About how much memory the running command's requests add to the schedule, beyond the jobs that they replace. */
+  get addedBytes(): number {
+    let bytes = 0;
+    for (const { index, job } of this.#requests) {
+      if (job === null) continue;
+      const replaced = index === "" ? null : jobAt(this.#system, this.#system.get(index));
+      bytes += job.argument.length + (replaced === null ? jobOverhead : -replaced.argument.length);
+    }
+    return Math.max(0, bytes);
+  }
+
   /** See {@link ReplicatedContext.after}. */
   readonly after: ReplicatedContext["after"] = (delayMs, name, argument, options) => {
     if (typeof name !== "string" || !this.#program.has(name)) {
@@ -257,7 +268,7 @@ export class Schedule {
     return null;
   }
 
-  /** Postpones a job that this program cannot run. That is not an attempt. */
+  /** Postpones a job that this program cannot run, or for which the state is too full. That is not an attempt. */
   postpone(job: Job, error: string, nowMs: number): void {
     this.#backOff({ ...job, failures: job.failures + 1, error }, nowMs);
   }

@@ -92,6 +92,15 @@ export class SystemArea extends Records<Table> {
     this.write(tables.numbers + name, value === 0 ? null : String(value));
   }
 
+  /** Returns an area with only the small tables that describe the state's version. */
+  outline(): SystemArea {
+    const outline = new SystemArea();
+    for (const table of [tables.numbers, tables.deletedFields, tables.migration]) {
+      for (const [key, value] of this.records(table)) outline.write(key, value);
+    }
+    return outline;
+  }
+
   /** Returns a copy for the leader's speculative execution. The copy also buffers its writes for {@link flush}. */
   speculativeCopy(): SystemArea {
     const copy = new SystemArea();

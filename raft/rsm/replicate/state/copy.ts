@@ -17,10 +17,20 @@ import { shareAcrossCopies } from "../../../common/ports/errors.ts";
 export class StateError extends Error {
   /** The class name, for logs. */
   override readonly name = "StateError";
+  /** "stateFull" if the command was refused for the bytes that it adds. It may succeed once there is free space. */
+  declare readonly code?: string;
 
   static {
     shareAcrossCopies(this, "StateError");
   }
+}
+
+/** The code of a refusal by `quota.ts`. */
+export const stateFull = "stateFull";
+
+/** Returns the error of a refusal by `quota.ts`. */
+export function fullError(message: string): StateError {
+  return Object.assign(new StateError(message), { code: stateFull });
 }
 
 /** The errors that reject a function as a value. */

@@ -1,0 +1,183 @@
+/**
+ * Refuses commands that would grow a state beyond what its nodes can bear. There are two limits. The *quota* bounds the
+ * memory of the state and its system area. The *plain limit* bounds the state without its ReplicatedMaps, which nodes
+ * encode in one step; a sole voter has no election to lose, and is exempt.
+ *
+ * Invariants:
+ *
+ * 1. Only the leader checks, with its own limits, while it runs a command. Replaying, restoring and reading never
+ *    check. So a state above its limits opens, and members with different limits cannot diverge.
+ * 2. A refusal changes nothing: not the state, not the schedule, and not the idempotency keys. So it ends with its cause.
+ * 3. A command is refused only on a measurement (`state/size.ts`), and only if it adds to a size that ends above its
+ *    limit. Between measurements, an upper bound decides whether one is needed.
+ * 4. The quota never refuses a command that shrinks the state, nor one that neither grows it nor adds a record (a job,
+ *    or the result of an idempotency key).
+ * 5. A call that grows the state stays within the quota. Timers, and calls that only add records, may also use a
+ *    reserve above it. A command that the upper bound cannot tell from a shrinking one passes, but the next is measured.
+ * 6. No accepted work is lost, and none blocks other commands. A refused timer or run of `every` is postponed. An
+ *    effect's own outcome is always recorded; a command that it calls is an ordinary call.
+ * 7. Migrations and new fields are never refused, because all other commands may be waiting for them.
+ * 8. What the leader holds twice, in its speculative copy and in the committed state, is bounded by bytes.
+ *
+ * Not counted: the program's own memory, sessions, and overwritten values that a snapshot, a backup or the download of
+ * a `connect()` client still refers to.
+ *
+ * @module
+ */
+import { capacityFor, type HeapLimit } from "../../common/platform/memory_limit.ts";
+import { defaultTiming, electionTimeoutMs, type Timing } from "../../node/contracts/timing.ts";
+import { invalidNodeOption } from "../../server/open.ts";
+import type { Stored } from "./program/program.ts";
+import { fullError, type StateError } from "./state/copy.ts";
+import type { Growth, StateSize } from "./state/size.ts";
+
+const mebibyte = 2 ** 20;
+
+/** The heap that a node needs besides its state, and the share of the rest that leaves the collector enough space. */
+const heapUse = { programBytes: 16 * mebibyte, liveShare: 0.8 };
+/** The plain limit at the default election timeout. Encoding this much takes about half of that timeout. */
+const defaultPlainBytes = 64 * mebibyte;
+/** The reserve, as a share of the quota. */
+const reserveShare = 1 / 32;
+/** The state is measured whenever it may have grown by this share of the quota, so that its warning comes in time. */
+const unmeasuredShare = 1 / 16;
+/** The share of a node's capacity that the leader may hold twice. */
+const duplicateShare = 1 / 32;
+
+/** The options of a node that determine its limits. */
+export interface LimitOptions {
+  readonly quotaBytes?: number | undefined;
+  readonly timing?: Partial<Timing> | undefined;
+  readonly platform?: HeapLimit | undefined;
+}
+
+/** The limits that a node applies while it leads, in bytes. */
+export class StateLimits {
+  readonly quotaBytes: number;
+  /** What fits in this node's memory. */
+  readonly fitBytes: number;
+  readonly #plainBytes: number;
+  #node = { isSoleVoter: true };
+
+  /** Throws if `quotaBytes` is invalid. */
+  constructor({ quotaBytes, timing, platform }: LimitOptions) {
+    this.fitBytes = Math.min(Math.floor(capacityFor(heapUse, platform)), Number.MAX_SAFE_INTEGER);
+    this.quotaBytes = quotaBytes ?? this.fitBytes;
+    if (!Number.isInteger(this.quotaBytes) || this.quotaBytes < mebibyte) {
+      throw invalidNodeOption(
+        `Cannot use a quota of ${quotaBytes} bytes: set \`quotaBytes\` to a whole number of bytes, at least 1 MiB`,
+      );
+    }
+    const timeoutFactor = electionTimeoutMs({ ...defaultTiming, ...timing }) / electionTimeoutMs(defaultTiming);
+    this.#plainBytes = defaultPlainBytes * Math.max(1, timeoutFactor);
+  }
+
+  get plainBytes(): number {
+    return this.#node.isSoleVoter ? Infinity : this.#plainBytes;
+  }
+
+  /** From now on, the plain limit follows the node's membership. */
+  nodeStarted(node: { readonly isSoleVoter: boolean }): void {
+    this.#node = node;
+  }
+}
+
+/** What a function of the program runs for. */
+export type Work = "call" | "timer" | "migration";
+
+/** Applies the limits to one speculative copy. */
+export class Quota {
+  readonly #limits: StateLimits;
+  readonly #system: Stored<object>["system"];
+  #measured: StateSize;
+  /** An upper bound of the state's growth since it was measured, and of the plain part of that. */
+  #unmeasuredBytes = 0;
+  #unmeasuredPlainBytes = 0;
+  #duplicateBytes = 0;
+
+  constructor(limits: StateLimits, { state, system }: Stored<object>) {
+    this.#limits = limits;
+    this.#system = system;
+    this.#measured = state.size;
+  }
+
+  /** What counts towards the quota, with the state as it was last measured. */
+  get usedBytes(): number {
+    return this.#measured.bytes + this.#system.totalBytes;
+  }
+
+  /** Whether the copy should be recreated, to free what it does not share with the committed state. */
+  get isRenewalDue(): boolean {
+    return this.#duplicateBytes >= duplicateShare * this.#limits.fitBytes;
+  }
+
+  /** Counts writes to the system area towards {@link isRenewalDue}. */
+  recordsWritten(bytes: number): void {
+    this.#duplicateBytes += bytes;
+  }
+
+  /** Throws if a command must be refused, and otherwise counts it. `recordBytes` is the size of its new records. */
+  admit(work: Work, growth: Growth, recordBytes: number): void {
+    const { quotaBytes, plainBytes } = this.#limits;
+    const unmeasuredBytes = this.#unmeasuredBytes + growth.maxBytes;
+    const unmeasuredPlainBytes = this.#unmeasuredPlainBytes + growth.maxPlainBytes;
+    const fitsQuota = this.usedBytes + unmeasuredBytes + recordBytes <= quotaBytes;
+    const fitsPlain = this.#measured.plainBytes + unmeasuredPlainBytes <= plainBytes;
+    if (fitsQuota && fitsPlain && unmeasuredBytes < unmeasuredShare * quotaBytes) {
+      this.#unmeasuredBytes = unmeasuredBytes;
+      this.#unmeasuredPlainBytes = unmeasuredPlainBytes;
+    } else {
+      const after = growth.measure();
+      const refusal = work === "migration"
+        ? null
+        : this.#plainRefusal(after) ?? this.#refusal(work, after, recordBytes);
+      if (refusal !== null) throw refusal;
+      this.#measured = after;
+      this.#unmeasuredBytes = 0;
+      this.#unmeasuredPlainBytes = 0;
+    }
+    this.#duplicateBytes += growth.allocatedBytes;
+  }
+
+  /** Returns a refusal if the reserve is used up, so that the error of a call with an idempotency key cannot be kept. */
+  refusalOfRecord(): StateError | null {
+    const { quotaBytes } = this.#limits;
+    return this.usedBytes > (1 + reserveShare) * quotaBytes ? aboveQuota(quotaBytes) : null;
+  }
+
+  #refusal(work: Work, after: StateSize, recordBytes: number): StateError | null {
+    const { quotaBytes } = this.#limits;
+    const minGrowthBytes = after.bytes - this.#measured.bytes - this.#unmeasuredBytes;
+    if (minGrowthBytes < 0) return null;
+    if (minGrowthBytes === 0 && recordBytes === 0) return null;
+    const mayUseReserve = work === "timer" || minGrowthBytes === 0;
+    const limitBytes = mayUseReserve ? (1 + reserveShare) * quotaBytes : quotaBytes;
+    return after.bytes + this.#system.totalBytes + recordBytes > limitBytes ? aboveQuota(quotaBytes) : null;
+  }
+
+  #plainRefusal(after: StateSize): StateError | null {
+    const { plainBytes } = this.#limits;
+    const maxBeforeBytes = this.#measured.plainBytes + this.#unmeasuredPlainBytes;
+    if (after.plainBytes <= Math.max(plainBytes, maxBeforeBytes)) return null;
+    return fullError(
+      `Cannot add to the state: it would exceed ${
+        sizeText(plainBytes)
+      } outside its ReplicatedMaps, which would cause ` +
+        "elections. Delete data, or move it into a ReplicatedMap; see docs/migrations.md",
+    );
+  }
+}
+
+function aboveQuota(quotaBytes: number): StateError {
+  return fullError(
+    `Cannot add to the state: with its jobs and idempotency keys, it would exceed the quota of ${
+      sizeText(quotaBytes)
+    }. ` +
+      "Delete data, or restart the nodes with more memory or a higher `quotaBytes`; see docs/replicate.md",
+  );
+}
+
+/** Formats a size for a message. */
+export function sizeText(bytes: number): string {
+  return `${(bytes / mebibyte).toFixed(1)} MiB`;
+}

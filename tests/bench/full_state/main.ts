@@ -1,0 +1,34 @@
+/**
+ * Runs the trials of a full `replicate()` state: `main.ts [PATTERN] [CHECKOUT]`. A trial's name is
+ * `PART/HEAP_MIB/NODES/PACE/VALUE_BYTES`. A checkout without a quota shows at what size it crashes.
+ *
+ * @module
+ */
+import { pathToFileURL } from "node:url";
+import { type Plan, runTrial } from "./trial.ts";
+
+const [pattern = "", checkout = "."] = Deno.args;
+const moduleUrl = pathToFileURL(`${checkout}/mod.ts`).href;
+
+const plans: Omit<Plan, "moduleUrl">[] = [
+  { part: "plain", heapMiB: 512, nodes: 3, isSlow: false, valueBytes: 20_000 },
+  { part: "plain", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20_000 },
+  { part: "map", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20 },
+];
+for (const heapMiB of [96, 512]) {
+  for (const nodes of [1, 3]) {
+    for (const isSlow of [false, true]) plans.push({ part: "map", heapMiB, nodes, isSlow, valueBytes: 1_000 });
+  }
+}
+
+for (const plan of plans) {
+  const name = [plan.part, plan.heapMiB, plan.nodes, plan.isSlow ? "slow" : "fast", plan.valueBytes].join("/");
+  if (!new RegExp(pattern).test(name)) continue;
+  try {
+    console.log(`${name}: ${await runTrial({ ...plan, moduleUrl })}`);
+  } catch (error) {
+    console.log(`${name}: ${error}`);
+    Deno.exitCode = 1;
+  }
+}
+Deno.exit();
