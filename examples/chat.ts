@@ -5,7 +5,7 @@
  *     deno task example chat
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
  */
-import { replicate } from "@balsa/balsa";
+import { replicate, ReplicatedMap } from "@balsa/balsa";
 
 const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
@@ -15,20 +15,22 @@ const chat = await replicate({
   listen: peers[id] ?? "",
   peers,
   dataDir: `./data/chat/${id}`,
-  state: () => ({ messages: [] as { name: string; text: string; at: Date }[] }),
+  state: () => ({ messages: new ReplicatedMap<number, { name: string; text: string; atMs: number }>() }),
   commands: {
     say({ messages }, { name, text }: { name: string; text: string }) {
       if (text.trim() === "") throw new Error("say something");
-      messages.push({ name, text, at: new Date() });
-      if (messages.length > 100) messages.shift();
+      messages.set(messages.size, { name, text, atMs: Date.now() });
     },
   },
 });
 
-/** Yields all messages as server-sent events, once at the start and again after each new message or outage. */
-async function* events(): AsyncGenerator<string> {
-  const answers = chat.follow((state) => state.messages, { onStale: console.error });
-  for await (const messages of answers) yield `data: ${JSON.stringify(messages)}\n\n`;
+/** Streams the latest messages as server-sent events, at the start and after each change, until the tab closes. */
+function events(): ReadableStream<string> {
+  const answers = chat.follow(({ messages }) => [...messages.values({ from: messages.size - 100 })], {
+    onStale: console.error,
+  });
+  return ReadableStream.from(answers)
+    .pipeThrough(new TransformStream({ transform: (value, to) => to.enqueue(`data: ${JSON.stringify(value)}\n\n`) }));
 }
 
 const page = `<!doctype html><meta name="viewport" content="width=device-width"><title>Chat</title>
@@ -60,6 +62,6 @@ Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (r
   if (!request.url.endsWith("/events")) {
     return new Response(page, { headers: { "content-type": "text/html; charset=utf-8" } });
   }
-  const body = ReadableStream.from(events()).pipeThrough(new TextEncoderStream());
+  const body = events().pipeThrough(new TextEncoderStream());
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
 });

@@ -26,9 +26,10 @@ let known: readonly string[] = [];
 const select = ({ on }: { on: ReadonlySet<string> }): string[] => [...on];
 const onStale = ({ message }: Error): void => console.error(`${id} keeps its last known flags: ${message}`);
 
-/** Yields the flags as server-sent events, once at the start and again after each change. */
-async function* events(): AsyncGenerator<string> {
-  for await (const on of flags.follow(select, { onStale })) yield `data: ${JSON.stringify(on)}\n\n`;
+/** Streams the flags as server-sent events, at the start and after each change, until the tab closes. */
+function events(): ReadableStream<string> {
+  return ReadableStream.from(flags.follow(select, { onStale }))
+    .pipeThrough(new TransformStream({ transform: (value, to) => to.enqueue(`data: ${JSON.stringify(value)}\n\n`) }));
 }
 
 const page = (): string =>
@@ -58,7 +59,7 @@ Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({
     return new Response();
   }
   if (name !== "events") return new Response(page(), { headers: { "content-type": "text/html; charset=utf-8" } });
-  const body = ReadableStream.from(events()).pipeThrough(new TextEncoderStream());
+  const body = events().pipeThrough(new TextEncoderStream());
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
 });
 

@@ -5,6 +5,7 @@ import { freePorts } from "../support/free_ports.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
 import { blockOf } from "./guide_blocks.ts";
+import { Load } from "./load.ts";
 
 const ids = ["n1", "n2", "n3"];
 
@@ -70,34 +71,13 @@ class Instances implements AsyncDisposable {
   }
 }
 
-/** Eight callers, each of which repeats a call until it is stopped. */
-class Load implements AsyncDisposable {
-  acknowledged = 0;
-  readonly failures: string[] = [];
-  readonly #callers: Promise<unknown>;
-  #isStopped = false;
-
-  constructor(call: () => Promise<unknown>) {
-    this.#callers = Promise.all(Array.from({ length: 8 }, async () => {
-      while (!this.#isStopped) {
-        await call().then(() => this.acknowledged++, (error) => this.failures.push(String(error)));
-        await new Promise((resolve) => setTimeout(resolve, 20));
-      }
-    }));
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    this.#isStopped = true;
-    await this.#callers;
-  }
-}
-
 /** Returns a shop whose orders are an object or a ReplicatedMap. */
 function shop(orders: "{}" | "new ReplicatedMap()", options = ""): string {
   const isMap = orders !== "{}";
   return `
     import { nodeFromEnv, replicate, ReplicatedMap } from "@balsa/balsa";
     import { growth } from "./growth.js";
+    import { allOrders } from "./orders.js";
     const get = (orders, key) => ${isMap ? "orders.get(key)" : "orders[key]"};
     const set = (orders, key, order) => ${isMap ? "orders.set(key, order)" : "orders[key] = order"};
     const node = await replicate({
@@ -105,7 +85,7 @@ function shop(orders: "{}" | "new ReplicatedMap()", options = ""): string {
       state: () => ({ orders: ${orders} }),
       commands: {
         add({ orders }, from) {
-          for (let at = from; at < from + 100; at++) set(orders, "o" + at, { item: "x".repeat(400), payments: 0 });
+          for (let at = from; at < Math.min(from + 100, from < 3333 ? 3333 : Infinity); at++) set(orders, "o" + at, { item: "x".repeat(400), payments: 0 });
         },
         pay({ orders }, at) {
           const order = get(orders, "o" + at);
@@ -115,7 +95,13 @@ function shop(orders: "{}" | "new ReplicatedMap()", options = ""): string {
       },
       ${options}
     });
-    Deno.addSignalListener("SIGTERM", () => node.close().then(() => Deno.exit()));`;
+    Deno.addSignalListener("SIGTERM", () => node.close().then(() => Deno.exit()));
+    let seen = 0;
+    for await (const count of node.follow((state) => allOrders(state).length, { onStale() {} })) {
+      if (count < seen) console.log("orders are missing");
+      seen = count;
+      await new Promise((resolve) => setTimeout(resolve, 500));
+    }`;
 }
 
 type Shop = Replicated<object, {
@@ -127,6 +113,7 @@ type Shop = Replicated<object, {
 Deno.test("deploy: an app meets the limit, grows into a ReplicatedMap, and loses no call", async () => {
   await using instances = new Instances({
     "growth.js": blockOf("migrations", "growth.js"),
+    "orders.js": blockOf("migrations", "orders.js"),
     "old.js": shop("{}"),
     "careless.js": shop("new ReplicatedMap()"),
     "new.js": shop("new ReplicatedMap()", "...growth,"),
@@ -134,17 +121,26 @@ Deno.test("deploy: an app meets the limit, grows into a ReplicatedMap, and loses
   for (const id of ids) instances.start(id, "old.js");
   for (const id of ids) await instances.probe(id);
   await using app = connect<Shop>(instances.addresses, { timeoutMs: 60_000 });
-  const orders = 3_300;
+  // With three entries each, and one for the field, the state is exactly full.
+  const orders = 3_333;
   for (let from = 0; from < orders; from += 100) await app.call.add(from);
   assertMatch(await app.call.add(orders).then(String, String), /Keep a large collection in a ReplicatedMap/);
 
   let calls = 0;
   await using load = new Load(() => app.call.pay(7 * calls++ % orders));
+  const selectors = blockOf("migrations", "orders.js").replace("@balsa/balsa", import.meta.resolve("../../mod.ts"));
+  const { orderOf } = await import(`data:text/javascript,${encodeURIComponent(selectors)}`);
+  await using reads = new Load(async () => {
+    const keys = [0, 1_500, orders - 1].map((at) => `o${at}`);
+    assert(await app.read((state) => keys.every((key) => orderOf(state, key) !== undefined)), "an order is missing");
+  });
   await instances.deploy("n1", "careless.js", /convert it in step 1 of `migrations`, with `version: 2`/);
   for (const id of ids) await instances.deploy(id, "new.js");
   await instances.until("free space", () => app.call.add(orders).then(() => true, () => false));
   await load[Symbol.asyncDispose]();
-  assertEquals(load.failures, []);
+  await reads[Symbol.asyncDispose]();
+  assertEquals([...load.failures, ...reads.failures], []);
+  assert(!instances.printed.includes("orders are missing"));
   assertEquals(await app.call.totals(), [orders + 100, load.acknowledged]);
   console.log(`${load.acknowledged} calls during the deploy`);
 });

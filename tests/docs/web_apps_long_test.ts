@@ -1,0 +1,116 @@
+/** Stops and replaces the guides' web apps, on real processes under load. */
+import { assertEquals, assertStringIncludes } from "@std/assert";
+import { replicate } from "../../mod.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Subprocess } from "../support/subprocess.ts";
+import { until } from "../support/until.ts";
+import { blockOf } from "./guide_blocks.ts";
+import { Load } from "./load.ts";
+
+/** Writes a program to a new folder, and returns a function that runs it with Deno and waits for its port. */
+function install(stack: AsyncDisposableStack, files: Record<string, string>) {
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+  for (const [name, text] of Object.entries(files)) {
+    Deno.writeTextFileSync(`${cwd}/${name}`, text.replace("@balsa/balsa", import.meta.resolve("../../mod.ts")));
+  }
+  return async (port: number, ...args: string[]): Promise<Subprocess> => {
+    const app = stack.use(new Subprocess([Deno.execPath(), ...args], { cwd, env: { PORT: `${port}` } }));
+    await app.until("its port", () => isOpen(port));
+    return app;
+  };
+}
+
+function isOpen(port: number): Promise<boolean> {
+  return Deno.connect({ hostname: "127.0.0.1", port }).then((socket) => socket.close()).then(() => true, () => false);
+}
+
+async function visit(port: number, init?: RequestInit): Promise<number> {
+  return (await (await fetch(`http://127.0.0.1:${port}`, init)).json()).visits;
+}
+
+Deno.test("overlap.mjs: deploys fail no request, and a waiting process can be stopped", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [nodePort, first = 0, cancelled = 0, ...later] = freePorts(5);
+  const run = install(stack, { "app.mjs": blockOf("frameworks", "overlap.mjs").replace("7001", `${nodePort}`) });
+  const start = async (port: number) => {
+    const app = await run(port, "run", "-qA", "app.mjs");
+    const load = stack.use(new Load(() => visit(port)));
+    await app.until("requests", () => load.acknowledged > 20);
+    return { app, load };
+  };
+  let visits = 0;
+  const stop = async ({ app, load }: { app: Subprocess; load: Load }): Promise<void> => {
+    await load[Symbol.asyncDispose]();
+    assertEquals([await app.stop("SIGTERM"), load.failures], [0, []], app.printed);
+    visits += load.acknowledged;
+  };
+  let old = await start(first);
+  await stop(await start(cancelled));
+  for (const port of later) {
+    const next = await start(port);
+    await stop(old);
+    old = next;
+  }
+  await old.load[Symbol.asyncDispose]();
+  const counted = await visit(later.at(-1)!);
+  await stop(old);
+  assertEquals(counted, visits + 1);
+});
+
+Deno.test("served.mjs: SIGTERM lets the requests in flight finish", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [port = 0] = freePorts(1);
+  const run = install(stack, {
+    "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("dataDir", 'listen: "none", dataDir'),
+    "app.mjs": blockOf("frameworks", "served.mjs").replace(
+      "pending.add(response);",
+      '$& console.log(pending.size, "pending");',
+    ) +
+      'Deno.addSignalListener("SIGTERM", () => console.log("stopping"));',
+  });
+  const app = await run(port, "serve", "-qA", "--host=127.0.0.1", `--port=${port}`, "app.mjs");
+  async function* body(): AsyncGenerator<Uint8Array> {
+    yield Uint8Array.of(65);
+    await app.prints("stopping");
+  }
+  const requests = Array.from({ length: 8 }, () => visit(port, { method: "POST", body: ReadableStream.from(body()) }));
+  await app.prints("8 pending");
+  const [code, ...visits] = await Promise.all([app.stop("SIGTERM"), ...requests]);
+  assertEquals([code, visits.sort()], [0, [1, 2, 3, 4, 5, 6, 7, 8]], app.printed);
+});
+
+Deno.test("live.ts: a closed tab stops following, and SIGTERM ends the other streams", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [nodePort, port = 0] = freePorts(2);
+  const bank = stack.use(
+    await replicate({
+      dataDir: stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true })),
+      listen: `127.0.0.1:${nodePort}`,
+      state: () => ({ transfers: 0 }),
+      commands: { transfer: (state) => ++state.transfers },
+    }),
+  );
+  const spy = `
+    const { follow } = client;
+    client.follow = (...args) => {
+      const answers = follow(...args);
+      const end = answers.return.bind(answers);
+      return Object.assign(answers, { return: () => end().finally(() => console.log("unfollowed")) });
+    };`;
+  const program = blockOf("replicate", "live.ts").replace(
+    /\["127.*"\]|8000/g,
+    (found) => found === "8000" ? `${port}` : `["127.0.0.1:${nodePort}"]`,
+  );
+  const app = await install(stack, { "app.ts": program + spy })(port, "run", "-qA", "app.ts");
+  const open = (): Promise<Response> => fetch(`http://127.0.0.1:${port}`);
+  const tab = (await open()).body!.getReader();
+  await tab.read();
+  await tab.cancel();
+  await app.prints("unfollowed");
+
+  const streams = (await Promise.all(Array.from({ length: 8 }, open))).map((response) => response.text());
+  await using load = new Load(() => bank.call.transfer());
+  await until("transfers", () => load.acknowledged > 100);
+  assertEquals(await app.stop("SIGTERM"), 0, app.printed);
+  for (const text of await Promise.all(streams)) assertStringIncludes(text, "data: ");
+});
