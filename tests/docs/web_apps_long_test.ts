@@ -24,8 +24,8 @@ function isOpen(port: number): Promise<boolean> {
   return Deno.connect({ hostname: "127.0.0.1", port }).then((socket) => socket.close()).then(() => true, () => false);
 }
 
-async function visit(port: number, init?: RequestInit): Promise<number> {
-  return (await (await fetch(`http://127.0.0.1:${port}`, init)).json()).visits;
+async function visit(port: number): Promise<number> {
+  return (await (await fetch(`http://127.0.0.1:${port}`)).json()).visits;
 }
 
 Deno.test("overlap.mjs: deploys fail no request, and a waiting process can be stopped", async () => {
@@ -62,20 +62,20 @@ Deno.test("served.mjs: SIGTERM lets the requests in flight finish", async () => 
   const [port = 0] = freePorts(1);
   const run = install(stack, {
     "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("dataDir", 'listen: "none", dataDir'),
+    // Each request calls the node only after the signal.
     "app.mjs": blockOf("frameworks", "served.mjs").replace(
-      "pending.add(response);",
-      '$& console.log(pending.size, "pending");',
-    ) +
-      'Deno.addSignalListener("SIGTERM", () => console.log("stopping"));',
+      "function handle(request) {",
+      `$& console.log(pending.size + 1, "pending");
+      await new Promise((resolve) => Deno.addSignalListener("SIGTERM", () => setTimeout(resolve, 200)));`,
+    ),
   });
   const app = await run(port, "serve", "-qA", "--host=127.0.0.1", `--port=${port}`, "app.mjs");
-  async function* body(): AsyncGenerator<Uint8Array> {
-    yield Uint8Array.of(65);
-    await app.prints("stopping");
-  }
-  const requests = Array.from({ length: 8 }, () => visit(port, { method: "POST", body: ReadableStream.from(body()) }));
+  const requests = Array.from({ length: 8 }, () => visit(port));
   await app.prints("8 pending");
-  const [code, ...visits] = await Promise.all([app.stop("SIGTERM"), ...requests]);
+  const [code, ...visits] = await Promise.all([
+    app.stop("SIGTERM"),
+    ...requests.map((request) => request.catch(String)),
+  ]);
   assertEquals([code, visits.sort()], [0, [1, 2, 3, 4, 5, 6, 7, 8]], app.printed);
 });
 

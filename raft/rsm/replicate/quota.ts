@@ -35,8 +35,8 @@ const mebibyte = 2 ** 20;
 
 /** The heap that a node needs besides its state, and the share of the rest that leaves the collector enough space. */
 const heapUse = { programBytes: 16 * mebibyte, liveShare: 0.8 };
-/** The plain limit at the default election timeout. Encoding this much takes about half of that timeout. */
-const defaultPlainBytes = 64 * mebibyte;
+/** The plain limit at the default election timeout. A snapshot then blocks a node for about half of that timeout. */
+const defaultPlainBytes = 32 * mebibyte;
 /** The reserve, as a share of the quota. */
 const reserveShare = 1 / 32;
 /** The state is measured whenever it may have grown by this share of the quota, so that its warning comes in time. */

@@ -25,10 +25,10 @@ export class StateError extends Error {
   }
 }
 
-/** The code of a refusal by `quota.ts`. */
+/** The code of a command that the state is too full for. */
 export const stateFull = "stateFull";
 
-/** Returns the error of a refusal by `quota.ts`. */
+/** Returns the error of a command that the state is too full for. */
 export function fullError(message: string): StateError {
   return Object.assign(new StateError(message), { code: stateFull });
 }

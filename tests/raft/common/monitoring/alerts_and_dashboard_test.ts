@@ -70,7 +70,7 @@ slow.test("the nodes of a store export the metrics of the alerts and the dashboa
   const nodes = twoNodes(new MemoryPlatform());
   await using running = new AsyncDisposableStack();
   for (const node of nodes) running.use(await KvServer.start(node));
-  await untilExported(nodes, /^balsa_(?:jobs|shard)/);
+  await untilExported(nodes, /^balsa_(?:jobs|state_|shard)/);
 });
 
 slow.test("the dashboard counts each call of a batch", async () => {
@@ -98,7 +98,7 @@ slow.test("the nodes of a shard group export the metrics of the alerts and the d
   const controller = running.use(new ShardController(controllers, { clock, random, network, shardCount: 2 }));
   await controller.join({ 1: nodes.map((node) => node.listen) });
   await running.use(new ShardClerk(controllers, { clock, random, network })).put("k", "v");
-  await untilExported(nodes, /^balsa_jobs/);
+  await untilExported(nodes, /^balsa_(?:jobs|state_)/);
 });
 
 Deno.test("the nodes of a program export the metrics of its jobs that the alerts and the dashboard use", async () => {

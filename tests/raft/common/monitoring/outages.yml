@@ -118,6 +118,17 @@ tests:
           - { labels: '{alertname="BalsaStoreAboveQuota",job="balsa"}', value: 1 }
           - { labels: '{alertname="BalsaNoNodeReady",job="balsa-other"}', value: 1 }
 
+  - name: a replicate() state is near one of its limits
+    interval: 1m
+    input_series:
+      - { series: 'balsa_state_usage_ratio{job="balsa",instance="n1",limit="entries"}', values: "0.85x20" }
+      - { series: 'balsa_state_usage_ratio{job="balsa",instance="n1",limit="quota"}', values: "0.75x20" }
+    promql_expr_test:
+      - eval_time: 10m
+        expr: count by (limit) (ALERTS{alertstate="firing",alertname="BalsaStateNearlyFull"})
+        exp_samples:
+          - { labels: '{limit="entries"}', value: 1 }
+
   - name: a non-voter lags and its disk hangs, which does not threaten the majority
     interval: 1m
     input_series:

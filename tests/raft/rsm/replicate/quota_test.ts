@@ -180,7 +180,7 @@ test("a member that installs a snapshot never shows its discarded state", 3, asy
 });
 
 Deno.test("quota: the plain limit spares a sole voter, and follows the election timeout", () => {
-  const bytes = 65 * mebibyte;
+  const bytes = 33 * mebibyte;
   const growth = {
     maxBytes: bytes,
     maxPlainBytes: bytes,
