@@ -106,7 +106,7 @@ Deno.test("the nodes of a program export the metrics of its jobs that the alerts
   await using running = new AsyncDisposableStack();
   const program = { state: () => ({}), commands: {} };
   for (const node of await Promise.all(nodes.map((node) => replicate({ ...node, ...program })))) running.use(node);
-  await untilExported(nodes, /^(?!balsa_jobs)/);
+  await untilExported(nodes, /^(?!balsa_jobs|balsa_state_)/);
 });
 
 Deno.test("docs/monitoring/dashboard.json: each panel has a unique position and id", async () => {
