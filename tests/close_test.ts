@@ -228,7 +228,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
       if (whenClosing.endsWith("Lost") || name === "lead() in the background") {
         assert(!outcome.endsWith("Lost"), `${name} must not interrupt the shutdown`);
         assertEquals(clock.timers.size, 1, `${name} keeps the process alive for its signal`);
-        await simulation.sleep(10_000);
+        await simulation.sleep(7_000);
       }
       assertEquals([outcome, clock.timers.size], [whenClosing, 0], name);
     });
