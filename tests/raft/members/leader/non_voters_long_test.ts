@@ -395,7 +395,7 @@ test("one serves reads and watches, and keeps a durable copy", {}, async (world)
   assertEquals(peers.filter((peer) => peer.isNonVoter).map(({ id }) => id), ["r1"]);
 
   await using watch = reader.watch({ key: "k" });
-  await watch.ready;
+  await watch.started;
   await world.client().put("k", "2");
   for await (const event of watch) {
     assertEquals(event.key, "k");
