@@ -3,11 +3,11 @@
  *
  * @module
  */
-// Not @std/assert, because the workers of the swarm load this module without an import map.
-import { strictEqual } from "node:assert";
 import type { KvServerOptions } from "../../kv/mod.ts";
 import { MembersClient } from "../../raft/members/client.ts";
 import { nonVoterProblem } from "../../raft/core/configuration.ts";
+// Not an assertion library: the workers of the swarm have no import map, and a web page has no node:assert.
+import { invariant } from "../../raft/core/invariant.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { type ClusterOptions, dataDir, KvCluster, type StartOptions } from "./simulated_cluster.ts";
 
@@ -71,7 +71,8 @@ export function testWorld(
       await world.until("a leader", () => world.leader() !== null);
       await body(world, simulation);
       for (const server of world.servers.values()) {
-        strictEqual(nonVoterProblem(server.service.node.status().configuration), null);
+        const problem = nonVoterProblem(server.service.node.status().configuration);
+        invariant(problem === null, `${problem}`);
       }
     }, { timeoutMs: 600_000 });
   });
