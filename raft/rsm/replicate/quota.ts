@@ -34,7 +34,7 @@ import type { Growth, StateSize } from "./state/size.ts";
 const mebibyte = 2 ** 20;
 
 /** The heap that a node needs besides its state, and the share of the rest that leaves the collector enough space. */
-const heapUse = { programBytes: 16 * mebibyte, liveShare: 0.8 };
+const heapUse = { programBytes: 20 * mebibyte, liveShare: 0.8 };
 /** The plain limit at the default election timeout. A snapshot then blocks a node for about half of that timeout. */
 const defaultPlainBytes = 32 * mebibyte;
 /** The reserve, as a share of the quota. */

@@ -132,7 +132,8 @@ export async function runTrial(plan: Plan): Promise<string> {
   await step("Overwriting", async () => {
     // The absent member must later catch up while it holds a full state.
     if (plan.nodes > 1) await nodes.kill(0);
-    for (let from = 0; from < stored - 8 * count; from += count) await write(from);
+    // A snapshot ascends, so descending writes make it keep the most. The last batches may have gaps.
+    for (let from = stored - 9 * count; from >= 0; from -= count) await write(from);
   });
   await step("The restart", async () => {
     for (const at of members) await nodes.kill(at);
