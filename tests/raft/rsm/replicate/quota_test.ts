@@ -6,6 +6,7 @@ import { CommandError, type ReplicatedContext, ReplicatedMap, StateError } from 
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
 import { Quota, StateLimits } from "../../../../raft/rsm/replicate/quota.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { renderStatus } from "../../../../shell/common/render.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -66,8 +67,14 @@ test("a full state warns first, refuses only growth, and forgets the refusal", 3
   const { call, read } = cluster.client();
   for (let count = 0; count < 8; count++) await call.add();
   await assertFull(() => call.copy());
-  assertEquals(warnings, []);
+  const isShown = (): boolean => {
+    const status = kvStatusOf(cluster.server(cluster.leader()!).status());
+    const noColors = new Proxy({}, { get: () => String }) as never;
+    return renderStatus([{ ...status, kind: "up", address: "n1:7001" }], noColors).includes("of its quota");
+  };
+  assertEquals([warnings, isShown()], [[], false]);
   await fill(() => call.add());
+  assert(isShown());
   assertMatch(warnings.join(), /^The state uses 0.9 MiB of its quota of 1.0 MiB[^T]*$/);
   const keyed = () => call.add(undefined, { idempotencyKey: "once" });
   await assertFull(keyed);
