@@ -144,7 +144,7 @@ export async function runTrial(plan: Plan): Promise<string> {
   await step("The join", async () => {
     nodes.start(plan.nodes);
     await until("the new node", () => !nodes.latest("residentBytes").includes(0), { timeoutMs });
-    const operator = new MembersClient(nodes.addresses.slice(0, -1), realPlatform);
+    const operator = new MembersClient(nodes.addresses.slice(0, -1), { ...realPlatform, timeoutMs });
     await operator.add(`n${plan.nodes}`, nodes.addresses.at(-1) ?? "");
     await nodes.converge();
   });
