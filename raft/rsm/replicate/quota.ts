@@ -8,10 +8,10 @@
  * 1. Only the leader checks, with its own limits, while it runs a command. Replaying, restoring and reading never
  *    check. So a state above its limits opens, and members with different limits cannot diverge.
  * 2. A refusal changes nothing: not the state, not the schedule, and not the idempotency keys. So it ends with its cause.
- * 3. A command is refused only on a measurement (`state/size.ts`), and only if it adds to a size that ends above its
+ * 3. A command is refused only on an exact size (`state/size.ts`), and only if it adds to a size that ends above its
  *    limit. Between measurements, an upper bound decides whether one is needed.
  * 4. The quota never refuses a command that shrinks the state, nor one that neither grows it nor adds a record (a job,
- *    or the result of an idempotency key).
+ *    or the result of an idempotency key). A timer may replace itself with another job.
  * 5. A call that grows the state stays within the quota. Timers, and calls that only add records, may also use a
  *    reserve above it. A command that the upper bound cannot tell from a shrinking one passes, but the next is measured.
  * 6. No accepted work is lost, and none blocks other commands. A refused timer or run of `every` is postponed. An
@@ -89,8 +89,9 @@ export type Work = "call" | "timer" | "migration";
 export class Quota {
   readonly #limits: StateLimits;
   readonly #system: Stored<object>["system"];
+  /** The last measurement, plus the exact growth of the maps since then. */
   #measured: StateSize;
-  /** An upper bound of the state's growth since it was measured, and of the plain part of that. */
+  /** An upper bound of the state's other growth since it was measured, and of the plain part of that. */
   #unmeasuredBytes = 0;
   #unmeasuredPlainBytes = 0;
   #duplicateBytes = 0;
@@ -121,20 +122,21 @@ export class Quota {
     const { quotaBytes, plainBytes } = this.#limits;
     const unmeasuredBytes = this.#unmeasuredBytes + growth.maxBytes;
     const unmeasuredPlainBytes = this.#unmeasuredPlainBytes + growth.maxPlainBytes;
-    const fitsQuota = this.usedBytes + unmeasuredBytes + recordBytes <= quotaBytes;
+    const fitsQuota = this.usedBytes + growth.mapBytes + unmeasuredBytes + recordBytes <= quotaBytes;
     const fitsPlain = this.#measured.plainBytes + unmeasuredPlainBytes <= plainBytes;
     if (fitsQuota && fitsPlain && unmeasuredBytes < unmeasuredShare * quotaBytes) {
+      this.#measured = withMapBytes(this.#measured, growth.mapBytes);
       this.#unmeasuredBytes = unmeasuredBytes;
       this.#unmeasuredPlainBytes = unmeasuredPlainBytes;
     } else {
-      const after = growth.measure();
+      const after = unmeasuredBytes === 0 ? withMapBytes(this.#measured, growth.mapBytes) : growth.measure();
+      // Keep the size before the command, so that a series of refusals needs only one measurement.
+      if (growth.maxBytes === 0) this.#setMeasured(withMapBytes(after, -growth.mapBytes));
       const refusal = work === "migration"
         ? null
         : this.#plainRefusal(after) ?? this.#refusal(work, after, recordBytes);
       if (refusal !== null) throw refusal;
-      this.#measured = after;
-      this.#unmeasuredBytes = 0;
-      this.#unmeasuredPlainBytes = 0;
+      this.#setMeasured(after);
     }
     this.#duplicateBytes += growth.allocatedBytes;
   }
@@ -143,6 +145,12 @@ export class Quota {
   refusalOfRecord(): StateError | null {
     const { quotaBytes } = this.#limits;
     return this.usedBytes > (1 + reserveShare) * quotaBytes ? aboveQuota(quotaBytes) : null;
+  }
+
+  #setMeasured(size: StateSize): void {
+    this.#measured = size;
+    this.#unmeasuredBytes = 0;
+    this.#unmeasuredPlainBytes = 0;
   }
 
   #refusal(work: Work, after: StateSize, recordBytes: number): StateError | null {
@@ -166,6 +174,10 @@ export class Quota {
         "elections. Delete data, or move it into a ReplicatedMap; see docs/migrations.md",
     );
   }
+}
+
+function withMapBytes({ bytes, plainBytes }: StateSize, mapBytes: number): StateSize {
+  return { bytes: bytes + mapBytes, plainBytes };
 }
 
 function aboveQuota(quotaBytes: number): StateError {

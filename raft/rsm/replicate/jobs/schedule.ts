@@ -151,9 +151,12 @@ export class Schedule {
     return this.#requestedBytes;
   }
 
-  /** About how much memory the running command's requests add to the schedule, beyond the jobs that they replace. */
-  get addedBytes(): number {
-    let bytes = 0;
+  /**
+   * About how much memory the running command's requests add to the schedule, beyond the jobs that they replace. Those
+   * include the `timer` that runs the command, unless it recurs.
+   */
+  addedBytes(timer?: Job): number {
+    let bytes = timer?.periodMs === 0 ? -(timer.argument.length + jobOverhead) : 0;
     for (const { index, job } of this.#requests) {
       if (job === null) continue;
       const replaced = index === "" ? null : jobAt(this.#system, this.#system.get(index));

@@ -3,8 +3,10 @@ import { assert, assertEquals, assertMatch, assertRejects, assertThrows } from "
 import { stub } from "@std/testing/mock";
 import { kvStatusOf } from "../../../../kv/protocol.ts";
 import { CommandError, type ReplicatedContext, ReplicatedMap, StateError } from "../../../../mod.ts";
+import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
 import { Quota, StateLimits } from "../../../../raft/rsm/replicate/quota.ts";
+import type { Growth, StateSize } from "../../../../raft/rsm/replicate/state/size.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { renderStatus } from "../../../../shell/common/render.ts";
 import { slow } from "../../../support/slow.ts";
@@ -27,6 +29,9 @@ const commands = {
     throw new Error("x".repeat(1_000));
   },
   later: (_: State, name: string, { after }: ReplicatedContext) => after(5_000, name),
+  beat(state: State, _: void, { after }: ReplicatedContext): void {
+    if (++state.last < 100) after(100, "beat");
+  },
   hoard: (_: State, bytes: number, { after }: ReplicatedContext) => after(1e9, "tick", "x".repeat(bytes)),
 };
 type Cluster = AppCluster<State, typeof commands>;
@@ -129,6 +134,17 @@ test("a timer, recurring work and an effect wait for free space, and block nothi
   assertEquals([timers, effects, failedJobs, retrying], [1, 0, 0, 0]);
 });
 
+test("a timer that only schedules its next run goes on above the reserve", 1, async (cluster) => {
+  const { call, read } = cluster.client();
+  await restart(cluster, { quotaBytes: 2 * mebibyte });
+  await fill(() => call.add());
+  await call.later("beat");
+  await restart(cluster, {});
+  await cluster.simulation.sleep(30_000);
+  assertEquals(await read(({ last }) => last), 100);
+  await assertFull(() => call.later("beat"));
+});
+
 const withArchive = { state: () => ({ ...state(), archive: new ReplicatedMap() }) };
 
 test("a new field that does not fit keeps the first node unready, until it fits", 3, async (cluster) => {
@@ -171,9 +187,11 @@ test("a member that installs a snapshot never shows its discarded state", 3, asy
   await call.add();
   await node.read(select);
   const answers: Promise<unknown>[] = [];
+  const downloads: string[] = [];
   const { discard } = ObjectMachine.prototype;
   using _ = stub(ObjectMachine.prototype, "discard", function (this: ObjectMachine<object>) {
     discard.call(this);
+    downloads.push(this.query({ kind: "since", id: 0 }).kind);
     answers.push(sizes.next().then(({ value }) => value), node.read(select, { consistency: "stale" }));
   });
   cluster.simulation.process(id).pause();
@@ -184,11 +202,13 @@ test("a member that installs a snapshot never shows its discarded state", 3, asy
   cluster.simulation.process(id).resume();
   await cluster.until("the snapshot", () => answers.length > 0);
   for (const size of await Promise.all(answers)) assert(Number(size) >= 2, `${size} entries`);
+  assertEquals(new Set(downloads), new Set(["none"]));
 });
 
 Deno.test("quota: the plain limit spares a sole voter, and follows the election timeout", () => {
   const bytes = 33 * mebibyte;
   const growth = {
+    mapBytes: 0,
     maxBytes: bytes,
     maxPlainBytes: bytes,
     allocatedBytes: 0,
@@ -202,6 +222,38 @@ Deno.test("quota: the plain limit spares a sole voter, and follows the election 
   assertThrows(() => grow(false), StateError, "outside its ReplicatedMaps");
   grow(true);
   grow(false, { tickMs: 1_000 });
+});
+
+Deno.test("quota: a full state is not measured again for commands that change only maps and numbers", () => {
+  const machine = new ObjectMachine(state(), {});
+  const quota = new Quota(new StateLimits({ quotaBytes: mebibyte }), machine);
+  let measurements = 0;
+  const admit = (growth: Growth): void => {
+    const measure = (): StateSize => {
+      measurements++;
+      return growth.measure();
+    };
+    quota.admit("call", { ...growth, measure }, 0);
+  };
+  const run = (command: (state: State) => unknown): unknown =>
+    machine.state.run(command, { to: new CborWriter(), last: null, maxBytes: () => Infinity, admit });
+  for (let count = 0; count < 10; count++) run(commands.add);
+  run(({ list }) => list.push("unmeasured"));
+  for (const letter of "abc") {
+    assertThrows(() => run(commands.add), StateError, "quota");
+    run(commands.tick);
+    run(({ map }) => void map.set(1, letter.repeat(100_000)));
+  }
+  assertEquals([measurements, quota.usedBytes], [1, machine.usedBytes]);
+});
+
+Deno.test("quota: a map's key beyond Latin-1 counts two bytes for each character", () => {
+  const bytesOf = (map: object): number => new ObjectMachine({ map }, {}).usedBytes;
+  const wide = new ReplicatedMap([["ж".repeat(99), 1]]);
+  // The encoded key has one more character.
+  assertEquals(bytesOf(wide) - bytesOf(new ReplicatedMap([["é".repeat(99), 1]])), 100);
+  wide.set("ж".repeat(99), 2).delete("ж".repeat(99));
+  assertEquals(bytesOf(wide), bytesOf(new ReplicatedMap()));
 });
 
 Deno.test("quota: an invalid quotaBytes is rejected", () => {

@@ -8,6 +8,7 @@ import { currentVersion } from "../../../../../raft/core/version.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import type { Growth, StateSize } from "../../../../../raft/rsm/replicate/state/size.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "./random_program.ts";
 
@@ -125,6 +126,15 @@ function callBuiltIns(list: unknown, random: SeededRandom): void {
   ])();
 }
 
+/** Checks the bounds on which the quota relies, and returns the size after the command. */
+function checkGrowth(before: StateSize, { mapBytes, maxBytes, maxPlainBytes, measure }: Growth): StateSize {
+  const after = measure();
+  assert(after.bytes <= before.bytes + mapBytes + maxBytes, "the size exceeds its bound");
+  assert(after.plainBytes <= before.plainBytes + maxPlainBytes, "the plain size exceeds its bound");
+  if (maxBytes === 0) assertEquals(after, { ...before, bytes: before.bytes + mapBytes });
+  return after;
+}
+
 Deno.test("changes: random commands have the same effect on the leader, on a follower and on ordinary objects", () => {
   const counts = { done: 0, thrown: 0, refused: 0 };
   for (let seed = 0; seed < 150; seed++) {
@@ -132,8 +142,16 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
     let model = copyPlain(randomState(random), "model");
     const [leader, follower] = [new PlainState(model), new PlainState(model)];
     const clusterVersion = seed % 5 === 0 ? 6 : currentVersion;
+    let { size } = leader;
+    const admit = (growth: Growth): void => void (size = checkGrowth(size, growth));
     /** Records the changes of one or several commands. */
-    let recorder = { to: new CborWriter(), last: null as object | null, maxBytes: () => Infinity, clusterVersion };
+    let recorder = {
+      to: new CborWriter(),
+      last: null as object | null,
+      maxBytes: () => Infinity,
+      clusterVersion,
+      admit,
+    };
     for (let command = 0; command < 12; command++) {
       const steps = random.integer(30);
       const throws = random.chance(0.2);
@@ -176,6 +194,7 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
       }
       for (const [who, state] of Object.entries(isEntry ? { leader, follower } : { leader })) {
         assertEquals(state.encode(), expected.encode(), `seed ${seed}, command ${command}: ${who}`);
+        assertEquals(state.size, size, `seed ${seed}, command ${command}: size of the ${who}`);
         assertEquals(state.entries, expected.entries, `seed ${seed}, command ${command}: entries of the ${who}`);
       }
     }
