@@ -1,8 +1,10 @@
 /** An open that resumes from a spare finds the same log, and the same damage, as one that reads everything. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { defersOldFiles } from "../../../raft/storage/quick_start.ts";
+import { recordHeaderBytes } from "../../../raft/storage/record.ts";
 import { SegmentScan } from "../../../raft/storage/segment_scan.ts";
 import { segmentName } from "../../../raft/storage/wal.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
@@ -72,6 +74,22 @@ Deno.test("quick start: a span has all intact batches, and never a flipped bit",
   for (let at = start; at < end; at++) {
     assert(spanOf(bytes.with(at, (bytes[at] ?? 0) ^ 1 << at % 8)).end <= at, `${at}`);
   }
+});
+
+Deno.test("quick start: an undecodable commit record ends a span and a scan, despite its right checksum", async () => {
+  const fileSystem = new CrashFileSystem();
+  await using storage = await FileStorage.open({ ...owner, fileSystem });
+  await storage.write(batch([command(1, 1)]));
+  const bytes = fileSystem.snapshot().get(segmentName(1))?.slice() ?? new Uint8Array();
+  const [opening, last] = new SegmentScan(bytes, "", "");
+  assert(opening !== undefined && last?.records[0] !== undefined);
+  const commitAt = last.start + last.records[0].bytes;
+  bytes[commitAt + recordHeaderBytes] = 0xff;
+  new DataView(bytes.buffer).setUint32(commitAt, crc32(bytes.subarray(commitAt + 4, last.end)));
+  const scan = new SegmentScan(bytes, "", "");
+  scan.moveAfter(opening);
+  assertEquals([scan.peekSpan(Infinity), [...scan]], [null, []]);
+  assert(scan.torn !== null);
 });
 
 Deno.test("quick start: a damaged newest snapshot or spare is found at once, and an older one later", async () => {
