@@ -7,7 +7,7 @@
 import { answerShape } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
 import type { KvQuery } from "../operations/queries.ts";
-import type { WatchHistory } from "../state/watches.ts";
+import type { WatchHistory, WatchPosition } from "../state/watches.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import { itemReply } from "../../raft/rsm/service/replies.ts";
 import type { Access } from "../../raft/rsm/service/server/access.ts";
@@ -25,6 +25,8 @@ interface Poll {
   readonly respond: Respond;
   /** See `RpcHandler`. */
   readonly hold: () => void;
+  /** For a client that does not ask again: handles the poll after the rebuild, in place of an empty answer. */
+  readonly retry?: (() => void) | undefined;
 }
 
 /** Rebuilds the earlier changes of one node, at most once. */
@@ -44,7 +46,8 @@ export class EarlierChanges {
   }
 
   /** Takes over a poll that must wait for the rebuild, and returns whether it has. */
-  defers(history: WatchHistory | undefined, { query, access, respond, hold }: Poll): boolean {
+  defers(history: WatchHistory | undefined, poll: Poll): boolean {
+    const { query, access, respond, hold, retry } = poll;
     if (this.#skipped === null || query.kind !== "watch" || !history?.needsEarlier(query.index)) return false;
     if (access.authorize("read", [query]) !== null) return false;
     if (this.#skipped.isClosed) {
@@ -55,20 +58,25 @@ export class EarlierChanges {
     history.expectEarlier();
     if (!this.#isRebuilding) this.#rebuild(this.#skipped).then(() => this.#finish());
     this.#isRebuilding = true;
+    this.#waiting.add(retry ?? this.#scheduleEmptyAnswer(query, respond));
+    hold();
+    return true;
+  }
+
+  /** Returns the function that sends the answer early. */
+  #scheduleEmptyAnswer({ index, offset }: WatchPosition, respond: Respond): () => void {
     const answer = (): void => {
       timer.cancel();
       this.#waiting.delete(answer);
-      const { index, offset } = query;
       respond(itemReply({ kind: "changes", changes: [], index, offset, isAll: false }, answerShape));
     };
     const timer = this.#clock.after(maxWaitMs, answer);
-    this.#waiting.add(answer);
-    hold();
-    return true;
+    return answer;
   }
 
   #finish(): void {
     if (!this.#skipped?.isClosed) this.#skipped = null;
     for (const answer of this.#waiting) answer();
+    this.#waiting.clear();
   }
 }

@@ -5,6 +5,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Clerk, KvServer } from "../../../kv/mod.ts";
 import type { NodeEvent } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { entryPlaces } from "../../support/entry_damage.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -121,6 +122,63 @@ test("a spare that cannot be restored costs one replay", { size: 1 }, async (con
   assertEquals(await restartReplays(context), false);
 });
 
+/** Restarts n1, whose machine rejects the spare. */
+async function restartWithWrongSpare(cluster: KvCluster): Promise<void> {
+  await cluster.stop("n1");
+  using _restoring = stub(KvMachine.prototype, "restoring", () => {
+    throw new Error("wrong contents");
+  });
+  await cluster.start("n1");
+}
+
+/** Leaves n1 as an idle follower, with a wrong spare of its whole log. */
+async function idleWithWrongSpare({ cluster, clerk }: Context): Promise<void> {
+  await age(clerk);
+  await cluster.stop("n1");
+  await age(clerk);
+  await cluster.start("n1");
+  await age(clerk);
+  await cluster.simulation.sleep(1_000);
+  await restartWithWrongSpare(cluster);
+  await cluster.simulation.sleep(2_000);
+}
+
+test("a sole voter replaces a wrong spare, although its replay is short", { size: 1 }, async ({ cluster, clerk }) => {
+  // These keys take far more memory than log.
+  using _thresholds = setThresholds({ "spare.replayBytes": 1_000 });
+  await Promise.all(Array.from({ length: 1_000 }, (_, at) => clerk.put(`${at}`, "")));
+  await cluster.stop("n1");
+  const wrong = filesOf(cluster, ".spare");
+  await restartWithWrongSpare(cluster);
+  await clerk.get("0");
+  await cluster.stop("n1");
+  assertEquals(filesOf(cluster, ".spare").map((name) => wrong.includes(name)), [false]);
+});
+
+test("an idle follower with a wrong spare does not save it over and over", { size: 3 }, async (context) => {
+  const { cluster } = context;
+  await idleWithWrongSpare(context);
+  await cluster.simulation.sleep(10_000);
+  let snapshots = 0;
+  using _snapshot = stub(KvMachine.prototype, "snapshot", () => {
+    snapshots++;
+    return [];
+  });
+  await cluster.simulation.sleep(10_000);
+  assertEquals(snapshots, 0);
+});
+
+test("a member repairs its log from the others, not from a wrong spare", { size: 3 }, async (context) => {
+  const { cluster, events } = context;
+  await idleWithWrongSpare(context);
+  await cluster.stop("n1");
+  const place = entryPlaces(diskOf(cluster).image(dataDir)).get(writes / 2);
+  assert(place !== undefined);
+  diskOf(cluster).flipBit(dataDir, place.file, place.offset, 1);
+  await restartWithWrongSpare(cluster);
+  assert(events.some(({ message }) => message.includes("repaired with copies")));
+});
+
 test("after a failure, the spare stays, but the state comes from the log", { size: 1 }, async (context) => {
   const { cluster, clerk, events } = context;
   await age(clerk);
@@ -173,5 +231,24 @@ slow.test("resumed start: a slow watch of a shard misses nothing", async () => {
     assert(apply.count < writes);
     await age(clerk);
     await expectAges(watch, 2);
+  });
+});
+
+slow.test("resumed start: a slow watch misses nothing if its shard moves afterwards", async () => {
+  await inWorld({ groups: [1, 2], maxRaftState: null }, async (world, simulation) => {
+    await world.settled(numberOf(await world.controller().join(world.groups(1))), [1]);
+    const clerk = world.clerk();
+    await using watch = clerk.watch({ key: "key" });
+    await watch.started;
+    await age(clerk);
+    await simulation.sleep(10_000);
+    for (const name of world.namesOf(1)) world.kill(name);
+    for (const name of world.namesOf(1)) world.start(name);
+    await world.controller().join(world.groups(2));
+    await world.settled(numberOf(await world.controller().leave([1])), [1, 2]);
+    // This watch takes the slow one to the new owner.
+    await using fast = clerk.watch({ key: "key" });
+    await fast.started;
+    await expectAges(watch, 1);
   });
 });
