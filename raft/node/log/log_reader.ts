@@ -11,6 +11,7 @@ import { defineThresholds } from "../../common/hooks/thresholds.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { DamageResponse } from "./damage.ts";
 import { defaultLimits, type NodePorts, type RaftLimits } from "../contracts/options.ts";
+import { cacheBudget } from "../../common/platform/memory_limit.ts";
 
 const thresholds = defineThresholds("log", {
   /** See `RaftConfig.maxCachedBytes`. */
@@ -20,10 +21,12 @@ const thresholds = defineThresholds("log", {
 /** Completes a node's limits. Nothing is evicted to a storage that cannot keep entries and read them back. */
 export function limitsOf(
   { limits, storage }: Partial<Pick<NodePorts, "limits" | "storage">>,
+  budgetBytes: number = cacheBudget(),
 ): RaftLimits & EvictionLimits {
   const chosen = { ...defaultLimits, ...limits };
   const canEvict = storage === undefined || Boolean(storage.pin && storage.readEntries);
-  return { ...chosen, maxCachedBytes: canEvict ? thresholds.cachedBytes + chosen.maxRetainedBytes : Infinity };
+  const cachedBytes = Math.min(thresholds.cachedBytes + chosen.maxRetainedBytes, budgetBytes);
+  return { ...chosen, maxCachedBytes: canEvict ? cachedBytes : Infinity };
 }
 
 /** A failed load is repeated after this many election timeouts, in case the error was transient. */

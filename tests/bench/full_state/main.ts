@@ -14,6 +14,7 @@ const plans: Omit<Plan, "moduleUrl">[] = [
   { part: "plain", heapMiB: 512, nodes: 3, isSlow: false, valueBytes: 20_000 },
   { part: "plain", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20_000 },
   { part: "map", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20 },
+  { part: "map", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 500, smallCalls: 100_000 },
 ];
 for (const heapMiB of [96, 512]) {
   for (const nodes of [1, 3]) {

@@ -21,7 +21,7 @@ function fill(target: { set(key: number, value: string): unknown }, { from, coun
 
 export const app = await replicate({
   ...JSON.parse(options) as { dataDir: string },
-  state: () => ({ map: new ReplicatedMap<number, string>(), plain: new Map<number, string>() }),
+  state: () => ({ visits: 0, map: new ReplicatedMap<number, string>(), plain: new Map<number, string>() }),
   commands: {
     map: ({ map }, batch: Batch) => fill(map, batch),
     plain: ({ plain }, batch: Batch) => fill(plain, batch),
@@ -31,6 +31,7 @@ export const app = await replicate({
         plain.delete(key);
       }
     },
+    visit: (state) => ++state.visits,
     size: ({ map, plain }) => map.size + plain.size,
   },
 });

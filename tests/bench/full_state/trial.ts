@@ -23,6 +23,8 @@ export interface Plan {
   /** Whether a ReplicatedMap grows, or the plain state. */
   readonly part: "map" | "plain";
   readonly valueBytes: number;
+  /** How many calls are made one at a time on the full state. */
+  readonly smallCalls?: number;
   /** The `mod.ts` that the nodes import. */
   readonly moduleUrl: string;
 }
@@ -129,6 +131,10 @@ export async function runTrial(plan: Plan): Promise<string> {
   await step("Growth", () => Promise.all(Array.from({ length: plan.isSlow ? 1 : 8 }, grow)));
   const elections = Math.max(...nodes.latest("term")) - firstTerm;
   const residentMiB = Math.round(Math.max(...nodes.latest("residentBytes")) / mebibyte);
+  await step("Small calls", async () => {
+    // Each is a log entry and a change of its own, so they fill the node's caches of both.
+    for (let call = 0; call < (plan.smallCalls ?? 0); call++) await client.call.visit();
+  });
   await step("Overwriting", async () => {
     // The absent member must later catch up while it holds a full state.
     if (plan.nodes > 1) await nodes.kill(0);

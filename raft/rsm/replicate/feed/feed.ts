@@ -13,6 +13,7 @@
  * @module
  */
 import { Pool } from "../../../common/encoding/cbor_writer.ts";
+import { cacheBudget } from "../../../common/platform/memory_limit.ts";
 import type { Clock, Random } from "../../../common/ports/clock.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import type { Waiter, Waiting } from "../../service/served_machine.ts";
@@ -40,6 +41,9 @@ const thresholds = defineThresholds("feed", {
  */
 const keptShare = 0.75;
 
+/** The heap that an item of the history takes besides its changes, in bytes, rounded up. */
+const itemHeapBytes = 256;
+
 const none = { kind: "none" } as const;
 
 /** Keeps a history of recent changes, and answers queries about the state. */
@@ -53,6 +57,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   /** Recent changes, oldest first. */
   #history: KeptChanges[] = [];
   #historyBytes = 0;
+  readonly #fittingItems: number;
   /** How many changes were dropped from the history. */
   #dropped = 0;
   /**
@@ -65,7 +70,8 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
   #change: PromiseWithResolvers<void> | null = null;
 
   /** `freeze` returns the current state, or null if the state is not initialized yet. */
-  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null) {
+  constructor(clock: Clock, random: Random, freeze: () => FrozenState | null, budgetBytes: number = cacheBudget()) {
+    this.#fittingItems = budgetBytes / itemHeapBytes;
     this.#polls = new LongPolls(clock, () => thresholds.maxWaiting);
     this.#transfers = new Transfers(clock, random, freeze);
   }
@@ -104,7 +110,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
    */
   #exceeds(share: number, count: number): boolean {
     return this.#historyBytes > share * thresholds.historyBytes ||
-      this.#history.length - count > share * thresholds.historyItems;
+      this.#history.length - count > share * Math.min(thresholds.historyItems, this.#fittingItems);
   }
 
   #dropOldest(): void {

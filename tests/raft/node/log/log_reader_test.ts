@@ -9,6 +9,7 @@ import { setThresholds } from "../../../support/thresholds.ts";
 import { startNode } from "../../core/single.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { contextWith } from "../support/context.ts";
+import { cacheBudget } from "../../../../raft/common/platform/memory_limit.ts";
 
 const lines = Array.from({ length: 20 }, (_, at) => `line ${at}`);
 
@@ -96,4 +97,9 @@ Deno.test("a node evicts only if its storage can keep entries and read them back
   const limits = [{ pin }, { readEntries }, { pin, readEntries }]
     .map((storage) => limitsOf({ ...contextWith({ storage }), limits: { maxRetainedBytes: 5 } }).maxCachedBytes);
   assertEquals(limits, [Infinity, Infinity, 2 ** 24 + 5]);
+});
+
+Deno.test("limitsOf: a small heap caches fewer entries", () => {
+  const cachedMiB = (heapMiB: number) => limitsOf({}, cacheBudget(heapMiB * 2 ** 20)).maxCachedBytes / 2 ** 20;
+  assertEquals([192, 4096, Infinity].map(cachedMiB), [3, 16, 16]);
 });

@@ -170,3 +170,9 @@ for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {
     assertEquals(answers, 50);
   });
 }
+
+Deno.test("Feed: a small heap keeps fewer changes", () => {
+  const feed = new Feed(realClock, realRandom, () => null, 100 * 256);
+  for (let id = 1; id <= 300; id++) feed.publish(id, Uint8Array.of(0));
+  assertEquals([199, 225].map((id) => feed.answer({ kind: "since", id }).kind), ["none", "changes"]);
+});
