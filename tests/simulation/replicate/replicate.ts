@@ -126,7 +126,8 @@ class ReplicateScenario implements Scenario {
     const addresses = Object.values(this.#nodes.peers);
     const client = this.#instrument("client", connect<App>(addresses, { network, clock, random, timeoutMs }));
     return Object.assign(new Caller(name, client, this), {
-      [Symbol.asyncDispose]: () => client[Symbol.asyncDispose](),
+      // As a program does that closes a client within its `await using`.
+      [Symbol.asyncDispose]: () => client.close().then(() => client[Symbol.asyncDispose]()),
     });
   }
 
