@@ -125,9 +125,9 @@ class ReplicateScenario implements Scenario {
     const { network, clock, random } = this.simulation.process(name).start();
     const addresses = Object.values(this.#nodes.peers);
     const client = this.#instrument("client", connect<App>(addresses, { network, clock, random, timeoutMs }));
+    const usesClose = this.#processes % 2 === 0;
     return Object.assign(new Caller(name, client, this), {
-      // As a program does that closes a client within its `await using`.
-      [Symbol.asyncDispose]: () => client.close().then(() => client[Symbol.asyncDispose]()),
+      [Symbol.asyncDispose]: () => usesClose ? client.close() : client[Symbol.asyncDispose](),
     });
   }
 
