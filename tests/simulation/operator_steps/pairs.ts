@@ -4,11 +4,12 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
+import { scaled } from "../../support/scaled.ts";
 import { describeFault, findFaults } from "./search.ts";
 import { allPairs, type Beginning } from "./sequences.ts";
 
-/** Half of the orders, to bound the time. `deno task sim:operator` runs all. */
-const ordersPerPair = 3;
+/** Some of the six orders, to bound the time. `deno task sim:operator` runs all. */
+const ordersPerPair = scaled(3);
 
 export function testPairs(beginning: Beginning): void {
   const pairs = allPairs(ordersPerPair).filter((sequence) => sequence.beginning === beginning);
