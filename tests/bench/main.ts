@@ -6,6 +6,7 @@
  */
 import { writeChart } from "./chart.ts";
 import { pageHtml } from "./page.ts";
+import { showStep } from "./progress.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
 import { agedStart, largeStart } from "./sections/aged_start.ts";
@@ -109,6 +110,7 @@ async function run({ sizes, only, against: peers, json, html, chart }: BenchArgu
   const found: (Findings & { readonly name: string })[] = [];
   for (const [name, section] of Object.entries(chosen)) {
     if (only.length > 0 && !only.includes(name)) continue;
+    showStep(name);
     const findings = await section(sizes);
     found.push({ name, ...findings });
     for (const table of findings.tables) console.log(tableText(table));

@@ -15,6 +15,7 @@ import { missingPackages, type Packages, PeerProcesses } from "../peers/processe
 import { compileC, compileGo, launcherOf, measureLibrary, measureRedis } from "../peers/programs.ts";
 import { installIoredis, startValkey, valkeyAdvice, valkeyPackages } from "../peers/valkey.ts";
 import { ValkeyClient } from "../peers/valkey_client.ts";
+import { showStep } from "../progress.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
 import type { PeerName, Sizes } from "../sizes.ts";
 import { coldSeconds } from "../warm_up.ts";
@@ -80,20 +81,29 @@ const peers: Readonly<Record<PeerName, Peer>> = {
 
 /** Measures Balsa and each named peer that is installed. */
 export async function against(names: readonly PeerName[], { seconds, trials }: Sizes): Promise<Findings> {
-  const systems = [(seconds: number) => measureBalsa(seconds, names.includes("etcd"))];
+  const systems: [name: string, run: Peer["run"]][] = [
+    ["Balsa", (seconds) => measureBalsa(seconds, names.includes("etcd"))],
+  ];
   for (const name of names) {
     const { packages, advice, run } = peers[name];
     const missing = await missingPackages(packages);
     const nextStep = advice ?? `on Debian: apt-get install ${missing.join(" ")}`;
-    if (missing.length === 0) systems.push(run);
+    if (missing.length === 0) systems.push([name, run]);
     else console.error(`Skipping ${name}, which is not installed; ${nextStep}`);
   }
   if (systems.length === 1) throw new Error(`Cannot compare with ${names.join(", ")}: not installed`);
-  if (names.includes("canonical") || names.includes("hashicorp")) systems.splice(1, 0, measureRaftServer);
-  if (systems.includes(measureValkey)) systems.push(measureColdBalsa, measureColdValkey);
+  if (names.includes("canonical") || names.includes("hashicorp")) {
+    systems.splice(1, 0, ["RaftServer", measureRaftServer]);
+  }
+  if (systems.some(([name]) => name === "valkey")) {
+    systems.push(["Balsa, cold", measureColdBalsa], ["valkey, cold", measureColdValkey]);
+  }
   const found: Series[] = [];
   for (let trial = 0; trial < trials; trial++) {
-    for (const run of alternating(systems, trial)) found.push(...await run(seconds));
+    for (const [name, run] of alternating(systems, trial)) {
+      showStep(`trial ${trial + 1} of ${trials}: ${name}`);
+      found.push(...await run(seconds));
+    }
   }
   const kinds = (["puts", "cold", "gets", "cpu"] as const).filter((kind) => found.some(({ table }) => table === kind));
   return {
@@ -146,6 +156,7 @@ async function measureBalsa(seconds: number, withGetsAndCpu: boolean): Promise<S
   // Give every key a value before the first get.
   await runCount(256, keys, cluster.puts(keys));
   const warmed = async (level: number, operation: Operation): Promise<Cost> => {
+    showStep(`  ${level} in flight`);
     await warmUp(level, seconds, operation);
     return await measureCost(cluster.pids, level, seconds, operation);
   };
@@ -191,6 +202,7 @@ async function valkeyPuts(stack: AsyncDisposableStack, count: number): Promise<O
 async function measureValkey(seconds: number): Promise<Series[]> {
   const warmed = async (level: number, clients: number): Promise<Rate> => {
     await using stack = new AsyncDisposableStack();
+    showStep(`  ${level} in flight`);
     const operation = await valkeyPuts(stack, clients);
     await warmUp(level, seconds, operation);
     return await measureAtOnce(level, seconds, operation);

@@ -9,6 +9,7 @@ import { commits } from "../../releases/releases.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import type { Run, StartCost } from "../aged_store.ts";
 import { inTurns, median } from "../measure.ts";
+import { showStep } from "../progress.ts";
 import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { checkOut } from "./releases.ts";
@@ -63,6 +64,7 @@ async function balsaRows(load: Load, pasts: readonly number[], oldUrl: string): 
   const rows: Table["rows"][number][] = [];
   let youngMs: number | undefined;
   for (const [at, past] of pasts.entries()) {
+    showStep(`${name}: ${load.keys} keys, ${past} overwrites`);
     await costOf({ ...store, writes: past - (pasts[at - 1] ?? -load.keys), end: "kill" });
     const killed = await costOf(store);
     const closed = await medianCostOf(store);
@@ -78,6 +80,7 @@ async function denoKvRows(load: Load, pasts: readonly number[]): Promise<Table["
   await using store = await newStore(null, load);
   const rows: Table["rows"][number][] = [];
   for (const [at, past] of pasts.entries()) {
+    showStep(`Deno KV: ${load.keys} keys, ${past} overwrites`);
     await costOf({ ...store, writes: past - (pasts[at - 1] ?? -load.keys), end: "kill" });
     const killed = await costOf(store);
     const closed = await medianCostOf(store);
@@ -123,6 +126,7 @@ export async function largeStart(sizes: Sizes): Promise<Findings> {
   const oldUrl = await releaseUrl();
   const rows = [];
   for (const keys of [sizes.keys, 10 * sizes.keys]) {
+    showStep(`${keys} keys`);
     await using store = await newStore(oldUrl, { keys, valueBytes: 1_000, inFlight: batched, addresses: [] });
     await costOf({ ...store, writes: keys });
     const [own = [], old = []] = await inTurns(

@@ -9,6 +9,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { cpuMsOf } from "../load.ts";
 import { inTurns, median } from "../measure.ts";
+import { showStep } from "../progress.ts";
 import { allStores, type Store } from "../records/stores.ts";
 import { allMixes, inFlight, type Mix, record } from "../records/workloads.ts";
 import { type Findings, shownNumber, shownRange } from "../report.ts";
@@ -55,6 +56,7 @@ export async function mixes({ keys, seconds, trials }: Sizes): Promise<Findings>
   const turnSeconds = seconds / turns;
   const rows: (string | number)[][] = [];
   for (const mix of allMixes) {
+    showStep(mix.name);
     const results = await inTurns(stores, turns, (store) => takeTurn(store, mix, turnSeconds));
     const [base = []] = results;
     for (const [at, own] of results.entries()) {

@@ -19,6 +19,7 @@ import { ProcessCluster, type ProcessClusterOptions } from "../../support/proces
 import { BareAppend, untilListening } from "../bare_client.ts";
 import { type Cost, fail, measureCost, value } from "../load.ts";
 import { alternating, measureAtOnce, median, type Operation } from "../measure.ts";
+import { showStep } from "../progress.ts";
 import { type Findings, shownNumber, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { coldSeconds, untilLevel } from "../warm_up.ts";
@@ -136,6 +137,7 @@ interface Run {
 
 /** Warms the subjects up, and measures each for `seconds`. */
 async function measureShape(shape: Shape, subjects: readonly Subject[], seconds: number): Promise<Run[]> {
+  showStep(shape.name);
   const { inFlight } = shape;
   const isCold = shape === shapes[0];
   const coldRates: number[] = [];
