@@ -42,7 +42,7 @@ export class Admissions {
   }
 
   #check(): void {
-    const { authorities } = this.#files.contents;
+    const { authorities } = this.#files.refresh();
     for (const [authority, admitted] of this.#connections) {
       if (authorities.some((trusted) => isSame(trusted, authority))) continue;
       const reason = `the authority ${nameIn(authority.certificate.subject)} is no longer trusted`;

@@ -46,11 +46,12 @@ export class SlowSyncs {
     const rate = Math.max(minRate, minRateShare * this.#bestRate);
     const explainedMs = (awaitedCost + otherCost) / rate;
     if (nowMs - sinceMs < explainedMs) return;
-    // Disks that were busy already may only have stalled once, or written a snapshot. Their pause counts if it is
-    // a probe: the load is so much smaller that it should have been quicker than the last.
+    // Disks that were busy already may only have stalled once, or written a snapshot, so their pause proves less.
     const wereBusy = rate > minRate && this.#lastWriteMs >= pauseMs;
-    const isProbe = inFlight / rate <= this.#lastWriteMs;
-    if (!wereBusy || isProbe) this.#seenAtMs = nowMs;
+    // It still counts if everything in progress should have taken no longer than the last write did: a smaller load
+    // has not helped. `LaneWindow` brings this about, by shrinking the window after a pause that bytes may explain.
+    const hasLoadShrunk = inFlight / rate <= this.#lastWriteMs;
+    if (!wereBusy || hasLoadShrunk) this.#seenAtMs = nowMs;
     // If the throughput has dropped instead, the old rate would make every later write look like a slow fsync.
     this.#bestRate = 0;
   }

@@ -26,13 +26,13 @@ const forms: Record<string, (text: string) => string | Uint8Array> = {
 for (const [form, change] of Object.entries(forms)) {
   test(`TLS files: files with ${form} are read correctly`, async () => {
     const files = (await TestCertificates.make()).of("node");
-    const originals = new TlsFiles(files).contents;
+    const originals = new TlsFiles(files).refresh();
     const changed = { cert: `${files.cert}.2`, key: `${files.key}.2`, ca: `${files.ca}.2` };
     for (const name of ["cert", "key", "ca"] as const) {
       const content = change(await Deno.readTextFile(files[name]));
       await Deno.writeFile(changed[name], typeof content === "string" ? new TextEncoder().encode(content) : content);
     }
-    const { cert, key, ca } = new TlsFiles(changed).contents;
+    const { cert, key, ca } = new TlsFiles(changed).refresh();
     assertEquals({ cert, key, ca }, { cert: originals.cert, key: originals.key, ca: originals.ca });
   });
 }
@@ -42,7 +42,7 @@ test("TLS files: one file may hold certificate and key, and a missing key is rep
   const files = certificates.of("node");
   const both = certificates.path("both.pem");
   await Deno.writeTextFile(both, await Deno.readTextFile(files.key) + await Deno.readTextFile(files.cert));
-  assertEquals(new TlsFiles({ ...files, cert: both, key: both }).contents.cert, new TlsFiles(files).contents.cert);
+  assertEquals(new TlsFiles({ ...files, cert: both, key: both }).refresh().cert, new TlsFiles(files).refresh().cert);
   assertThrows(() => new TlsFiles({ ...files, key: files.cert }), TlsFilesError, "not a private key in PEM format");
 });
 
@@ -54,19 +54,19 @@ slow(test)(
     await certificates.add({ name: "renewed", extensions, days: 2 });
     const problems: string[] = [];
     const loaded = new TlsFiles(certificates.of("renewed"), (problem) => problems.push(problem));
-    const { expiresMs } = loaded.contents.expiry;
+    const { expiresMs } = loaded.refresh().expiry;
     await certificates.add({ name: "renewed", extensions, days: 5 });
     const { now } = Date;
     try {
       // The issuer's clock is ahead of this machine's.
       Date.now = () => now() - 60_000;
-      assertEquals(loaded.contents.expiry.expiresMs, expiresMs);
+      assertEquals(loaded.refresh().expiry.expiresMs, expiresMs);
     } finally {
       Date.now = now;
     }
     assertStringIncludes(loaded.problem ?? "", "is not valid until");
     assertEquals(problems, [loaded.problem]);
-    await until("the retry", () => loaded.contents.expiry.expiresMs > expiresMs);
+    await until("the retry", () => loaded.refresh().expiry.expiresMs > expiresMs);
     assertEquals([loaded.problem, problems.length], [null, 1]);
   },
 );
@@ -74,7 +74,7 @@ slow(test)(
 test("TLS files: clients with the same files share one TLS context, and others do not", async () => {
   const certificates = await TestCertificates.make();
   const [first, second, other] = ["client", "client", "node"].map((name) => new TlsFiles(certificates.of(name)));
-  const contexts = [first, first, second, other].map((files) => files!.contents.secureContext);
+  const contexts = [first, first, second, other].map((files) => files!.refresh().secureContext);
   assertEquals(contexts.map((context) => context === contexts[0]), [true, true, true, false]);
 });
 
@@ -111,25 +111,25 @@ async function rotation() {
 slow(test)("TLS files: the working pair stays in use until the CA file accepts the new one", async () => {
   const { files, crt, trust, install } = await rotation();
   install("new");
-  assertEquals(files.contents.cert, crt("old"));
+  assertEquals(files.refresh().cert, crt("old"));
   assertMatch(files.problem ?? "", /^No authority in .* the old certificate and key stay in use$/);
   install("new", "ca");
-  assertEquals(files.contents.cert, crt("old"), "an unrelated certificate counts as an intermediate");
+  assertEquals(files.refresh().cert, crt("old"), "an unrelated certificate counts as an intermediate");
   install("new");
   trust("ca", "new-ca");
-  assertEquals([files.contents.cert, files.problem], [crt("new"), null]);
+  assertEquals([files.refresh().cert, files.problem], [crt("new"), null]);
 });
 
 slow(test)("TLS files: keeping a pair does not keep a removed CA", async () => {
   const { files, crt, trust, install } = await rotation();
   trust("ca", "new-ca");
-  assertEquals(files.contents.authorities.length, 2);
+  assertEquals(files.refresh().authorities.length, 2);
   install("new");
   trust("ca");
-  assertEquals([files.contents.cert, files.contents.ca], [crt("old"), crt("ca")]);
+  assertEquals([files.refresh().cert, files.refresh().ca], [crt("old"), crt("ca")]);
   install("old");
   trust("new-ca");
-  assertEquals(files.contents.ca, crt("new-ca"));
+  assertEquals(files.refresh().ca, crt("new-ca"));
   assertMatch(files.mismatch ?? "", /^No authority in .* the same cluster$/);
 });
 
@@ -139,14 +139,14 @@ slow(test)("TLS files: without a working pair, one of another CA is used, with a
   const laterMs = Date.now() + 25 * dayMs;
   using _ = stub(Date, "now", () => laterMs);
   for (const files of [expired, new TlsFiles(paths)]) {
-    assertEquals(files.contents.cert, crt("new"));
+    assertEquals(files.refresh().cert, crt("new"));
     assertMatch(files.mismatch ?? "", /^No authority in .* the same cluster$/);
   }
 });
 
 slow(test)("TLS files: the expiry follows the CA that has signed the certificate", async () => {
   const { certificates, files, trust, install } = await rotation();
-  const daysLeft = () => Math.round((files.contents.expiry.expiresMs - Date.now()) / dayMs);
+  const daysLeft = () => Math.round((files.refresh().expiry.expiresMs - Date.now()) / dayMs);
   trust("ca", "new-ca");
   assertEquals(daysLeft(), 10);
   install("new");
@@ -162,7 +162,7 @@ slow(test)("TLS files: a node whose CA file omits its own CA renews its certific
   trust("new-ca");
   const files = new TlsFiles(paths);
   install("node");
-  assertEquals([files.contents.cert, files.problem], [crt("node"), null]);
+  assertEquals([files.refresh().cert, files.problem], [crt("node"), null]);
 });
 
 slow(test)("TLS files: a client changes to a certificate of a CA that only the servers trust", async () => {
@@ -171,7 +171,7 @@ slow(test)("TLS files: a client changes to a certificate of a CA that only the s
   const files = new TlsFiles(paths);
   await certificates.add({ name: "desk", signer: "new-ca", extensions: "extendedKeyUsage=clientAuth" });
   install("desk");
-  assertEquals([files.contents.cert, files.problem], [crt("desk"), null]);
+  assertEquals([files.refresh().cert, files.problem], [crt("desk"), null]);
 });
 
 slow(test)("TLS files: a kept certificate keeps its chain", async () => {
@@ -179,5 +179,5 @@ slow(test)("TLS files: a kept certificate keeps its chain", async () => {
   install("old", "ca");
   const files = new TlsFiles(paths);
   install("new");
-  assertEquals(files.contents.cert, crt("old", "ca"));
+  assertEquals(files.refresh().cert, crt("old", "ca"));
 });

@@ -14,6 +14,16 @@ import {
 
 type Cause = Pick<ClientWaiting, "reason" | "server" | "detail">;
 
+/** How far a wait has come. Times are in monotonic milliseconds. */
+interface Wait {
+  /** The attempts to find the leader. */
+  readonly attempts: number;
+  /** When the oldest call began. */
+  readonly oldestMs: number;
+  /** When a call last made progress. */
+  readonly answeredMs: number;
+}
+
 /** Why the calls of one channel are waiting, as far as known. */
 export class WaitReport {
   readonly #listener: Pick<ClientSettings, "onWaiting">;
@@ -55,12 +65,12 @@ export class WaitReport {
   }
 
   /** Calls `onWaiting` about once a second, from the start of the oldest call or the last answer, whichever is later. */
-  notify(current: LinkState | null, tries: number, nowMs: number, oldestMs: number, answeredMs: number): void {
+  notify(current: LinkState | null, { attempts, oldestMs, answeredMs }: Wait, nowMs: number): void {
     if (nowMs - Math.max(oldestMs, answeredMs, this.#notifiedMs) < noticeMs) return;
     this.#notifiedMs = nowMs;
     const dueMs = current?.inFlight.oldest?.dueMs ?? Infinity;
     if (current !== null && nowMs - dueMs >= noticeMs / 2) this.set("noReply", current.address, "");
-    notifyWaiting(this.#listener, { ...this.#cause, attempts: tries, sinceMs: nowMs - oldestMs });
+    notifyWaiting(this.#listener, { ...this.#cause, attempts, sinceMs: nowMs - oldestMs });
   }
 
   get #cause(): Cause {

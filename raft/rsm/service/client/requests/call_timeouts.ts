@@ -122,7 +122,8 @@ export class CallTimeouts {
     if (former !== this.#route.channel) former?.check(nowMs);
     this.#route.channel.check(nowMs);
     const { waiting, current, search } = this.#route.channel;
-    if (oldestMs < nowMs) waiting.notify(current, search.tries, nowMs, oldestMs, this.#pending.lastProgressMs);
+    const wait = { attempts: search.tries, oldestMs, answeredMs: this.#pending.lastProgressMs };
+    if (oldestMs < nowMs) waiting.notify(current, wait, nowMs);
   }
 
   /** Returns when the first paused lane may send again; Infinity if no lane is paused. */
