@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
+import { type BorrowedEntry, type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash, measure } from "../values.ts";
@@ -35,7 +35,7 @@ export class SnapshotSalvage {
 
   /** Returns a marked substitute for text that is not UTF-8. It has "?" for the invalid bytes, so it is no longer. */
   readable(entry: EncodedEntry): StoreEntry {
-    return marked({ value: String(entry.value).replaceAll("\ufffd", "?"), version: entry.version });
+    return marked({ value: String(entry.copyValue()).replaceAll("\ufffd", "?"), version: entry.version });
   }
 
   /** Marks the wrong values of a store that should have the hash `expected`. */
@@ -46,7 +46,7 @@ export class SnapshotSalvage {
     let wrong = entriesWhere(store, (key, entry) => found.differsOnlyIn(continueHash(emptyHash, key), entry, wanted));
     if (wrong.length !== 1) {
       this.#mayBeMore = true;
-      wrong = entriesWhere(store, (_key, entry) => looksCutShort(entry));
+      wrong = entriesWhere(store, (_key, entry) => looksCutShort(owned(entry)));
     }
     for (const [key, entry] of wrong) store.reload(key, marked(entry));
   }
@@ -93,7 +93,7 @@ function looksCutShort({ value, bytes }: StoreEntry): boolean {
   return typeof value === "string" && value.length < bytes && value.endsWith("\0");
 }
 
-function entriesWhere(store: Store, matches: (key: string, entry: StoreEntry) => boolean): [string, StoreEntry][] {
+function entriesWhere(store: Store, matches: (key: string, entry: BorrowedEntry) => boolean): [string, StoreEntry][] {
   const entries: [string, StoreEntry][] = [];
   for (const [key, entry] of store.entries.range()) if (matches(key, entry)) entries.push([key, owned(entry)]);
   return entries;

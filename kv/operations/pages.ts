@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { type StoreEntry, valueForReply } from "../state/entry.ts";
+import { type BorrowedEntry, valueForReply, valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix, type Value } from "../values.ts";
 import type { RangeEntry } from "./answers.ts";
@@ -65,7 +65,7 @@ export function readPage(
   store: ReadableKeys,
   selection: PageSelection,
   maxBytes: number,
-  valueOf: (entry: StoreEntry) => Value = (entry) => entry.value,
+  readValue: (entry: BorrowedEntry) => Value = valueOf,
 ): StorePage {
   const { limit, keysOnly, reverse, cursor } = selection;
   let [from, until] = boundsOf(selection);
@@ -77,7 +77,7 @@ export function readPage(
   for (const [key, entry] of reverse ? store.entries.rangeBack(from, until) : store.entries.range(from, until)) {
     bytes += utf8Bytes(key) + (keysOnly ? 0 : entry.bytes) + entryOverheadBytes;
     if (isFull(entries, limit, bytes > maxBytes)) return { entries, cursor: entries.at(-1)?.key ?? null };
-    entries.push({ key, version: entry.version, value: keysOnly ? "" : valueOf(entry) });
+    entries.push({ key, version: entry.version, value: keysOnly ? "" : readValue(entry) });
   }
   return { entries, cursor: null };
 }

@@ -4,10 +4,10 @@
  * @module
  */
 import type { ExpiryTable } from "./expiries.ts";
-import type { StoreEntry } from "./entry.ts";
+import type { BorrowedEntry } from "./entry.ts";
 import type { Store } from "./store.ts";
 
-type Entries = Iterable<readonly [key: string, entry: StoreEntry]>;
+type Entries = Iterable<readonly [key: string, entry: BorrowedEntry]>;
 
 /** The part of a {@link Store} that reads use. */
 export interface ReadableKeys extends Pick<Store, "read" | "readForReply" | "versionOf" | "entry"> {

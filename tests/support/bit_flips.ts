@@ -17,7 +17,7 @@ export function flipBits(store: Store, key: string, bits = 1): "packed" | "loose
     items.push(slab.bytes.subarray(start, end));
     return read(slab, start, end);
   });
-  const entry = store.entries.get(key)!;
+  const entry = store.entry(key)!;
   const value = items[0] ?? entry.value;
   const last = value.length - 1;
   if (typeof value !== "string") value[last]! ^= bits;

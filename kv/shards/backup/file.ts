@@ -14,6 +14,7 @@ import type { SnapshotEntry } from "../../operations/answers.ts";
 import type { BackupContents } from "../../machine/backup_reading.ts";
 import { type Doubts, SnapshotSalvage } from "../../machine/snapshot_salvage.ts";
 import { WrongContentsError } from "../../state/corruption.ts";
+import { owned } from "../../state/entry.ts";
 import { exportedTtlMs } from "../../operations/queries.ts";
 import { endOfPrefix } from "../../values.ts";
 import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";
@@ -126,7 +127,8 @@ export function* entriesOfShard(
   { store: { state } }: HostedShard,
   { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
 ): Generator<SnapshotEntry> {
-  for (const [key, { value, version }] of state.store.singlePass(prefix, endOfPrefix(prefix))) {
+  for (const [key, entry] of state.store.singlePass(prefix, endOfPrefix(prefix))) {
+    const { value, version } = owned(entry);
     const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, state.clusterTimeMs)) : 0;
     yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
   }

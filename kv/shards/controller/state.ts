@@ -27,6 +27,7 @@
  * @module
  */
 import { transactionOf } from "../../client/transaction.ts";
+import { valueOf } from "../../state/entry.ts";
 import type { Store } from "../../state/store.ts";
 import type { Operation } from "../../operations/mod.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
@@ -168,7 +169,8 @@ export class ControllerState {
     const answers = new Map<GroupId, GroupAnswer>();
     const { id } = this.#options.cluster();
     const store = this.latest?.store;
-    for (const [key, { value }] of this.#options.store().entries.range(answerPrefix, endOfPrefix(answerPrefix))) {
+    for (const [key, entry] of this.#options.store().entries.range(answerPrefix, endOfPrefix(answerPrefix))) {
+      const value = valueOf(entry);
       const answer = typeof value === "string" ? null : answerFrom(value);
       if (answer?.clusterId !== id) continue;
       if (answer.configuration !== null && store !== undefined && answer.configuration.store !== store) continue;

@@ -38,7 +38,7 @@ for (const layout of ["packed", "loose"]) {
       }
       const restored = restoredFrom(machine.snapshot());
       assertEquals(restored.figures(), machine.figures());
-      assertEquals(restored.state.store.entries.get(victim)?.value, value);
+      assertEquals(restored.state.store.entry(victim)?.value, value);
     }
   });
 
@@ -110,7 +110,7 @@ slow.test("snapshot check: a wrong value stops the server that sends its shard, 
 Deno.test("snapshot check: finds a wrong key version, half a surrogate pair, and a wrong entry of Deno KV", () => {
   for (const [change, part] of [[{ version: 3 }, "a key or its version"], [{ value: "\ud83c" }, victim]] as const) {
     const { machine } = replicaWith("값");
-    Object.assign(machine.state.store.entries.get(victim)!, change);
+    Object.assign(machine.state.store.entry(victim)!, change);
     assertThrows(() => [...machine.snapshot()], CorruptStateError, part);
   }
   const machine = new KvMachine();

@@ -12,6 +12,7 @@ import type { Value } from "../../../kv/values.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { emptyHash, measure } from "../../../kv/values.ts";
+import { valueOf } from "../../../kv/state/entry.ts";
 
 /** Runs a transaction without leases. */
 function transactOn(store: Store, transaction: Transaction): Outcome {
@@ -155,7 +156,7 @@ Deno.test("transaction: random transactions are atomic, and match the same write
     };
     for (let round = 0; round < 100; round++) {
       const entries = (): { key: string; value: Value; version: number }[] =>
-        [...store.entries.range()].map(([key, { value, version }]) => ({ key, value, version }));
+        [...store.entries.range()].map(([key, entry]) => ({ key, value: valueOf(entry), version: entry.version }));
       const before = entries();
       const hash = store.hash();
       const writes = Array.from({ length: pick(8) }, write);

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/assert";
 import { answerShape } from "../../../kv/operations/answers.ts";
 import {
+  type BorrowedEntry,
   EncodedText,
   Entry,
   entryCodec,
@@ -12,6 +13,7 @@ import {
   owned,
   type StoreEntry,
   valueForReply,
+  valueOf,
   writeValue,
 } from "../../../kv/state/entry.ts";
 import { Slab } from "../../../kv/state/packed/slab.ts";
@@ -29,7 +31,7 @@ function entryOf(value: Value, version = 1): StoreEntry {
 }
 
 /** Writes an entry between two bytes, which must not change. */
-function pack(entry: StoreEntry): { slab: Slab; borrowed: StoreEntry } {
+function pack(entry: StoreEntry): { slab: Slab; borrowed: BorrowedEntry } {
   const size = entryCodec.sizeOf(entry);
   assert(size !== null);
   const slab = new Slab(size + 2, { repackIfDue() {} });
@@ -38,7 +40,7 @@ function pack(entry: StoreEntry): { slab: Slab; borrowed: StoreEntry } {
   return { slab, borrowed: entryCodec.read(slab, 1, 1 + size) };
 }
 
-function encodingsOf(entry: StoreEntry): Uint8Array {
+function encodingsOf(entry: BorrowedEntry): Uint8Array {
   const writer = new CborWriter();
   writeValue(writer, entry);
   answerShape.write(writer, entryForReply(entry));
@@ -59,7 +61,9 @@ Deno.test("entry: owned entries and replies outlive their slab, and a borrowed v
     const copies = [owned(borrowed), entryForReply(borrowed), { value: valueForReply(borrowed) }];
     slab.retire();
     for (const copy of copies) assertEquals(copy.value, value);
-    assertThrows(() => borrowed.value, Error, "the store has changed");
+    // @ts-expect-error A borrowed entry cannot be kept as an owned one.
+    const kept: StoreEntry = borrowed;
+    assertThrows(() => valueOf(kept), Error, "the store has changed");
   }
 });
 

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertNotEquals, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { setThresholds } from "../../support/thresholds.ts";
-import { entryCodec } from "../../../kv/state/entry.ts";
+import { entryCodec, valueOf } from "../../../kv/state/entry.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash, measure } from "../../../kv/values.ts";
@@ -322,7 +322,7 @@ Deno.test("Store: a value that leaves its slab, by an append or by its size, har
   const large = "x".repeat(10_000);
   store.append("k0", " and new");
   store.put("k1", large);
-  const values = Array.from(store.entries.range(), ([, { value }]) => value);
+  const values = Array.from(store.entries.range(), ([, entry]) => valueOf(entry));
   assertEquals(values, ["old and new", large, ...new Array(198).fill("old")]);
 });
 
@@ -333,7 +333,7 @@ Deno.test("Store: a read keeps its value when the record is overwritten, and a b
   const [borrowed] = store.entries.range();
   store.put("k0", bytesOf(2));
   assertEquals(read.value, bytesOf(1));
-  assertThrows(() => borrowed?.[1].value, Error, "the store has changed");
+  assertThrows(() => valueOf(borrowed![1]), Error, "the store has changed");
 });
 
 Deno.test("Store: scrub checks a value that is larger than the budget of one call, once enough budget has accumulated", () => {
