@@ -235,7 +235,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
   }
 });
 
-Deno.test("close: after a server without a port, a lock ends by its lease, its release or its Clerk", async () => {
+Deno.test("close: after a server without a port, a lock's signal follows its lease or its Clerk", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const clock = new CountingClock(simulation.clock);
@@ -253,9 +253,9 @@ Deno.test("close: after a server without a port, a lock ends by its lease, its r
     assertEquals([aborts(), clock.timers.size], [[false, false, false], 3]);
     assertEquals(await released.release(), false);
     await simulation.sleep(1_500);
-    assertEquals([aborts(), clock.timers.size], [[true, false, false], 1]);
+    assertEquals([aborts(), clock.timers.size], [[true, false, false], 2]);
     await clerk.close();
-    assertEquals([aborts(), clock.timers.size], [[true, false, true], 0]);
+    assertEquals([aborts(), clock.timers.size], [[true, true, true], 0]);
     assertEquals(await kept.release(), false);
   });
 });

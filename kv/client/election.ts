@@ -135,7 +135,12 @@ export class Election {
     // A loop that ignores the error "closed" would otherwise starve the event loop, and with it the program's shutdown.
     if (this.#clerk.lifetime?.hasEnded) await new Promise<void>((resolve) => yieldToEvents(this.#clerk.clock, resolve));
     await using leadership = await this.campaign(value, limits);
-    return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
+    try {
+      return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
+    } finally {
+      // The work's signal is aborted already, so the process need not stay alive for the lock's.
+      if (limits.signal?.aborted && this.#clerk.lifetime?.server?.isGone) leadership.stopRenewing();
+    }
   }
 
   /**
@@ -312,6 +317,15 @@ export class Leadership implements AsyncDisposable {
   /** Resigns. If the cluster does not answer, the lease is left to expire. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#held[Symbol.asyncDispose]();
+  }
+
+  /**
+   * Ends the lock's timers without releasing it.
+   *
+   * @internal
+   */
+  stopRenewing(): void {
+    this.#held.stopRenewing();
   }
 
   /** Writes the key again, unless this or a later leader has written it. A concurrent `proclaim` wins. */

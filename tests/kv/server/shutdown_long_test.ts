@@ -31,6 +31,10 @@ const programs: Record<string, string> = {
     await Promise.all(await closeDuring(({ signal }) => once(signal, "abort"), 2_000)); ${finish}`,
   "waits for work that sleeps": `
     await Promise.all(await closeDuring((held) => sleep(held).catch(() => {}), 2_000)); ${finish}`,
+  "releases a lock, and then waits for its work": `
+    const held = await clerk.lock("l", { leaseMs: 1_000 });
+    const work = sleep(held).catch(() => {});
+    await server.close(); await held.release(); await work; ${finish}`,
   "ignores the signal": `await clerk.lock("l", { leaseMs: hourMs }); await server.close(); ${finish}`,
 };
 
