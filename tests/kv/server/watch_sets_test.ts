@@ -1,5 +1,5 @@
 /** How a node holds the watches that share a client's poll. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
@@ -163,6 +163,21 @@ test("a token's prefix fails only the watch outside it, and a revocation fails a
   await revoke();
   await writer.put("k1", "secret");
   assertEquals(await Promise.all(values), ["allowed", "forbidden", "forbidden"]);
+});
+
+slow(test)("a revocation fails a large set without a request for each watch", async (cluster, simulation) => {
+  const revoke = await addTokens(cluster);
+  const values = (await started(watcherOf(cluster, appToken), keysOf(300))).map(nextValue);
+  await cluster.until("300 watches", () => heldAt(cluster) === 300, 100);
+  await revoke();
+  let requests = 0;
+  simulation.network.intercept(({ from, kind }) => {
+    if (from === "watcher" && kind === "request") requests++;
+    return null;
+  });
+  assertEquals(await Promise.all(values), Array(300).fill("forbidden"));
+  assertLessOrEqual(requests, 5);
+  assertEquals(heldAt(cluster), 0);
 });
 
 for (const [bytes, atOnce] of [[100, 10], [2 ** 20, 4]] as const) {
