@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { type Clock, yieldToEvents } from "../../raft/common/ports/clock.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
 
 /** A turn takes no further watch once its watches span this many shards. Opening them takes about 10 ms. */
 const shardsPerTurn = 256;
@@ -38,7 +38,8 @@ export class WatchPace {
   #fillTurn(clock: Clock): void {
     for (const { shards, release } of this.#waiters) {
       if (this.#shardsInTurn >= shardsPerTurn) return;
-      if (this.#shardsInTurn === 0) yieldToEvents(clock, () => this.#beginTurn(clock));
+      // Deno hardly polls its sockets between callbacks of `setImmediate`.
+      if (this.#shardsInTurn === 0) clock.after(0, () => this.#beginTurn(clock));
       this.#shardsInTurn += shards;
       release();
     }
