@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { getMaxListeners } from "node:events";
 import { fromNow, type WatchSource } from "../../../kv/client/watch.ts";
-import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
+import { maxNodeWatchBytes, partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
@@ -62,6 +62,18 @@ Deno.test("watch memory: HTTP watches of all shards are refused or ended only wh
     storeBytes = 0;
     assertEquals((await open("users/")).status, 200);
   }, { hashTags: true, watchMemory: new WatchMemory(capacityBytes, () => storeBytes) });
+});
+
+Deno.test("watch memory: with any heap, a node stops at 803 watches of 256 shards, and advises a tag", () => {
+  const watchMemory = new WatchMemory(Infinity, () => 0, maxNodeWatchBytes);
+  assertEquals([watchMemory.takeStream(803 * 256), watchMemory.takeStream(256)], [true, false]);
+  while (watchMemory.takeStream(1));
+  return withShardedApi(async (client) => {
+    const refused = await client.open("GET /v1/watch?prefix=users/");
+    assertEquals(refused.status, 429);
+    assertMatch(await refused.text(), /1200 MiB.*hash tag.*or use another node"/);
+    assertEquals((await client.open("GET /v1/watch?prefix=users/{ada}/")).status, 200);
+  }, { hashTags: true, watchMemory });
 });
 
 Deno.test("watch memory: the shards of a node share one limit, and ended watches no longer count", () =>
