@@ -1,5 +1,6 @@
 /**
- * Limits how many calls that list or count keys run at once.
+ * Limits how many calls that list or count keys run at once. The node's time slice for reads does not cover their work
+ * in the gateway, which decodes pages, merges those of all shards and encodes them as JSON.
  *
  * @module
  */

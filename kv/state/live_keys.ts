@@ -6,6 +6,7 @@
 import type { ExpiryTable } from "./expiries.ts";
 import type { BorrowedEntry } from "./entry.ts";
 import type { Store } from "./store.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
 
 type Entries = Iterable<readonly [key: string, entry: BorrowedEntry]>;
 
@@ -18,10 +19,20 @@ export interface ReadableKeys extends Pick<Store, "read" | "readForReply" | "ver
   };
 }
 
-/** Returns the keys that have not expired by `nowMs`. Ranges and counts take time for each key that they skip. */
-export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number): ReadableKeys {
+/**
+ * Returns the keys that have not expired by `nowMs`. Ranges and counts take time for each key that they skip. Beyond
+ * `maxSkipped` keys, they may include expired ones.
+ */
+export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number, maxSkipped = Infinity): ReadableKeys {
   const isLive = (key: string): boolean => !expiries.hasExpired(key, nowMs);
-  const filtered = (entries: Entries): Entries => Iterator.from(entries).filter(([key]) => isLive(key));
+  let skipped = 0;
+  const isShown = (key: string): boolean => {
+    if (skipped >= maxSkipped || isLive(key)) return true;
+    skipped++;
+    countWork();
+    return false;
+  };
+  const filtered = (entries: Entries): Entries => Iterator.from(entries).filter(([key]) => isShown(key));
   return {
     versionOf: (key) => isLive(key) ? store.versionOf(key) : 0,
     read: (key) => isLive(key) ? store.read(key) : { value: "", version: 0 },
@@ -30,7 +41,8 @@ export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number): Re
     entries: {
       range: (from, until) => filtered(store.entries.range(from, until)),
       rangeBack: (from, until) => filtered(store.entries.rangeBack(from, until)),
-      count: (from, until) => store.entries.count(from, until) - expiries.countExpiredIn(from, until, nowMs),
+      count: (from, until) =>
+        store.entries.count(from, until) - expiries.countExpiredIn(from, until, nowMs, maxSkipped),
     },
   };
 }

@@ -9,6 +9,8 @@ const preflight: Preflight<string, string, string> = {
   withholds: (word) => word === "overdue",
   costOf: () => 0,
   isTooCostly: () => false,
+  skipShareOf: () => 0,
+  boundedAnswer: (word) => word,
   overdueAtMs: () => null,
   isOutdated: () => false,
   awaitLog: () => {},
