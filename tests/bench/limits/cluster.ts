@@ -20,18 +20,20 @@ export class TrialCluster implements AsyncDisposable {
   readonly #resources = new AsyncDisposableStack();
   readonly #nodes: ProcessCluster;
   readonly #addresses: NodeAddresses[] = [];
+  readonly #isSmall: boolean;
   #access: Access;
 
-  private constructor(layer: Layer, tls: TlsOptions | undefined) {
+  private constructor(layer: Layer, tls: TlsOptions | undefined, isSmall: boolean) {
+    this.#isSmall = isSmall;
     this.#nodes = this.#resources.use(new ProcessCluster({ tls, mayExit: true }));
     const servers = layer === "sharded" ? this.#startController(tls) : this.#nodes.addresses;
     this.#access = { layer, servers, tls };
   }
 
-  static async start(layer: Layer, { hasTokens, link }: Setup = {}): Promise<TrialCluster> {
+  static async start(layer: Layer, isSmall: boolean, { hasTokens, link }: Setup = {}): Promise<TrialCluster> {
     const tls = link && (await TestCertificates.make()).of("node");
     await using onFailure = new AsyncDisposableStack();
-    const cluster = onFailure.use(new TrialCluster(layer, tls));
+    const cluster = onFailure.use(new TrialCluster(layer, tls, isSmall));
     for (const id of cluster.#nodes.ids) cluster.#startNode(id, link);
     await cluster.target();
     if (layer === "sharded") await cluster.#join();
@@ -47,18 +49,19 @@ export class TrialCluster implements AsyncDisposable {
 
   /** Waits until all nodes answer and one of them leads. */
   async target(): Promise<Target> {
-    let leader: NodeAddresses | undefined;
+    let at = -1;
     await until("three nodes with a leader", async () => {
       const statuses = await this.#statuses().catch(() => []);
-      leader = this.#addresses[statuses.findIndex(({ role }) => role === "leader")];
-      return leader !== undefined;
+      at = statuses.findIndex(({ role }) => role === "leader");
+      return at >= 0;
     }, { intervalMs: 100, details: () => this.logs });
-    return { ...this.#access, leader: leader as NodeAddresses };
+    const leader = this.#addresses[at] as NodeAddresses;
+    return { ...this.#access, leader, leaderPid: this.pids[at] as number, isSmall: this.#isSmall };
   }
 
-  /** Returns the highest term. Rejects if a node does not answer. */
-  async term(): Promise<number> {
-    return Math.max(...(await this.#statuses()).map(({ term }) => term));
+  /** Returns the highest term. Rejects if a node other than `killed` does not answer. */
+  async term(killed?: NodeAddresses): Promise<number> {
+    return Math.max(...(await this.#statuses(killed)).map(({ term }) => term));
   }
 
   get pids(): number[] {
@@ -69,8 +72,10 @@ export class TrialCluster implements AsyncDisposable {
     return this.#resources.disposeAsync();
   }
 
-  #statuses() {
-    return Promise.all(this.#addresses.map((node) => statusOf(node, this.#access.tls)));
+  #statuses(killed?: NodeAddresses) {
+    return Promise.all(
+      this.#addresses.filter((node) => node !== killed).map((node) => statusOf(node, this.#access.tls)),
+    );
   }
 
   #startController(tls: TlsOptions | undefined): string[] {
@@ -92,11 +97,16 @@ export class TrialCluster implements AsyncDisposable {
     this.#addresses.push({ listen, api, http });
     if (layer === "replicate") {
       const program = [import.meta.resolve("./program.ts"), JSON.stringify({ id, listen, peers, dataDir })];
-      return this.#nodes.spawn(id, { args: ["run", "-A", "--no-config", ...nodeFlags, ...program] });
+      return this.#spawn(id, ["run", "-A", "--no-config", ...nodeFlags, ...program]);
     }
     const group = { clusterName: controllerClusterName, shards: { group: 1, controllers: servers } };
     const args = nodeCommandLine({ ...settings, peers, http, api: { listen: api }, ...layer === "sharded" && group });
-    this.#nodes.spawn(id, { args });
+    this.#spawn(id, args);
+  }
+
+  #spawn(id: string, args: readonly string[]): void {
+    const preload = this.#isSmall ? ["--preload", import.meta.resolve("./long_election_timeout.ts")] : [];
+    this.#nodes.spawn(id, { args: args.toSpliced(1, 0, ...preload) });
   }
 
   #peersBehind(profile: LinkProfile, ownId: string): Record<string, string> {

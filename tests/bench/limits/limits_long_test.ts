@@ -2,20 +2,18 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { Subprocess } from "../../support/subprocess.ts";
 
 function benchLimits(pattern: string): Subprocess {
-  return new Subprocess([Deno.execPath(), "task", "bench:limits", pattern], {
+  return new Subprocess([Deno.execPath(), "task", "bench:limits", "--small", pattern], {
     cwd: new URL("../../..", import.meta.url),
   });
 }
 
-Deno.test("bench:limits: a cheap trial of each layer passes its checks", async () => {
+Deno.test("bench:limits: a cheap trial of each layer holds", async () => {
   await using run = benchLimits("store/key/|program/key/");
   const code = await run.exit(180_000);
-  // A row shows its load only if the trial's checks have passed.
   for (const name of ["store/key/plain", "store/key/sharded", "program/key/replicate"]) {
-    assertMatch(run.printed, new RegExp(`${name} .* 1,000 keys of`));
+    assertMatch(run.printed, new RegExp(`${name} .* holds .* 1,000 keys of`));
   }
-  // A busy machine can cause an election, which fails a row.
-  assertEquals(code, run.output.includes("FAILS") ? 1 : 0, run.printed);
+  assertEquals(code, 0, run.printed);
 });
 
 Deno.test("bench:limits: a pattern that matches nothing is wrong usage", async () => {

@@ -2,6 +2,9 @@
  * `deno task bench:limits [PATTERN]` takes each row of `docs/limits.md` to its limit on three real nodes, beside a
  * small writer and a default lock. PATTERN is a regular expression for names such as `store/lease/sharded`. Linux only.
  *
+ * `--small` only checks that trials work, also on a crowded machine: the election timeout is longer, and the herds and
+ * the renewed locks have a fiftieth of the size that their rows state.
+ *
  * It prints a Markdown table, row by row. The exit code is 1 if a limit does not hold, and 2 if no trial matches.
  *
  * @module
@@ -57,8 +60,11 @@ async function measure(trial: Trial, cluster: TrialCluster): Promise<Outcome> {
     result = await runProcess(trial, target);
     await sleep(aftermathMs);
   });
-  const elections = await cluster.term().catch(() => NaN) - term;
-  return { ...result, ...disturbance, elections, peakMebibytes: Math.max(...cluster.pids.map(peakMebibytesOf)) };
+  const killed = trial.killsLeader ? target.leader : undefined;
+  const expectedTerm = trial.killsLeader ? term + 1 : term;
+  const elections = await cluster.term(killed).catch(() => NaN) - expectedTerm;
+  const peaks = cluster.pids.map(peakMebibytesOf).filter(Number.isFinite);
+  return { ...result, ...disturbance, elections, peakMebibytes: Math.max(...peaks) };
 }
 
 /** Runs a trial and prints its row. Returns whether the page is right. */
@@ -86,7 +92,7 @@ async function report(trial: Trial, layer: Layer, starting: Promise<TrialCluster
 async function runTogether(layer: Layer, group: readonly Trial[]): Promise<void> {
   const remaining = [...group];
   while (remaining.length > 0) {
-    const starting = TrialCluster.start(layer, remaining[0]?.ownCluster);
+    const starting = TrialCluster.start(layer, isSmall, remaining[0]?.ownCluster);
     await using _cluster = await starting.catch(() => null);
     for (let trial = remaining.shift(); trial !== undefined; trial = remaining.shift()) {
       if (await report(trial, layer, starting)) continue;
@@ -96,11 +102,13 @@ async function runTogether(layer: Layer, group: readonly Trial[]): Promise<void>
   }
 }
 
-const pattern = new RegExp(Deno.args[0] ?? "");
+const isSmall = Deno.args.includes("--small");
+const patterns = Deno.args.filter((word) => word !== "--small");
+const pattern = new RegExp(patterns[0] ?? "");
 const selectedFor = (layer: Layer): Trial[] =>
   trials.filter((trial) => trial.layers.includes(layer) && pattern.test(`${trial.name}/${layer}`));
 
-if (Deno.args.length > 1 || layers.flatMap(selectedFor).length === 0) {
+if (patterns.length > 1 || layers.flatMap(selectedFor).length === 0) {
   console.error(
     `Cannot select trials: give one pattern that matches some of ${trials.map(({ name }) => name).join(", ")}`,
   );

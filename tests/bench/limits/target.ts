@@ -3,7 +3,15 @@
  *
  * @module
  */
-import { Clerk, realPlatform, type ServiceStatus, ShardClerk, type TlsOptions, TokensClient } from "../../../mod.ts";
+import {
+  Clerk,
+  type ClerkOptions,
+  realPlatform,
+  type ServiceStatus,
+  ShardClerk,
+  type TlsOptions,
+  TokensClient,
+} from "../../../mod.ts";
 import { ShardTokens } from "../../../kv/shards/client/tokens.ts";
 import { networkWith } from "../../../raft/common/platform/tls_network.ts";
 import { askStatus } from "../../../raft/server/status.ts";
@@ -31,10 +39,21 @@ export interface NodeAddresses {
 export interface Target extends Access {
   /** A limit of one node is tried at the leader, where it can do the most harm. */
   readonly leader: NodeAddresses;
+  readonly leaderPid: number;
+  /** See `--small` in `main.ts`. */
+  readonly isSmall: boolean;
 }
 
-export function clerkOf({ layer, servers, token, tls }: Access): Clerk | ShardClerk {
-  return new (layer === "sharded" ? ShardClerk : Clerk)(servers, { token, tls });
+/** Returns a number of clients, keys or milliseconds, or with `--small` a fiftieth of it. */
+export function scaled({ isSmall }: Target, full: number): number {
+  return isSmall ? Math.ceil(full / 50) : full;
+}
+
+export function clerkOf(
+  { layer, servers, token, tls }: Access,
+  timeouts: Pick<ClerkOptions, "timeoutMs" | "attemptTimeoutMs"> = {},
+): Clerk | ShardClerk {
+  return new (layer === "sharded" ? ShardClerk : Clerk)(servers, { token, tls, ...timeouts });
 }
 
 /** Adds an access token with all rights, and returns it. */

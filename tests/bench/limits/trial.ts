@@ -7,7 +7,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, type ClerkErrorCode } from "../../../mod.ts";
 import type { LinkProfile } from "../slow_link.ts";
-import type { Layer, Target } from "./target.ts";
+import { clerkOf, type Layer, type Target } from "./target.ts";
 
 export const kibibyte = 1024;
 export const mebibyte = 1024 * kibibyte;
@@ -30,6 +30,8 @@ export interface Trial {
   readonly ownCluster?: Setup;
   /** Whether the page warns that other clients' calls time out and their locks are lost. */
   readonly mayStarveOthers?: boolean;
+  /** Whether it kills the leader. The election that follows is not counted. It needs its own cluster. */
+  readonly killsLeader?: boolean;
   /** Returns what it has done, or throws. It runs in a process of its own, whose exit closes its connections. */
   readonly run: (target: Target) => Promise<string>;
 }
@@ -46,6 +48,16 @@ export async function times<Result>(
     for (const at of remaining) results[at] = await call(at);
   }));
   return results;
+}
+
+export const keysOf = (prefix: string, length: number): string[] => Array.from({ length }, (_, at) => prefix + at);
+
+/** Stores `count` values of this size, and returns their keys. */
+export async function fill(target: Target, prefix: string, count: number, bytes: number): Promise<string[]> {
+  await using clerk = clerkOf(target);
+  const value = "v".repeat(bytes);
+  await times(count, Math.min(256, Math.ceil(mebibyte / bytes)), (at) => clerk.put(prefix + at, value));
+  return keysOf(prefix, count);
 }
 
 /** Asserts that a Clerk's call fails with this code. */

@@ -7,7 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { KeyCalls } from "../../../../mod.ts";
 import { until } from "../../../support/until.ts";
-import { clerkOf } from "../target.ts";
+import { clerkOf, scaled } from "../target.ts";
 import { assertRefused, stores, times, type Trial } from "../trial.ts";
 
 /** The trials stay at their limit for this long, because a lock that is not renewed survives any shorter time. */
@@ -30,6 +30,25 @@ export const lockTrials: readonly Trial[] = [{
     await sleep(defaultLeaseMs);
     assertEquals(locks.filter(({ isHeld }) => !isHeld).length, 0, "lost locks");
     return "one client holds 100,000 locks: 5,000 with the default lease, the others with 10 minutes";
+  },
+}, {
+  name: "locks/renewed",
+  row: "Locks",
+  layers: stores,
+  ownCluster: {},
+  killsLeader: true,
+  async run(target) {
+    const clerk = clerkOf(target);
+    const locks = await times(scaled(target, 30_000), 256, (at) => clerk.lock(nameOf(at)));
+    const lostCount = (): number => locks.filter(({ isHeld }) => !isHeld).length;
+    await sleep(scaled(target, 60_000));
+    assertEquals(lostCount(), 0, "locks lost before the failover");
+    Deno.kill(target.leaderPid, "SIGKILL");
+    await clerk.put("failover", "done");
+    await sleep(scaled(target, defaultLeaseMs));
+    assertEquals(lostCount(), 0, "locks lost in the failover");
+    await times(locks.length, 256, async (at) => assert(await locks[at]?.release(), "the store has dropped a lock"));
+    return "one client holds 30,000 default locks for a minute, and through a kill of the leader";
   },
 }, {
   name: "locks/queue",

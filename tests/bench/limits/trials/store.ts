@@ -5,21 +5,11 @@
  */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { until } from "../../../support/until.ts";
-import { addToken, clerkOf, type Target } from "../target.ts";
-import { assertRefused, kibibyte, mebibyte, stores, times, type Trial } from "../trial.ts";
+import { addToken, clerkOf } from "../target.ts";
+import { assertRefused, fill, keysOf, kibibyte, mebibyte, stores, times, type Trial } from "../trial.ts";
 
 const dayMs = 24 * 3600 * 1000;
 const record = "v".repeat(kibibyte);
-
-const keysOf = (prefix: string, length: number): string[] => Array.from({ length }, (_, at) => prefix + at);
-
-/** Stores `count` values of this size, and returns their keys. */
-async function fill(target: Target, prefix: string, count: number, bytes: number): Promise<string[]> {
-  await using clerk = clerkOf(target);
-  const value = "v".repeat(bytes);
-  await times(count, Math.min(256, Math.ceil(mebibyte / bytes)), (at) => clerk.put(prefix + at, value));
-  return keysOf(prefix, count);
-}
 
 export const storeTrials: readonly Trial[] = [{
   name: "store/key",
