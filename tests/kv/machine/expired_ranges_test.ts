@@ -5,6 +5,7 @@ import type { KvAnswer } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KvQuery, RangeQuery } from "../../../kv/operations/queries.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
+import { flushMarker } from "../../../raft/common/encoding/snapshot_frames.ts";
 import { workDone } from "../../../raft/common/hooks/work.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { withPreflight } from "../../../raft/rsm/service/server/preflight.ts";
@@ -87,6 +88,7 @@ slow.test("expired ranges: no reply or transaction skips more than 50,000 keys, 
   assertEquals(reply(machine, [{ ...all, reverse: true }], "stale"), ["a9"]);
   const count = { kind: "count", prefix: "a", from: "", to: null } as const;
   assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 3 }]);
+  assertEquals([...machine.excerpt(all) ?? []].filter((slice) => slice === flushMarker).length, 5);
 
   for (let left = 4; left > 0; left--) replica.expireAfter(0, 500);
   assertEquals(reply(machine, [all], "lease"), ["a8"]);

@@ -5,20 +5,17 @@
  * 1. Between two runs of the timers, reads take at most one slice and one more read.
  * 2. Waiting does not weaken a read. Its read index, or the leader's lease, was confirmed after it had arrived, and
  *    every later state is committed too. So it stays valid if the lease ends, the leader changes or a snapshot arrives.
- * 3. A read that waits is an ordinary read of `reads.ts`: it waits out a restore, times out, and is refused on a stop.
+ * 3. A node's reads wait in its usual queue: they wait out a restore, time out, and are refused when it stops.
  * 4. No read overtakes one that waits for a slice.
  * 5. After a full slice, a backlog of commands gets as much time as the reads took, so neither starves.
  * 6. Reads that let timers run by themselves never wait: a slice that is half used is renewed in the background.
  *
  * @module
  */
-import { defineThresholds } from "../../common/hooks/thresholds.ts";
-import type { Clock, Timer } from "../../common/ports/clock.ts";
+import type { Clock, Timer } from "./clock.ts";
 
-const thresholds = defineThresholds("readSlice", {
-  /** The length of a slice, in microseconds. */
-  microseconds: { normal: 10_000, tiny: 1 },
-});
+/** The length of a slice, in milliseconds. */
+export const readSliceMs = 10;
 
 /** Commands go first for at most this many milliseconds, even if the process was suspended during a read. */
 const maxCommandsFirstMs = 100;
@@ -26,6 +23,7 @@ const maxCommandsFirstMs = 100;
 /** The time that reads have taken since timers last ran. */
 export class ReadSlice {
   readonly #clock: Clock;
+  readonly #lengthMs: () => number;
   #usedMs = 0;
   /** When the running reads began, in monotonic milliseconds. */
   #startedMs: number | null = null;
@@ -34,14 +32,16 @@ export class ReadSlice {
   readonly #waiting = new Set<() => void>();
   #isStopped = false;
 
-  constructor(clock: Clock) {
+  /** `lengthMs` is a function, because the simulator changes thresholds during a run. */
+  constructor(clock: Clock, lengthMs: () => number = () => readSliceMs) {
+    this.#lengthMs = lengthMs;
     this.#clock = clock;
   }
 
   /** Whether further reads must wait; see {@link onceRenewed}. */
   get isOver(): boolean {
     const runningMs = this.#startedMs === null ? 0 : this.#clock.monotonicMs() - this.#startedMs;
-    return this.#usedMs + runningMs >= sliceMs();
+    return this.#usedMs + runningMs >= this.#lengthMs();
   }
 
   /** Whether commands that wait should go before further reads. */
@@ -84,7 +84,7 @@ export class ReadSlice {
       this.#renewal?.cancel();
       this.#renewal = null;
     }
-    if (this.#usedMs >= sliceMs() / 2) this.#renewal ??= this.#clock.after(0, () => this.#renew());
+    if (this.#usedMs >= this.#lengthMs() / 2) this.#renewal ??= this.#clock.after(0, () => this.#renew());
   }
 
   #renew(): void {
@@ -94,8 +94,4 @@ export class ReadSlice {
     this.#usedMs = 0;
     for (const resume of waiting) resume();
   }
-}
-
-function sliceMs(): number {
-  return thresholds.microseconds / 1000;
 }

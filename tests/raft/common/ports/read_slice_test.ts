@@ -1,4 +1,4 @@
-/** Many costly reads at once; see the invariants in `raft/node/pending/read_slice.ts`. */
+/** Many costly reads at once; see the invariants in `raft/common/ports/read_slice.ts`. */
 import { assert, assertEquals } from "@std/assert";
 import { countWork } from "../../../../raft/common/hooks/work.ts";
 import type { RaftNode } from "../../../../raft/node/node.ts";
