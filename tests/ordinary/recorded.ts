@@ -4,9 +4,11 @@
  * @module
  */
 import { existsSync } from "node:fs";
+import { commits } from "../releases/releases.ts";
 import type { Metrics } from "./cells.ts";
 
-export const releases = ["0.2.0", "0.3.0", "0.4.0", "0.5.0", "0.6.0", "0.7.0", "0.8.0", "0.9.0"];
+/** The releases from 0.2.0 on, oldest first. */
+export const releases: string[] = Object.keys(commits).filter((name) => !name.startsWith("0.1.0"));
 
 /** Returns the releases before `version`; all of them if it is not listed yet. */
 export function releasesBefore(version: string): string[] {

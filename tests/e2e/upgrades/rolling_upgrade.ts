@@ -174,7 +174,7 @@ async function writePrograms(directory: string, earlier: EarlierRelease): Promis
 
 /** The release to upgrade from. */
 interface EarlierRelease {
-  /** The version that names the release in `tests/releases/releases.ts`. */
+  /** The version that names the release in `tests/releases/releases.json`. */
   readonly name: string;
   readonly clusterVersion: number;
   /** Whether the test ends by finishing the upgrade, while the clients of both releases contend for the lock. */
