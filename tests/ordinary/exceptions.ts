@@ -52,10 +52,10 @@ export const exceptions: readonly Exception[] = [
       "window, the same burst on a narrow link makes other clients' calls time out.",
   },
   {
-    cells: /^leases\/dead-follower\//,
+    cells: /^leases\//,
     checks: /^twin bytes$/,
-    factor: 1.05,
-    reason: "With 0.2.0, too, a ShardClerk's leases take 1.25 to 1.3 times the bytes of a Clerk's here.",
+    factor: 1.15,
+    reason: "The renewals of a Clerk's leases share a batch, whereas each shard needs its own.",
   },
   {
     cells: /^pool\/reset\/ShardClerk\//,
