@@ -23,6 +23,8 @@ export interface Leaf<Item> {
   replace(position: number, key: string, item: Item): void;
   insert(position: number, key: string, item: Item): void;
   remove(position: number): void;
+  /** Removes the entries at ascending positions. */
+  removeAll(positions: readonly number[]): void;
 
   // The results of these three methods replace their sources in the map. Views may still read the sources.
   copy(owner: Owner): Leaf<Item>;
@@ -86,6 +88,10 @@ class ArrayLeaf<Item> implements Leaf<Item> {
   remove(position: number): void {
     this.#keys.splice(position, 1);
     this.#items.splice(position, 1);
+  }
+
+  removeAll(positions: readonly number[]): void {
+    for (const position of positions.toReversed()) this.remove(position);
   }
 
   copy(owner: Owner): Leaf<Item> {

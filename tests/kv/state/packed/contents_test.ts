@@ -39,7 +39,14 @@ for (const leafSize of [4, 16]) {
           model.set(key, item);
         }
       }
-      assertEquals([...map.range()], sorted());
+      const run = sorted().map(([key]) => key).slice(random.integer(30)).slice(0, round % 5 === 0 ? 40 : 3);
+      const deleted = [...run.filter(() => random.chance(0.9)), ...run.slice(-2), random.pick(keys)];
+      const items = map.deleteAll(deleted);
+      for (const [at, key] of deleted.entries()) {
+        assertEquals(items[at], model.get(key));
+        model.delete(key);
+      }
+      assertEquals([map.size, [...map.range()]], [model.size, sorted()]);
       const [from = "", until = ""] = [random.pick(keys), random.pick(keys)].sort();
       const expected = sorted().filter(([key]) => from <= key && key < until);
       assertEquals([...map.rangeBack(from, until)], expected.toReversed());

@@ -1,6 +1,8 @@
 /** Tests the invariants on memory. `contents_test.ts` tests the contents. */
 import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
+import { Slab } from "../../../../kv/state/packed/slab.ts";
 
 const keyCount = 1_024;
 const itemBytes = 1_000;
@@ -63,6 +65,24 @@ Deno.test("packedMap: deletions free their memory at once", () => {
     observed.map.delete(keyOf(at * 37 % keyCount));
     if (at % 64 === 0) observed.assertCompact();
   }
+});
+
+Deno.test("packedMap: deleting many keys together repacks each leaf once, and merges sparse leaves", () => {
+  const observed = new Observed();
+  const { map } = observed;
+  const keys = Array.from({ length: keyCount }, (_, at) => keyOf(at));
+  const { retire } = Slab.prototype;
+  let repacks = 0;
+  using _retire = stub(Slab.prototype, "retire", function (this: Slab) {
+    repacks++;
+    retire.call(this);
+  });
+  map.deleteAll(keys.filter((_, at) => at % 2 === 1));
+  assertEquals(repacks, keyCount / 128);
+  observed.assertCompact();
+  map.deleteAll(keys.filter((_, at) => at % 2 === 0 && at % 128 !== 0));
+  assertEquals([map.size, map.nodeCount()], [keyCount / 128, 1]);
+  observed.assertCompact();
 });
 
 Deno.test("packedMap: writes to half of each leaf copy no slab during a pass, and are packed as it ends", () => {
