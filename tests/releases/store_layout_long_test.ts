@@ -3,9 +3,6 @@
  * its memory must not show in results, watch events, digests or snapshots.
  */
 import { assert, assertEquals } from "@std/assert";
-import { deepStrictEqual } from "node:assert";
-import { fileURLToPath, pathToFileURL } from "node:url";
-import { extract } from "npm:tar@8.2.2";
 import { KvMachine } from "../../kv/machine/machine.ts";
 import { answerShape } from "../../kv/operations/answers.ts";
 import type { Operation } from "../../kv/operations/mod.ts";
@@ -17,21 +14,7 @@ import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { restoredFrom } from "../kv/replica.ts";
-import { archiveOf } from "./releases.ts";
-
-interface Release {
-  readonly KvMachine: typeof KvMachine;
-  readonly overrideThresholds: typeof overrideThresholds;
-}
-
-/** The archive of a release's tests has its internal modules; see `suite/pack.ts`. */
-async function importRelease(name: string): Promise<Release> {
-  const cwd = await Deno.makeTempDir();
-  await using _removal = { [Symbol.asyncDispose]: () => Deno.remove(cwd, { recursive: true }) };
-  await extract({ file: fileURLToPath(archiveOf(name, "tests.tgz")), cwd }, ["released"]);
-  const load = (path: string) => import(pathToFileURL(`${cwd}/released/${path}`).href);
-  return { ...await load("kv/machine/machine.ts"), ...await load("raft/common/hooks/thresholds.ts") };
-}
+import { alike, importRelease, type Release } from "./released_machine.ts";
 
 /** Their order differs between UTF-8 and UTF-16. The prefixes U+D7FF and U+10FFFF end at a lone surrogate. */
 const characters = ["a", "b", "/", "\0", "\x80", "é", "€", "\ud7ff", "\ufeff", "\uffff", "😀", "\u{10ffff}"];
@@ -107,13 +90,6 @@ class Commands {
   #text(length: number): string {
     return Array.from({ length }, () => this.#random.pick(characters)).join("");
   }
-}
-
-/** Asserts that a call has the same result for both of a pair, and returns it. */
-function alike<Subject, Result>(pair: readonly Subject[], call: (subject: Subject) => Result): Result {
-  const [current, released] = pair.map(call);
-  deepStrictEqual(current, released);
-  return current as Result;
 }
 
 function replyOf(machine: KvMachine, query: KvQuery): unknown {

@@ -17,8 +17,13 @@ export function decodeAscii(bytes: Uint8Array, start: number, end: number): stri
   return (hasSlowLatin1 ? utf8Slice : latin1Slice).call(bytes, start, end);
 }
 
-/** Decodes up to 32 KiB of Latin-1. */
+/** Many more arguments in one call would overflow the stack. */
+const maxArguments = 32 * 1024;
+
+/** Decodes Latin-1. */
 export function decodeLatin1(bytes: Uint8Array, start: number, end: number): string {
-  if (hasSlowLatin1) return Reflect.apply(String.fromCharCode, null, bytes.subarray(start, end));
+  if (hasSlowLatin1 && end - start <= maxArguments) {
+    return Reflect.apply(String.fromCharCode, null, bytes.subarray(start, end));
+  }
   return latin1Slice.call(bytes, start, end);
 }

@@ -85,7 +85,7 @@ Deno.test("Deno KV's table: a snapshot is consistent and can be read in chunks o
   const [before, digest, expiryMs] = [table.all(), table.table.digest, table.table.nextExpiryMs];
   const slices = tableSlices(table.table);
   table.do([mutation("delete", "key 0\xff"), mutation("set", "new", bytesOf(""))]);
-  const bytes = new Uint8Array([...slices].flatMap((slice) => [...slice]));
+  const bytes = new Uint8Array(Array.from(slices, (slice) => [...slice]).flat());
   for (const size of [997, bytes.length]) {
     const reader = new TableReader();
     for (let at = 0; at < bytes.length; at += size) reader.push(bytes.subarray(at, at + size));
