@@ -33,7 +33,7 @@ import { reads } from "./sections/reads.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
-import { steady, steadyBulk, steadyRecovery, steadySingle, steadyTables } from "./sections/steady.ts";
+import { steady, steadyBulk, steadyMap, steadyRecovery, steadySingle, steadyTables } from "./sections/steady.ts";
 import { tls } from "./sections/tls.ts";
 import { idleWatches, watches } from "./sections/watches.ts";
 import { web } from "./sections/web.ts";
@@ -48,6 +48,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "steady-bulk": steadyBulk,
   "steady-recovery": steadyRecovery,
   "steady-tables": steadyTables,
+  "steady-map": steadyMap,
   "tls": tls,
   "watches": watches,
   "idle-watches": idleWatches,

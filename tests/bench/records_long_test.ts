@@ -6,11 +6,11 @@ import { launcherOf, measureLibrary } from "./peers/programs.ts";
 Deno.test("bench: every mix and every steady load has a result", async () => {
   const json = await Deno.makeTempFile();
   try {
-    const parts = "--only=mixes,steady,steady-single,steady-bulk,steady-recovery,steady-tables";
+    const parts = "--only=mixes,steady,steady-single,steady-bulk,steady-recovery,steady-tables,steady-map";
     const tiny = [parts, "--keys=300", "--value-bytes=100", "--seconds=0.05", "--trials=1", `--json=${json}`];
     await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
     const { sections } = JSON.parse(await Deno.readTextFile(json));
-    const [mixes, steady, single, bulk, recovery, heap] = sections.map(({ tables }) => tables[0].rows);
+    const [mixes, steady, single, bulk, recovery, ...growing] = sections.map(({ tables }) => tables[0].rows);
     for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
     assertEquals([steady[0], ...single, ...bulk, ...recovery].map(([name]) => name), [
       "Balsa",
@@ -22,12 +22,14 @@ Deno.test("bench: every mix and every steady load has a result", async () => {
       "Balsa, a new member catches up",
     ]);
     assertEquals(
-      heap.map(([name]) => name),
-      ["Deno KV", "ReplicatedMap"].flatMap((name) => [75, 150, 300].map((keys) => `${name}, ${keys} records`)),
+      growing.flat().map(([name]) => name),
+      ["Store", "Deno KV", "ReplicatedMap"].flatMap((name) =>
+        ["75 records", "150 records", "300 records", "during a backup"].map((phase) => `${name}, ${phase}`)
+      ),
     );
     assert(Number(recovery[1].at(-1)) >= 1, "the election after the kill is counted");
     assert(Number(sections[1].tables[1].rows[0].at(-1)) >= 1, "the election after the restart is counted");
-    for (const row of [...mixes, ...steady, ...single, ...bulk, ...recovery, ...heap]) {
+    for (const row of [...mixes, ...steady, ...single, ...bulk, ...recovery, ...growing.flat()]) {
       assert(parseFloat(row[2]) > 0 && parseFloat(row[3]) > 0, row.join());
     }
   } finally {

@@ -10,7 +10,7 @@ import { until } from "../../support/until.ts";
 import { peakMebibytesOf } from "../load.ts";
 import { alternating } from "../measure.ts";
 import { outputOf } from "../peers/processes.ts";
-import { type HeapTable, heapTables } from "../records/heap_tables.ts";
+import { denoKvTable, type GrowingTable, replicatedMap, type StartTable, storeTable } from "../records/tables.ts";
 import {
   allStores,
   type BalsaStore,
@@ -180,11 +180,21 @@ export async function steadyRecovery(sizes: Sizes): Promise<Findings> {
   return findingsOf("Latency at a steady rate, while nodes recover", sizes, rows);
 }
 
-/** Measures the table of Deno KV and a `ReplicatedMap` once, at several sizes. */
-export async function steadyTables(sizes: Sizes): Promise<Findings> {
+/** Measures the table of Deno KV beside the store. */
+export function steadyTables(sizes: Sizes): Promise<Findings> {
+  return measureGrowing("Latency at a steady rate, of the store and Deno KV", [storeTable, denoKvTable], sizes);
+}
+
+/** Measures a `ReplicatedMap`. It is on the heap, so it holds fewer records than the other tables. */
+export function steadyMap(sizes: Sizes): Promise<Findings> {
+  return measureGrowing("Latency at a steady rate, of a ReplicatedMap", [replicatedMap], sizes);
+}
+
+/** Measures each table once, at several sizes. */
+async function measureGrowing(title: string, tables: readonly StartTable[], sizes: Sizes): Promise<Findings> {
   const { record } = recordsOf(sizes);
   const rows: Row[] = [];
-  for (const start of heapTables) {
+  for (const start of tables) {
     await using stack = new AsyncDisposableStack();
     const table = start(stack, record);
     const servers = { nodes: table.nodes, elections: await electionCounter(table.nodes) };
@@ -197,11 +207,14 @@ export async function steadyTables(sizes: Sizes): Promise<Findings> {
       const latencies = await steadyPuts(client, { keys, record }, sleep(1000 * lengthFactor * sizes.seconds));
       rows.push(await rowOf(`${table.name}, ${shownNumber(keys)} records`, servers, latencies));
     }
+    // A large table takes snapshots too rarely for a measurement to meet one. A backup encodes the same frames.
+    const latencies = await steadyPuts(client, { keys: filledKeys, record }, backUp(table.nodes));
+    rows.push(await rowOf(`${table.name}, during a backup`, servers, latencies));
   }
-  return findingsOf("Latency at a steady rate, of tables on the heap", sizes, rows);
+  return findingsOf(title, sizes, rows);
 }
 
-async function grow(table: HeapTable, fromKeys: number, toKeys: number): Promise<void> {
+async function grow(table: GrowingTable, fromKeys: number, toKeys: number): Promise<void> {
   for (let first = fromKeys; first < toKeys; first += keysPerCommand) {
     const length = Math.min(keysPerCommand, toKeys - first);
     await table.put(Array.from({ length }, (_, at) => keyOf(first + at)));
