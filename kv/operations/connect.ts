@@ -16,7 +16,7 @@ import {
   type TableQuery,
   writeStatuses,
 } from "../state/open_kv/messages.ts";
-import { keySuffixBytes, maxQueryEntries } from "../state/open_kv/table.ts";
+import { keySuffixBytes, maxChecks, maxQueryEntries } from "../state/open_kv/table.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type Definition, type ListLimits, record } from "../../raft/common/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/common/encoding/fields.ts";
@@ -30,7 +30,7 @@ const key = bytes("the key", 2_049);
 const value = bytes("the value", 64 * 1024);
 const version = number("the version", -1, maxCounter);
 const encoding = number("the encoding", 0, 3);
-const checks = list("check", 100);
+const checks = list("check", maxChecks);
 const mutations = list("mutation", 1_000);
 const ranges = list("range", 32);
 const entries = list("entry", maxQueryEntries);
