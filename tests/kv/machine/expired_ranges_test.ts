@@ -94,3 +94,21 @@ slow.test("expired ranges: no reply or transaction skips more than 50,000 keys, 
   assertEquals(reply(machine, [all], "lease"), ["a8"]);
   assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 2 }]);
 });
+
+slow.test("expired ranges: a few expired keys hold up a transaction only if many of its ranges overlap", () => {
+  const replica = new Replica();
+  const { machine } = replica;
+  const putMany = (prefix: string, ttlMs: number): void => {
+    for (let at = 0; at < 1_000; at++) replica.run({ kind: "putWithTtl", key: prefix + at, value: "", ttlMs });
+  };
+  // Each range ends where the next begins.
+  const queues = Array.from({ length: 51 }, (_, at) => rangeOf(`queue/${100 + at}`));
+  for (const { prefix } of queues) putMany(prefix, 1_000);
+  putMany("session/", 10);
+  machine.usesVersion(9);
+  machine.clock = { ...realClock, wallMs: () => replica.nowMs + 10 };
+  const nested = queues.map(({ prefix }) => ({ ...rangeOf(""), from: prefix }));
+  const txns = [txnOf(...queues), txnOf(...queues, ...queues), txnOf(...nested.slice(1)), txnOf(...nested)];
+  assertEquals(txns.map((txn) => machine.preflight.isTooCostly(txn)), [false, false, false, true]);
+  assertEquals(machine.preflight.costOf(txnOf(...queues)), 51 + 1_000);
+});
