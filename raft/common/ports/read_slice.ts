@@ -30,6 +30,8 @@ export class ReadSlice {
   #commandsUntilMs = -Infinity;
   #renewal: Timer | null = null;
   readonly #waiting = new Set<() => void>();
+  /** Resolves when the last read that {@link runInOrder} has queued is done; null if none waits. */
+  #lastQueued: Promise<void> | null = null;
   #isStopped = false;
 
   /** `lengthMs` is a function, because the simulator changes thresholds during a run. */
@@ -59,6 +61,25 @@ export class ReadSlice {
     } finally {
       this.#startedMs = null;
       this.#charge(startedMs);
+    }
+  }
+
+  /**
+   * Runs a read as soon as a slice has time for it, in its caller's async context. Each read wakes only the next,
+   * because waking all of them for each slice would take quadratic time.
+   */
+  async runInOrder<Answer>(read: () => Answer): Promise<Answer> {
+    const previous = this.#lastQueued;
+    if (previous === null && !this.isOver) return this.run(read);
+    const done = Promise.withResolvers<void>();
+    this.#lastQueued = done.promise;
+    try {
+      await previous;
+      while (this.isOver) await new Promise<void>((resolve) => this.onceRenewed(resolve));
+      return this.run(read);
+    } finally {
+      if (this.#lastQueued === done.promise) this.#lastQueued = null;
+      done.resolve();
     }
   }
 

@@ -1,9 +1,17 @@
 /** Many costly reads at once; see the invariants in `raft/common/ports/read_slice.ts`. */
 import { assert, assertEquals } from "@std/assert";
 import { countWork } from "../../../../raft/common/hooks/work.ts";
+import { ReadSlice, readSliceMs } from "../../../../raft/common/ports/read_slice.ts";
 import type { RaftNode } from "../../../../raft/node/node.ts";
+import { ServiceClient } from "../../../../raft/rsm/service/client/client.ts";
+import { tokensProtocol } from "../../../../raft/rsm/service/client/tokens_client.ts";
+import { presentedToken } from "../../../../raft/rsm/service/tokens.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { numberOf } from "../../../kv/shards/in_world.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
+import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "../../rsm/replicate/app_cluster.ts";
 
 /** A turn of more than 60 ms fails the run. */
@@ -112,4 +120,96 @@ Deno.test("read slice: a herd of selectors of replicate() causes no election", a
       });
     assertEquals([await Promise.all(numbers.map(read)), cluster.term], [numbers, term]);
   });
+});
+
+slow(test)("a waiting read is refused if its access token has been removed", async (cluster, leader) => {
+  const [token, appToken] = [`admin.${"a".repeat(64)}`, `app.${"b".repeat(64)}`];
+  const options = { ...cluster.platform(), token, sessions: false, sendsTokenCommands: true };
+  const tokens = new ServiceClient(cluster.addresses, tokensProtocol, options);
+  for (const one of [token, appToken]) {
+    await tokens.execute({ kind: "add", ...presentedToken(one), read: true, write: true, admin: true, prefix: null });
+  }
+  const reader = cluster.client("reader", { token: appToken });
+  await reader.put("key", "old");
+  await onLeader(cluster, () => herd(leader, "readIndex"));
+  const value = reader.get("key", { consistency: "lease" }).catch((error) => error.code);
+  await cluster.simulation.sleep(100);
+  await tokens.execute({ kind: "remove", name: "app" });
+  assertEquals(await value, "forbidden");
+});
+
+slow.test("read slice: a waiting read follows its shard to another group", async () => {
+  using simulation = new Simulation({ seed: 1, cost });
+  await simulation.run(async () => {
+    const world = new ShardedWorld(simulation, { groups: [1, 2], shardCount: 2 });
+    world.startAll();
+    await world.controller().join(world.groups(1));
+    const [reader, writer] = [world.clerk(), world.clerk()];
+    await reader.put("key", "old");
+    const { node } = world.server(world.leaderOf(1)!)!;
+    for (let at = 0; at < 4; at++) herd(node, "readIndex");
+    const value = reader.get("key");
+    await world.controller().join(world.groups(2));
+    await world.settled(numberOf(await world.controller().leave([1])), [1, 2]);
+    await writer.put("key", "new");
+    assertEquals(await value, "new");
+  });
+});
+
+slow.test("read slice: waiting selectors see a whole state across a snapshot, and end when the node closes", async () => {
+  using simulation = new Simulation({ seed: 1, cost });
+  await simulation.run(async () => {
+    const cluster = new AppCluster(simulation, {
+      state: () => ({ lines: [] as string[] }),
+      commands: { add: (state: { lines: string[] }): number => state.lines.push("x".repeat(1_000)) },
+    });
+    await cluster.startAll({ maxRaftState: 2_000 });
+    await cluster.server("n1").call.add();
+    const leader = cluster.server(cluster.leader()!);
+    const id = cluster.ids.find((id) => id !== cluster.leader())!;
+    const follower = cluster.server(id);
+    const length = ({ lines }: { readonly lines: readonly string[] }): number => {
+      workFor(4);
+      return lines.length;
+    };
+    const readMany = (count: number): Promise<number[]> =>
+      Promise.all(Array.from({ length: count }, () => follower.read(length, { consistency: "stale" })));
+    // This read ends in a turn of the follower's process, where work takes time.
+    await follower.read(length);
+    const waiting = readMany(1_000);
+    simulation.network.disconnect(id);
+    await simulation.sleep(1_500);
+    for (let at = 1; at < 30; at++) await leader.call.add();
+    simulation.network.reconnect(id);
+    const lengths = await waiting;
+    assertEquals([...new Set(lengths)], [1, 30]);
+
+    const last = readMany(10);
+    await simulation.sleep(1);
+    await follower.close();
+    assertEquals(await last, Array(10).fill(30));
+  });
+});
+
+Deno.test("read slice: a new slice wakes only the first queued read, and one that throws fails alone", async () => {
+  let wakeUps = 0;
+  class CountingSlice extends ReadSlice {
+    override onceRenewed(resume: () => void): void {
+      wakeUps++;
+      super.onceRenewed(resume);
+    }
+  }
+  const clock = new ManualClock();
+  const slice = new CountingSlice(clock);
+  const order: number[] = [];
+  const read = (at: number): void => {
+    clock.stall(readSliceMs / 2);
+    order.push(at);
+    if (at === 5) throw new Error("a bad read");
+  };
+  const twenty = numbers.slice(0, 20);
+  const outcomes = Promise.allSettled(twenty.map((at) => slice.runInOrder(() => read(at))));
+  await clock.until("all reads", () => order.length === twenty.length);
+  const failures = (await outcomes).filter(({ status }) => status === "rejected");
+  assertEquals([order, failures.length, wakeUps], [twenty, 1, 9]);
 });
