@@ -4,6 +4,7 @@
  * @module
  */
 import type { KvValue } from "./messages.ts";
+import { CorruptStateError } from "../corruption.ts";
 import { fitsSlab } from "../entry.ts";
 import type { ItemCodec } from "../packed/packed_map.ts";
 import { readInt32, readInteger, writeInt32, writeInteger } from "../packed/record.ts";
@@ -35,11 +36,23 @@ export interface BorrowedTableEntry extends EntryFields {
 }
 
 /** Returns what an entry with the value `data` adds to `ConnectTable.digest`. */
-export function digestOf(key: string, data: Uint8Array, { encoding, version, expiresAtMs }: EntryFields): number {
+function digestOf(key: string, data: Uint8Array, { encoding, version, expiresAtMs }: EntryFields): number {
   let state = mixWord(crc32(data), encoding);
   for (const number of [version, expiresAtMs]) state = mixWord(mixWord(state, number), number / 2 ** 32);
   for (let at = 0; at < key.length; at++) state = mixWord(state, key.charCodeAt(at));
   return finishMix(state) | 0;
+}
+
+/** Like `entry.view()`, but throws a {@link CorruptStateError} if the entry is not what was written. */
+export function checkedView(key: string, entry: BorrowedTableEntry): Uint8Array {
+  const data = entry.view();
+  if (digestOf(key, data, entry) !== entry.digest) throw corruptEntry();
+  return data;
+}
+
+/** Returns the error for an entry that has changed in memory. */
+export function corruptEntry(): CorruptStateError {
+  return new CorruptStateError("an entry of Deno KV");
 }
 
 /** An entry that is not in a slab, or not yet. */

@@ -4,7 +4,7 @@ import { Buffer } from "node:buffer";
 import { CorruptStateError, WrongContentsError } from "../../../../kv/state/corruption.ts";
 import { TableReader, tableSlices } from "../../../../kv/state/open_kv/snapshot.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
-import { bytesOf, LocalTable, mutation } from "../../connect/store.ts";
+import { bytesOf, LocalTable, mutation, u64 } from "../../connect/store.ts";
 
 /** Each frame has two entries. */
 function packFrom(keyCount: number): Disposable {
@@ -50,6 +50,20 @@ Deno.test("packed table: a snapshot finds a flipped bit in a record's key, field
     slab[at]! ^= 0x40;
   }
   assertEquals(restored(snapshotOf(local)).all(), local.all());
+});
+
+Deno.test("packed table: a flipped bit is not computed into a new value, but may be overwritten", () => {
+  for (const smallKeys of [0, 100]) {
+    using _layout = packFrom(smallKeys);
+    const local = filled();
+    local.do([mutation("set", "key1", u64(1n))]);
+    Array.from(local.table.singlePass())[0]![1].view()[0]! ^= 0x40;
+    for (const type of ["sum", "min", "max"] as const) {
+      assertThrows(() => local.do([mutation(type, "key1", u64(2n))]), CorruptStateError, "an entry of Deno KV");
+    }
+    const version = local.do([mutation("set", "key1", u64(5n)), mutation("sum", "key1", u64(2n))]);
+    assertEquals(restored(snapshotOf(local)).all()[0], `key1@${version}=u64 7`);
+  }
 });
 
 Deno.test("packed table: a restore keeps no bytes of its snapshot", () => {
