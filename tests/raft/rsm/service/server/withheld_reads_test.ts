@@ -30,6 +30,9 @@ Deno.test("a read with a withheld query is refused, unless it may be stale", () 
   backend.read(["live"], "linearizable", record);
   backend.read(["live", "overdue"], "linearizable", record);
   backend.read(["live", "overdue"], "stale", record);
+  // An empty reply to no queries does not mean that the first was too costly.
+  backend.read([], "linearizable", record);
+  backend.read([], "stale", record);
   const refusal = { kind: "unavailable", message: "this node is still deleting expired keys" };
-  assertEquals(answers, [["live"], refusal, ["live", "overdue"]]);
+  assertEquals(answers, [["live"], refusal, ["live", "overdue"], [], []]);
 });
