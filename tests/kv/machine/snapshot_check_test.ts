@@ -126,3 +126,9 @@ Deno.test("snapshot check: the scrub that precedes a backup also stops the node"
   flipBits(machine.state.store, victim);
   assert(assertThrows(() => machine.digest(), CorruptStateError) === await promise);
 });
+
+Deno.test("snapshot check: an increment does not give a wrong number a valid hash", () => {
+  const { store } = replicaWith("1").machine.state;
+  Object.assign(store.entry(victim)!, { value: "3" });
+  assertThrows(() => store.increment(victim, 1), CorruptStateError, victim);
+});
