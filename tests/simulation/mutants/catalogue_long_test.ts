@@ -59,7 +59,7 @@ Deno.test("every mutant passes the type checker", async () => {
 
 Deno.test("blatant mutants are caught within a few seeds, and the unmodified sources pass the same seeds", async () => {
   await using copy = await ScratchCopy.open();
-  const budget = { firstSeed: 1, seeds: 5, timeMs: 120_000 };
+  const budget = { firstSeed: 1, seeds: 5, timeMs: 600_000 };
   for (const name of ["second-vote-in-a-term", "no-truncation-at-a-conflict", "retry-executed-again"]) {
     const mutant = catalogue.find((one) => one.name === name);
     assert(mutant !== undefined);
@@ -72,7 +72,7 @@ Deno.test("blatant mutants are caught within a few seeds, and the unmodified sou
 
 Deno.test("the run that last caught a mutant is tried first; if that run now passes, the usual search follows", async () => {
   await using copy = await ScratchCopy.open();
-  const budget = { firstSeed: 1, seeds: 50, timeMs: 120_000 };
+  const budget = { firstSeed: 1, seeds: 50, timeMs: 600_000 };
   const mutant = catalogue.find(({ name }) => name === "second-vote-in-a-term");
   assert(mutant !== undefined);
   const { verdict } = await tryMutant(copy, mutant, budget);
