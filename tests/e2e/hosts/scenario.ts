@@ -13,8 +13,9 @@ import {
   assertRejects,
   assertStringIncludes,
 } from "@std/assert";
-import { readFile } from "node:fs/promises";
+import { readdir, readFile } from "node:fs/promises";
 import { Clerk, type KvStatus } from "../../../mod.ts";
+import { spareNames } from "../../../raft/storage/spare_snapshot.ts";
 import { until } from "../../support/until.ts";
 import { NameServer } from "./name_server.ts";
 import {
@@ -119,6 +120,12 @@ async function damageLog(host: Host, text: string): Promise<void> {
     if (at >= 0) return await Deno.writeFile(path, bytes.fill("?", at, at + 1));
   }
   throw new Error(`The log of ${host} does not contain "${text}"`);
+}
+
+/** Deletes a stopped node's spare snapshots. If one covers a damaged entry, the node needs no copy from another. */
+async function deleteSpares(host: Host): Promise<void> {
+  const names = await readdir(`${directory}/${host}`);
+  for (const name of spareNames(names)) await Deno.remove(`${directory}/${host}/${name}`);
 }
 
 async function append(word: string): Promise<void> {
@@ -289,6 +296,7 @@ const steps: Record<string, () => Promise<void>> = {
     await balsa(["n3"], "put", "region", "far away");
     assertEquals(await balsaFromAfar(["n2"], "get", "region"), "far away\n");
     await stop("n2", "SIGTERM");
+    await deleteSpares("n2");
     await damageLog("n2", "far away");
     start("n2", lastFlags.get("n2") ?? []);
     await until("n2 to repair its log", () => logs.n2.includes("repaired with copies"));
