@@ -23,6 +23,21 @@ function mayBeCaptured(name: keyof typeof globals): boolean {
   return typeof Deno !== "undefined" && globals[name] !== globalsAtLoad[name];
 }
 
+/** Returns the class of the timers that the saved `setTimeout` creates now. */
+function timerClass(): unknown {
+  const { setTimeout, clearTimeout } = real;
+  const timer = setTimeout(() => {}, 0);
+  clearTimeout(timer);
+  return timer?.constructor;
+}
+
+const timerClassAtLoad = typeof Deno === "undefined" ? null : timerClass();
+
+/** Whether no real timer can be set. */
+function areTimersCaptured(): boolean {
+  return mayBeCaptured("setTimeout") && timerClass() !== timerClassAtLoad;
+}
+
 /** Whether a test runner fakes the time. A wrapper of `setTimeout` alone, such as a tracer's, does not count. */
 export function hasFakeTime(): boolean {
   const hasFakeClock = Date.now !== dateNowAtLoad || performance.now !== real.now;
@@ -101,6 +116,8 @@ export function startTimer(delayMs: number, callback: () => void): HostTimer {
   timers.push(timerOf(globalThis, delayMs, fire));
   // A stub may call back synchronously.
   if (isPending) timers.push(timerOf(real, delayMs, fire));
+  // Paced work yields with such a timer, and no test expects to have to advance the time for that.
+  if (delayMs === 0 && areTimersCaptured()) afterMessage(fire);
   return { cancel, unref: () => timers.forEach((timer) => timer.unref()) };
 }
 
