@@ -46,7 +46,9 @@ function printRow(cells: readonly (string | number)[]): void {
 }
 
 async function runProcess({ name }: Trial, target: Target): Promise<Pick<Outcome, "hasPassed" | "note">> {
-  await using child = new Subprocess([...trialCommand, name, JSON.stringify(target)]);
+  // A herd stands for 200 machines. In one process, its garbage collector would take the cores away from the nodes.
+  const priority = name.startsWith("herd/") && !target.isSmall ? ["nice", "-n", "10"] : [];
+  await using child = new Subprocess([...priority, ...trialCommand, name, JSON.stringify(target)]);
   const code = await child.exit(trialTimeoutMs).catch(() => null);
   if (code === null) return { hasPassed: false, note: `not finished after ${trialTimeoutMs} ms` };
   return { hasPassed: code === 0, note: (code === 0 ? child.output : child.printed).trim() };
