@@ -114,6 +114,12 @@ export const exceptions: readonly Exception[] = [
       "0.4.0 does the same if it is stopped 2 ms later.",
   },
   {
+    cells: /^large-values\/rolling-restart\/connect\/default$/,
+    checks: /^release bytes$/,
+    factor: 1.15,
+    reason: "A call takes 90 or 106 kB, depending on the schedule. With 0.9.0, --shift 1 and --shift 3 give 106.",
+  },
+  {
     cells: /^(?:steady\/longer-route|import\/narrow-client|leases\/(?:narrow-client|silent-leader))\/ShardClerk\//,
     checks: /^twin (?:bytes|p99 (?:put|get))$/,
     factor: 1.1,
