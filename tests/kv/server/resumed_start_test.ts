@@ -4,6 +4,7 @@ import { stub } from "@std/testing/mock";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Clerk, KvServer } from "../../../kv/mod.ts";
 import type { NodeEvent } from "../../../raft/mod.ts";
+import { verifyFirstName } from "../../../raft/storage/file_names.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { entryPlaces } from "../../support/entry_damage.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
@@ -179,17 +180,27 @@ test("a member repairs its log from the others, not from a wrong spare", { size:
   assert(events.some(({ message }) => message.includes("repaired with copies")));
 });
 
+async function failMachine({ cluster, clerk, events }: Context): Promise<void> {
+  using _apply = stub(KvMachine.prototype, "apply", () => {
+    throw new Error("corrupt state");
+  });
+  await clerk.put("other", "", { timeoutMs: 500 }).catch(() => {});
+  await cluster.until("the failure", () => events.some(({ event }) => event === "failed"));
+}
+
+test("a failure leaves no marker if the log is too short to be skipped", { size: 1 }, async (context) => {
+  const { cluster, clerk } = context;
+  await clerk.put("key", "");
+  await failMachine(context);
+  await cluster.stopAll();
+  assertEquals(filesOf(cluster, verifyFirstName), []);
+});
+
 test("after a failure, the spare stays, but the state comes from the log", { size: 1 }, async (context) => {
-  const { cluster, clerk, events } = context;
+  const { cluster, clerk } = context;
   await age(clerk);
   await restartReplays(context);
-  {
-    using _apply = stub(KvMachine.prototype, "apply", () => {
-      throw new Error("corrupt state");
-    });
-    await clerk.put("other", "", { timeoutMs: 500 }).catch(() => {});
-    await cluster.until("the failure", () => events.some(({ event }) => event === "failed"));
-  }
+  await failMachine(context);
   assertEquals(filesOf(cluster, ".spare").length, 1);
   assertEquals(await restartReplays(context), true);
   assertEquals(await restartReplays(context), false);

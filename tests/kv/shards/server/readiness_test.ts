@@ -1,5 +1,6 @@
 /** The readiness of a group's servers, in virtual time. */
 import { assertEquals, assertRejects } from "@std/assert";
+import { ClerkError } from "../../../../kv/mod.ts";
 import { idempotencyKeysSince } from "../../../../kv/version.ts";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { until } from "../../../support/until.ts";
@@ -43,11 +44,14 @@ slow.test("readiness: without the controller, a group is ready until an election
       });
     await world.settled(numberOf(await world.controller().join(world.groups(1))), [1]);
     await untilAll(/^$/);
+    const clerk = world.clerk();
+    await clerk.put("key", "value");
     for (const name of world.controllerNames) world.kill(name);
     await simulation.sleep(5_000);
     assertEquals(world.servers.map((server) => server.status().notReady), ["", "", ""]);
     world.kill(world.leaderOf(1) ?? "");
     await untilAll(/^group 1 serves no keys/);
+    await assertRejects(() => clerk.get("key", { timeoutMs: 5_000 }), ClerkError);
     world.startAll();
     await untilAll(/^$/);
   });

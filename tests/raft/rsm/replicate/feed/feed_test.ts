@@ -123,7 +123,9 @@ Deno.test("feed: clients share a transfer, and a new transfer evicts only a fini
   assertEquals(startAt(4), "none");
   for (const first of clients.slice(0, 1)) finish(feed, first);
   assertEquals([startAt(5), startAt(6)], ["chunk", "none"]);
-  await simulation.runFor(8_001);
+  await simulation.runFor(8_000);
+  assertEquals(startAt(6), "none");
+  await simulation.runFor(1);
   assertEquals(startAt(7), "chunk");
   assertEquals(feed.answer({ kind: "chunk", transfer: 5, at: 1 }).kind, "chunk");
   await simulation.runFor(60_001);
