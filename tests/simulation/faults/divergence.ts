@@ -173,14 +173,18 @@ function answerWrongOnce(machine: KvReplica): void {
   };
 }
 
-/** Flips a bit of a value in memory. This works because a read returns the stored entry, not a copy. */
+/** Flips a bit of a value in memory, and keeps its hash. */
 function changeValue(machine: KvReplica): void {
-  const entry = machine.inner.state.store.entry("probe");
+  const { store } = machine.inner.state;
+  const entry = store.entry("probe");
   const value = entry?.value;
   if (entry === undefined || typeof value !== "string" || value === "") {
     throw new Violation("harness", "there is no value to change");
   }
   Object.assign(entry, { value: String.fromCharCode(value.charCodeAt(0) ^ 1) + value.slice(1) });
+  const isCopyOfPacked = store.entry("probe") !== entry;
+  if (isCopyOfPacked) store.reload("probe", entry);
+  if (store.entry("probe")?.value === value) throw new Violation("harness", "the value has not changed");
 }
 
 /**
