@@ -10,7 +10,8 @@ const testsPerProgressLine = 250;
 
 const resultLine = /^(?<module>.+?_test\.ts) => (?<name>.*) \.\.\. (?<result>ok|ignored|FAILED|cancelled)\b/;
 const outputDelimiter = /-{5,} (?:\w+-test )?output (?:end )?-{5,}$/;
-const closingLine = /^(?: ERRORS $|(?:ok|FAILED) \| \d+ passed)/;
+/** The first line after the results of the tests. */
+export const closingLine = /^(?: ERRORS $|(?:ok|FAILED) \| \d+ passed)/;
 
 /** Prints the short form of the report in `lines`. `paths` are the folders that are tested. */
 export async function printBriefly(lines: AsyncIterable<string>, paths: readonly string[]): Promise<void> {
@@ -39,9 +40,14 @@ export async function printBriefly(lines: AsyncIterable<string>, paths: readonly
   // Without a summary, Deno has crashed or has run no tests, as with `--help`.
   if (closing.length === 0) console.log(logged.join("\n"));
 
-  const failures = /^ FAILURES \n\n(.*?)\n\n/ms.exec(closing.join("\n"))?.[1]?.split("\n") ?? [];
+  const failures = failuresIn(closing.join("\n"));
   const commands = new Set(failures.map((failure) => commandFor(failure, paths)));
   if (commands.size > 0) console.log(["To repeat:", ...commands].join("\n  "));
+}
+
+/** Returns the lines of a report's last section `FAILURES`. An error before it may quote another report. */
+export function failuresIn(report: string): string[] {
+  return [...report.matchAll(/^ FAILURES \n\n(.*?)\n\n/gms)].at(-1)?.[1]?.split("\n") ?? [];
 }
 
 /** Returns the command that repeats a failure, which Deno lists as `TEST[ ... STEP] => FILE:LINE:COLUMN`. */
