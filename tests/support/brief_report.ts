@@ -10,8 +10,7 @@ const testsPerProgressLine = 250;
 
 const resultLine = /^(?<module>.+?_test\.ts) => (?<name>.*) \.\.\. (?<result>ok|ignored|FAILED|cancelled)\b/;
 const outputDelimiter = /-{5,} (?:\w+-test )?output (?:end )?-{5,}$/;
-/** The first line after the results of the tests. */
-export const closingLine = /^(?: ERRORS $|(?:ok|FAILED) \| \d+ passed)/;
+const closingLine = /^(?: ERRORS $|(?:ok|FAILED) \| \d+ passed)/;
 
 /** Prints the short form of the report in `lines`. `paths` are the folders that are tested. */
 export async function printBriefly(lines: AsyncIterable<string>, paths: readonly string[]): Promise<void> {
