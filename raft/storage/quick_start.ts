@@ -14,11 +14,8 @@ import type { SnapshotFile } from "./snapshot_file.ts";
 
 /** The settings of a node that takes its own snapshots, and keeps its state in memory. */
 export interface QuickStart {
-  /**
-   * When the node may resume. A program's own `restore` is not called before the first regular snapshot, so it may be
-   * incomplete although the program works. Such a machine resumes only once it depends on `restore` anyway.
-   */
-  readonly resumes: "always" | "afterSnapshot" | "never";
+  /** Whether a small state resumes from its spare; see `server/start_shortcuts.ts`. */
+  readonly resumes: "always" | "never";
   /** The highest cluster version that the node supports. */
   readonly version: number;
 }
@@ -41,9 +38,9 @@ type Saved = Pick<SnapshotFile, "bytes" | "snapshot">;
 
 /** Whether a node with this regular snapshot has a use for a spare at its start. */
 export function mayResume({ resumes }: QuickStart, newest: Saved | null): boolean {
-  if (newest === null) return resumes === "always";
+  if (resumes === "never") return false;
   // A watch may need a replay from that snapshot, beside the live state.
-  return resumes !== "never" && newest.bytes <= smallStateBytes;
+  return newest === null || newest.bytes <= smallStateBytes;
 }
 
 /** Whether a node can resume from this spare. At early versions, a machine must know which commands it has run. */

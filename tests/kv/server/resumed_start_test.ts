@@ -100,6 +100,50 @@ test("an explicit maxRaftState replays the log", { size: 1, maxRaftState: 2 ** 2
   assertEquals(await restartReplays(context), true);
 });
 
+test("a deploy with another quota and update function gives what a replay gives", { size: 1 }, async (context) => {
+  const { cluster, clerk } = context;
+  const deposit = (fee: number) => clerk.update("total", (total) => String(Number(total ?? 0) + 10 - fee));
+  const deploy = async (): Promise<object> => {
+    await cluster.stop("n1");
+    using apply = countApplied();
+    // This quota would have refused the second of the large values.
+    await cluster.start("n1", { quotaBytes: 1024 * 1024 });
+    return { keys: await clerk.count(), total: await clerk.get("total"), hasReplayed: apply.count >= writes };
+  };
+  await deposit(0);
+  await age(clerk);
+  for (const key of ["first", "second"]) await clerk.put(key, "x".repeat(600_000));
+  await deploy();
+  await deposit(1);
+  assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: false });
+  await cluster.stop("n1");
+  for (const name of filesOf(cluster, ".spare")) diskOf(cluster).directory(dataDir).remove(name);
+  assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: true });
+});
+
+test("a snapshot() that blocks its node lengthens the pause before the next spare", { size: 1 }, async (context) => {
+  const { cluster, clerk } = context;
+  await cluster.stop("n1");
+  cluster.kill("n1");
+  const platform = cluster.simulation.process("n1").start();
+  const { snapshot } = KvMachine.prototype;
+  let snapshots = 0;
+  using _snapshot = stub(KvMachine.prototype, "snapshot", function (this: KvMachine) {
+    snapshots++;
+    return snapshot.call(this);
+  });
+  const monotonicMs = platform.clock.monotonicMs.bind(platform.clock);
+  using _blocked = stub(platform.clock, "monotonicMs", () => monotonicMs() + snapshots * 150);
+  const { peers } = cluster;
+  await using _server = await KvServer.start({ id: "n1", listen: cluster.address("n1"), peers, dataDir, platform });
+  await age(clerk);
+  await cluster.until("the spare", () => filesOf(cluster, ".spare").length === 1);
+  await age(clerk);
+  await cluster.simulation.sleep(20_000);
+  assertEquals(snapshots, 1);
+  await cluster.until("the next spare", () => snapshots === 2, 60_000);
+});
+
 test("a follower that was down gets the skipped entries from the log", { size: 3 }, async (context) => {
   const { cluster, clerk, events } = context;
   await clerk.put("key", "");
