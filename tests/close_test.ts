@@ -225,39 +225,9 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
       await simulation.sleep(700);
       await server.close();
       await simulation.sleep(500);
-      if (whenClosing.endsWith("Lost") || name === "lead() in the background") {
-        assert(!outcome.endsWith("Lost"), `${name} must not interrupt the shutdown`);
-        assertEquals(clock.timers.size, 1, `${name} keeps the process alive for its signal`);
-        await simulation.sleep(7_000);
-      }
       assertEquals([outcome, clock.timers.size], [whenClosing, 0], name);
     });
   }
-});
-
-Deno.test("close: after a server without a port, a lock's signal follows its lease or its Clerk", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const clock = new CountingClock(simulation.clock);
-    const server = await startAsInMemory(simulation, clock);
-    const clerk = server.clerk();
-    await clerk.election("renewed").campaign("");
-    await simulation.sleep(5_000);
-    const short = await clerk.lock("short", { leaseMs: 2_000 });
-    const released = await clerk.lock("released");
-    const kept = await clerk.lock("kept");
-    await server.close();
-    await simulation.sleep(500);
-    assertEquals(clock.timers.size, 0, "nobody can be waiting for a signal");
-    const aborts = (): boolean[] => [short, released, kept].map(({ signal }) => signal.aborted);
-    assertEquals([aborts(), clock.timers.size], [[false, false, false], 3]);
-    assertEquals(await released.release(), false);
-    await simulation.sleep(1_500);
-    assertEquals([aborts(), clock.timers.size], [[true, false, false], 2]);
-    await clerk.close();
-    assertEquals([aborts(), clock.timers.size], [[true, true, true], 0]);
-    assertEquals(await kept.release(), false);
-  });
 });
 
 Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
@@ -286,10 +256,12 @@ Deno.test("close: after a server without a port, calls end by their timeout, the
 Deno.test("close: a server without a port holds on to a Clerk only during its background work", async () => {
   await using server = await KvServer.inMemory();
   const listeners = new Set<unknown>();
-  using _onGone = stub(server.service.ownNode, "onGone", (listener) => {
+  const listen = (listener: () => void): () => void => {
     listeners.add(listener);
     return () => void listeners.delete(listener);
-  });
+  };
+  using _onClosing = stub(server.service.ownNode, "onClosing", listen);
+  using _onGone = stub(server.service.ownNode, "onGone", listen);
   await using clerk = server.clerk();
   const held = await clerk.lock("a");
   assertEquals(listeners.size, 1);

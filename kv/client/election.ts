@@ -123,7 +123,7 @@ export class Election {
     const leading: Promise<Result> = this.#lead(work, options).catch((error) => {
       // Closing the server stops the work. That must not crash a program that has left it in the background.
       const isAbort = [error, error?.cause].some((one) => one instanceof ClerkError && one.code === "lockLost");
-      if (isAbort && this.#clerk.lifetime?.server?.isGone) leading.catch(() => {});
+      if (isAbort && this.#clerk.lifetime?.server?.isClosing) leading.catch(() => {});
       throw error;
     });
     return leading;
@@ -135,12 +135,7 @@ export class Election {
     // A loop that ignores the error "closed" would otherwise starve the event loop, and with it the program's shutdown.
     if (this.#clerk.lifetime?.hasEnded) await new Promise<void>((resolve) => yieldToEvents(this.#clerk.clock, resolve));
     await using leadership = await this.campaign(value, limits);
-    try {
-      return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
-    } finally {
-      // The work's signal is aborted already, so the process need not stay alive for the lock's.
-      if (limits.signal?.aborted && this.#clerk.lifetime?.server?.isGone) leadership.stopRenewing();
-    }
+    return await work({ signal: anyOf(leadership.signal, limits.signal), token: leadership.token });
   }
 
   /**
@@ -319,22 +314,10 @@ export class Leadership implements AsyncDisposable {
     return this.#held[Symbol.asyncDispose]();
   }
 
-  /**
-   * Ends the lock's timers without releasing it.
-   *
-   * @internal
-   */
-  stopRenewing(): void {
-    this.#held.stopRenewing();
-  }
-
   /** Writes the key again, unless this or a later leader has written it. A concurrent `proclaim` wins. */
   async #restoreKey(): Promise<void> {
     const key = electionKey(this.#name);
-    // Reading the lock's own signal would keep the process alive after its server has closed.
-    const gone = whenGone(this.#clerk.lifetime?.server);
-    using _gone = gone; // See `tests/minify_long_test.ts`.
-    const limits = { timeoutMs: this.#held.remainingMs, signal: gone.signal };
+    const limits = { timeoutMs: this.#held.remainingMs, signal: this.#held.signal };
     const { value, version } = await this.#clerk.getValue(key, limits);
     if ((parse(value)?.token ?? 0) >= this.token || !this.#held.isHeld) return;
     await this.#clerk.putIfVersion(key, proclamation({ token: this.token, value: this.#value }), version, limits);

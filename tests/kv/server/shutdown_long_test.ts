@@ -4,7 +4,7 @@ import { Subprocess } from "../../support/subprocess.ts";
 
 const prelude = `
   import { once } from "node:events";
-  import { setTimeout } from "node:timers/promises";
+  import { setImmediate, setTimeout } from "node:timers/promises";
   import { KvServer } from ${JSON.stringify(import.meta.resolve("../../../mod.ts"))};
   const server = await KvServer.start({ dataDir: "data", listen: "none" });
   const clerk = server.clerk();
@@ -24,15 +24,27 @@ const finish = 'console.log("finished");';
 const flushAndExit = `await setTimeout(500); ${finish} process.exit(0);`;
 
 const programs: Record<string, string> = {
-  "does not catch the abort": `await closeDuring(sleep, hourMs); ${flushAndExit}`,
-  "exits when it loses a lock": `
-    await closeDuring(({ signal }) => once(signal, "abort").then(() => process.exit(1)), hourMs); ${flushAndExit}`,
+  "exits when it loses a lock, and releases it first": `
+    const held = await clerk.lock("l");
+    held.signal.addEventListener("abort", () => process.exit(1));
+    await held.release(); await server.close(); ${flushAndExit}`,
+  "does not catch the abort of lead()": `
+    const leads = Promise.withResolvers();
+    clerk.election("e").lead((lead) => (leads.resolve(), sleep(lead)));
+    await leads.promise; await server.close(); ${flushAndExit}`,
   "only waits for the signal": `
-    await Promise.all(await closeDuring(({ signal }) => once(signal, "abort"), 2_000)); ${finish}`,
+    await Promise.all(await closeDuring(({ signal }) => once(signal, "abort"), hourMs)); ${finish}`,
   "waits for work that sleeps": `
-    await Promise.all(await closeDuring((held) => sleep(held).catch(() => {}), 2_000)); ${finish}`,
+    await Promise.all(await closeDuring((held) => sleep(held).catch(() => {}), hourMs)); ${finish}`,
+  "has work whose next round is due while the server closes": `
+    const { signal } = await clerk.lock("l");
+    await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
+    const closing = server.close();
+    await setImmediate();
+    if (!signal.aborted) await clerk.increment("rounds");
+    await closing; ${finish}`,
   "releases a lock, and then waits for its work": `
-    const held = await clerk.lock("l", { leaseMs: 1_000 });
+    const held = await clerk.lock("l", { leaseMs: hourMs });
     const work = sleep(held).catch(() => {});
     await server.close(); await held.release(); await work; ${finish}`,
   "ignores the signal": `await clerk.lock("l", { leaseMs: hourMs }); await server.close(); ${finish}`,
