@@ -21,8 +21,9 @@ export {
   backupIn,
   type BackupInfo,
   clusterIdOfBackup,
+  type HeldBackup,
+  holdBackup,
   layerOf,
-  openBackup,
   restoreBackup,
   saveBackupOver,
 } from "./rsm/admin/backup.ts";

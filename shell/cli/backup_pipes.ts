@@ -9,7 +9,7 @@
  */
 import { open } from "node:fs/promises";
 import { messageOf } from "../../raft/internal.ts";
-import { type Backup, BackupError, backupIn, openBackup } from "../../raft/internal_node.ts";
+import { BackupError, backupIn, type HeldBackup, holdBackup } from "../../raft/internal_node.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 
 /** Returns what messages call the backup that is read from `file`. */
@@ -17,9 +17,9 @@ export function inputName(file: string): string {
   return file === "-" ? "standard input" : file;
 }
 
-/** Opens and checks the backup in a file, or on standard input. The latter stays open until the process exits. */
-export async function openInput(file: string): Promise<Backup> {
-  if (file !== "-") return await openBackup(file);
+/** Opens and checks the backup in a file, or on standard input. */
+export async function openInput(file: string): Promise<HeldBackup> {
+  if (file !== "-") return await holdBackup(file);
   if (Deno.stdin.isTerminal()) throw new UsageError("Cannot read a backup from a terminal: use a pipe, or name a file");
   const copy = await withTemporaryPath((path) => open(path, "w+"));
   for await (const bytes of Deno.stdin.readable) await copy.appendFile(bytes).catch(noTemporaryFile);

@@ -105,7 +105,9 @@ async function printState(output: Output, flags: Flags, [word = ""]: readonly st
 }
 
 async function stateOfBackup(file: string): Promise<unknown> {
-  const program = await programIn(await openInput(file));
+  const backup = await openInput(file);
+  await using _backup = backup; // See `tests/minify_long_test.ts`.
+  const program = await programIn(backup);
   if (program !== null) return program.state;
   throw new CommandFailed(
     `Cannot print the state of ${file}: it holds no state of a replicate() program; for a store, use balsa snapshot export`,
