@@ -54,3 +54,11 @@ export function defersOldFiles(newest: Saved | null, isResuming: boolean, term: 
   if (newest === null || term % fullCheckTerms === 0) return false;
   return isResuming || newest.bytes > smallStateBytes;
 }
+
+/** A larger state on disk would delay its start by minutes, and a supervisor might kill each attempt. */
+const maxCheckedBytes = 1024 * 1024 * 1024;
+
+/** Whether the start of a state on disk waits for its deferred check. Term 0 is that of a new directory. */
+export function awaitsDeferredCheck(newest: Saved | undefined, term: Term): boolean {
+  return term > 0 && term % fullCheckTerms === 0 && (newest?.bytes ?? 0) <= maxCheckedBytes;
+}

@@ -5,6 +5,7 @@
  */
 import { openSnapshot, SnapshotFormatError } from "../../common/encoding/snapshot_header.ts";
 import type { Salvage } from "../../storage/salvage.ts";
+import { isCutBefore } from "../../storage/spare_snapshot.ts";
 
 /** What a damaged directory has lost. Times are cluster times, in milliseconds since the Unix epoch. */
 export interface DirectoryLoss {
@@ -46,7 +47,8 @@ async function snapshotTime({ newest: { file }, meta }: Salvage): Promise<number
 
 function warningsOf({ newest, remains, lastIndex, meta, isMetaLost, lost, term }: Salvage): string[] {
   const warnings: string[] = [];
-  if (remains.end === null || remains.isTailUncertain) {
+  const isCutShort = remains.end === null || isCutBefore(remains.end.last, newest.last);
+  if (isCutShort || remains.isTailUncertain) {
     warnings.push(`The end of the log is unknown: entries after ${lastIndex} may be lost.`);
   }
   if (newest.unconfirmedFrom !== null) {

@@ -80,7 +80,7 @@ function open(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promi
 }
 
 /** Opens a directory as a node does, and again if its deferred check finds damage. */
-async function openVerified(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promise<FileStorage> {
+export async function openVerified(fileSystem: CrashFileSystem, walLimits: Shape["walLimits"]): Promise<FileStorage> {
   const options = { ...owner, fileSystem, walLimits };
   const storage = await openQuickly(options);
   if (await storage.finishVerification().then(() => true, () => false)) return storage;
@@ -89,7 +89,7 @@ async function openVerified(fileSystem: CrashFileSystem, walLimits: Shape["walLi
 }
 
 /** Formats a state: meta, hard state, the snapshot and its checksum, and every entry with the checksum of its data. */
-async function stateOf(storage: FileStorage): Promise<string> {
+export async function stateOf(storage: FileStorage): Promise<string> {
   const { hardState, snapshot }: StoredState = storage.initial;
   const entries = await allEntries(storage);
   const bytes = await collect(storage.readSnapshot());
@@ -194,6 +194,7 @@ export async function classify(shape: Shape, damage: Damage): Promise<Verdict> {
   }
 }
 
-function crash(error: unknown): Verdict {
+/** Returns the verdict on an error that does not help an operator. */
+export function crash(error: unknown): Verdict {
   return { kind: "crash", error: error instanceof Error ? `${error.name}: ${error.message}` : String(error) };
 }

@@ -6,6 +6,7 @@
  */
 import { buildShape, classify, type Damage, type Shape, type ShapeSize, withUnacknowledged } from "./damage.ts";
 import { damageKinds, flipsBeforeTail, tornTails } from "./damage_kinds.ts";
+import { classifyCopy, interruptedCopies } from "./interrupted_copy.ts";
 
 /** The results for one kind of damage. The counts are non-negative and add up to `cases`. */
 export interface DamageTally {
@@ -16,7 +17,7 @@ export interface DamageTally {
   whole: number;
   /** Number of cases in which opening failed with an error that locates the damage. */
   refused: number;
-  /** Number of cases in which opening dropped a write that was never acknowledged. */
+  /** Number of cases in which opening dropped a write that was never acknowledged, or that a copy lacks. */
   dropped: number;
   /** Number of cases in which opening accepted a wrong state. */
   silent: number;
@@ -43,6 +44,7 @@ async function run(
   damages: Iterable<Damage>,
   share: Share,
   forbidden: readonly Forbidden[],
+  verdictOf = classify,
 ): Promise<DamageTally> {
   const tally: DamageTally = {
     name,
@@ -57,7 +59,7 @@ async function run(
   let at = 0;
   for (const damage of damages) {
     if (at++ % share.count !== share.index) continue;
-    const verdict = await classify(shape, damage);
+    const verdict = await verdictOf(shape, damage);
     tally.cases++;
     const isForbidden = forbidden.some((kind) => kind === verdict.kind);
     if (verdict.kind === "silent" || isForbidden) tally.silent++;
@@ -82,6 +84,7 @@ export async function runDamage(size: ShapeSize, share: Share): Promise<DamageTa
   for (const { name, damages } of damageKinds) {
     tallies.push(await run(name, shape, damages(shape.files), share, ["dropped"]));
   }
+  tallies.push(await run("copy interrupted", shape, interruptedCopies(shape.files), share, [], classifyCopy));
   const torn = await withUnacknowledged(shape);
   tallies.push(await run("unacknowledged tail torn or damaged", torn, tornTails(torn), share, ["refused"]));
   const name = "every bit flipped before such a tail";
