@@ -72,7 +72,10 @@ export function wrongSnapshotIn(
   directory: string,
   platform: DiskPlatform = readOnlyDisk,
 ): Promise<WrongSnapshot | null> {
-  return findWrongSnapshot(platform.fileSystem(directory), machineOf);
+  return findWrongSnapshot(
+    platform.fileSystem(directory),
+    (clusterName) => machineOf(clusterName, { checksOnly: true }),
+  );
 }
 
 /** Returns the latest state of a store that cannot load its snapshot, and otherwise null. Modifies no file. */

@@ -1,0 +1,42 @@
+/** The `disk` commands check a store's snapshot without keeping its entries, which might not fit in their memory. */
+import { assert, assertEquals, assertThrows } from "@std/assert";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { WrongContentsError } from "../../../kv/state/corruption.ts";
+import { Replica, restoredFrom } from "../replica.ts";
+
+/** Returns a snapshot in which each kind of entry fills several frames. */
+function largeSnapshot(): Uint8Array {
+  const { machine } = new Replica(
+    ...Array.from({ length: 5 }, (_, at) => [
+      { kind: "put" as const, key: `text/${at}`, value: "plain".padEnd(40_000, "я") },
+      { kind: "putWithTtl" as const, key: `ttl/${at}`, value: "expiring", ttlMs: 1_000 },
+      { kind: "putWithLease" as const, key: `lease/${at}`, value: Uint8Array.of(at), lease: 1 },
+    ]).flat(),
+  );
+  const { table, expiries, leases } = machine.state;
+  for (let at = 0; at < 5; at++) {
+    const data = new TextEncoder().encode("tabled".padEnd(40_000));
+    table.set(`key ${at}`, { data, encoding: 3, version: 1, expiresAtMs: 0 });
+  }
+  assertEquals([expiries.size, leases.keyCount], [5, 5]);
+  return Uint8Array.from(Array.from(machine.snapshot(), (slice) => [...slice]).flat());
+}
+
+const check = (snapshot: Uint8Array): KvMachine => restoredFrom([snapshot], new KvMachine({ checksOnly: true }));
+
+Deno.test("checksOnly: accepts a correct snapshot, and keeps none of its entries", () => {
+  const { store, expiries, table } = check(largeSnapshot()).state;
+  assertEquals([store.size, expiries.size, table.size], [0, 0, 0]);
+});
+
+Deno.test("checksOnly: rejects a wrong value as a restore does", () => {
+  const snapshot = largeSnapshot();
+  const text = new TextDecoder("latin1").decode(snapshot);
+  for (const value of ["plain", "expiring", "tabled"]) {
+    const offset = text.indexOf(value);
+    assert(offset > 0);
+    const wrong = snapshot.with(offset, "X".charCodeAt(0));
+    const { message } = assertThrows(() => restoredFrom([wrong]), WrongContentsError);
+    assertThrows(() => check(wrong), WrongContentsError, message);
+  }
+});
