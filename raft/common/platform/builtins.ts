@@ -30,3 +30,8 @@ export function nodeHttp(): typeof import("node:http") {
 export function nodeTls(): typeof import("node:tls") {
   return process.getBuiltinModule("node:tls");
 }
+
+/** Returns `node:worker_threads`. */
+export function nodeWorkerThreads(): typeof import("node:worker_threads") {
+  return process.getBuiltinModule("node:worker_threads");
+}
