@@ -159,7 +159,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The replicate() state of {{ $labels.job }} is near its limit ({{ $labels.limit }})"
-          description: At the limit, commands cannot add to it. Delete data, or see docs/monitoring.md.
+          description: At the limit, it refuses growth or risks elections. Delete data, or see docs/monitoring.md.
 
       - alert: BalsaStoreAboveQuota
         expr: max by (job) (balsa_store_size_bytes / balsa_store_quota_bytes) > 1

@@ -11,7 +11,7 @@ const mebibyte = 2 ** 20;
 /**
  * The advised maximum of `PlainState.bytes`. Each checkpoint takes about 2 ms per MiB, in one step.
  */
-export const advisedBytes: number = 10 * mebibyte;
+const advisedBytes = 10 * mebibyte;
 
 /** The share of the quota at which the state counts as nearly full. */
 const nearlyFullShare = 0.8;
@@ -51,6 +51,11 @@ export class GrowthWarnings<State extends object> {
   constructor(committed: PlainState<State>, warn: (message: string) => void) {
     this.#committed = committed;
     this.#warn = warn;
+  }
+
+  /** Whether the committed state was larger than advised when it was last encoded. */
+  get isAboveAdvisedBytes(): boolean {
+    return this.#committed.bytes > advisedBytes;
   }
 
   /** Call it after a command has run on the speculative copy. Only the committed state knows its bytes. */

@@ -1,15 +1,13 @@
 /**
- * Refuses commands that would grow a state beyond what its nodes can bear. There are two limits. The *quota* bounds the
- * memory of the state and its system area. The *plain limit* bounds the state without its ReplicatedMaps, which nodes
- * encode in one step; a sole voter has no election to lose, and is exempt.
+ * Refuses commands that would grow a state beyond its *quota*, which bounds the memory of the state and its system area.
  *
  * Invariants:
  *
- * 1. Only the leader checks, with its own limits, while it runs a command. Replaying, restoring and reading never
- *    check. So a state above its limits opens, and members with different limits cannot diverge.
+ * 1. Only the leader checks, with its own quota, while it runs a command. Replaying, restoring and reading never
+ *    check. So a state above its quota opens, and members with different quotas cannot diverge.
  * 2. A refusal changes nothing: not the state, not the schedule, and not the idempotency keys. So it ends with its cause.
- * 3. A command is refused only on an exact size (`state/size.ts`), and only if it adds to a size that ends above its
- *    limit. Between measurements, an upper bound decides whether one is needed.
+ * 3. A command is refused only on an exact size (`state/size.ts`), and only if it adds to a size that ends above the
+ *    quota. Between measurements, an upper bound decides whether one is needed.
  * 4. The quota never refuses a command that shrinks the state, nor one that neither grows it nor adds a record (a job,
  *    or the result of an idempotency key). A timer may replace itself with another job.
  * 5. A call that grows the state stays within the quota. Timers, and calls that only add records, may also use a
@@ -29,13 +27,13 @@ import { defaultTiming, electionTimeoutMs, type Timing } from "../../node/contra
 import { invalidNodeOption } from "../../server/open.ts";
 import type { Stored } from "./program/program.ts";
 import { fullError, type StateError } from "./state/copy.ts";
-import type { Growth, StateSize } from "./state/size.ts";
+import type { Growth } from "./state/size.ts";
 
 const mebibyte = 2 ** 20;
 
 /** The heap that a node needs besides its state, and the share of the rest that leaves the collector enough space. */
 const heapUse = { programBytes: 20 * mebibyte, liveShare: 0.8 };
-/** The plain limit at the default election timeout. A snapshot then blocks a node for about half of that timeout. */
+/** A snapshot of this much outside the ReplicatedMaps can block a node for half of the default election timeout. */
 const defaultPlainBytes = 32 * mebibyte;
 /** The reserve, as a share of the quota. */
 const reserveShare = 1 / 32;
@@ -51,7 +49,7 @@ export interface LimitOptions {
   readonly platform?: HeapLimit | undefined;
 }
 
-/** The limits that a node applies while it leads, in bytes. */
+/** The limits of a node's state, in bytes. */
 export class StateLimits {
   readonly quotaBytes: number;
   /** What fits in this node's memory. */
@@ -72,11 +70,15 @@ export class StateLimits {
     this.#plainBytes = defaultPlainBytes * Math.max(1, timeoutFactor);
   }
 
+  /**
+   * The encoded size outside the ReplicatedMaps that risks an election. Only a gauge reports it, because clusters on
+   * fast machines work far beyond it. A sole voter has no election to lose.
+   */
   get plainBytes(): number {
     return this.#node.isSoleVoter ? Infinity : this.#plainBytes;
   }
 
-  /** From now on, the plain limit follows the node's membership. */
+  /** From now on, {@link plainBytes} follows the node's membership. */
   nodeStarted(node: { readonly isSoleVoter: boolean }): void {
     this.#node = node;
   }
@@ -85,26 +87,25 @@ export class StateLimits {
 /** What a function of the program runs for. */
 export type Work = "call" | "timer" | "migration";
 
-/** Applies the limits to one speculative copy. */
+/** Applies the quota to one speculative copy. */
 export class Quota {
   readonly #limits: StateLimits;
   readonly #system: Stored<object>["system"];
   /** The last measurement, plus the exact growth of the maps since then. */
-  #measured: StateSize;
-  /** An upper bound of the state's other growth since it was measured, and of the plain part of that. */
+  #measuredBytes: number;
+  /** An upper bound of the state's other growth since it was measured. */
   #unmeasuredBytes = 0;
-  #unmeasuredPlainBytes = 0;
   #duplicateBytes = 0;
 
   constructor(limits: StateLimits, { state, system }: Stored<object>) {
     this.#limits = limits;
     this.#system = system;
-    this.#measured = state.size;
+    this.#measuredBytes = state.size;
   }
 
   /** What counts towards the quota, with the state as it was last measured. */
   get usedBytes(): number {
-    return this.#measured.bytes + this.#system.totalBytes;
+    return this.#measuredBytes + this.#system.totalBytes;
   }
 
   /** Whether the copy should be recreated, to free what it does not share with the committed state. */
@@ -119,24 +120,19 @@ export class Quota {
 
   /** Throws if a command must be refused, and otherwise counts it. `recordBytes` is the size of its new records. */
   admit(work: Work, growth: Growth, recordBytes: number): void {
-    const { quotaBytes, plainBytes } = this.#limits;
+    const { quotaBytes } = this.#limits;
     const unmeasuredBytes = this.#unmeasuredBytes + growth.maxBytes;
-    const unmeasuredPlainBytes = this.#unmeasuredPlainBytes + growth.maxPlainBytes;
     const fitsQuota = this.usedBytes + growth.mapBytes + unmeasuredBytes + recordBytes <= quotaBytes;
-    const fitsPlain = this.#measured.plainBytes + unmeasuredPlainBytes <= plainBytes;
-    if (fitsQuota && fitsPlain && unmeasuredBytes < unmeasuredShare * quotaBytes) {
-      this.#measured = withMapBytes(this.#measured, growth.mapBytes);
+    if (fitsQuota && unmeasuredBytes < unmeasuredShare * quotaBytes) {
+      this.#measuredBytes += growth.mapBytes;
       this.#unmeasuredBytes = unmeasuredBytes;
-      this.#unmeasuredPlainBytes = unmeasuredPlainBytes;
     } else {
-      const after = unmeasuredBytes === 0 ? withMapBytes(this.#measured, growth.mapBytes) : growth.measure();
+      const afterBytes = unmeasuredBytes === 0 ? this.#measuredBytes + growth.mapBytes : growth.measure();
       // Keep the size before the command, so that a series of refusals needs only one measurement.
-      if (growth.maxBytes === 0) this.#setMeasured(withMapBytes(after, -growth.mapBytes));
-      const refusal = work === "migration"
-        ? null
-        : this.#plainRefusal(after) ?? this.#refusal(work, after, recordBytes);
+      if (growth.maxBytes === 0) this.#setMeasured(afterBytes - growth.mapBytes);
+      const refusal = work === "migration" ? null : this.#refusal(work, afterBytes, recordBytes);
       if (refusal !== null) throw refusal;
-      this.#setMeasured(after);
+      this.#setMeasured(afterBytes);
     }
     this.#duplicateBytes += growth.allocatedBytes;
   }
@@ -147,37 +143,20 @@ export class Quota {
     return this.usedBytes > (1 + reserveShare) * quotaBytes ? aboveQuota(quotaBytes) : null;
   }
 
-  #setMeasured(size: StateSize): void {
-    this.#measured = size;
+  #setMeasured(bytes: number): void {
+    this.#measuredBytes = bytes;
     this.#unmeasuredBytes = 0;
-    this.#unmeasuredPlainBytes = 0;
   }
 
-  #refusal(work: Work, after: StateSize, recordBytes: number): StateError | null {
+  #refusal(work: Work, afterBytes: number, recordBytes: number): StateError | null {
     const { quotaBytes } = this.#limits;
-    const minGrowthBytes = after.bytes - this.#measured.bytes - this.#unmeasuredBytes;
+    const minGrowthBytes = afterBytes - this.#measuredBytes - this.#unmeasuredBytes;
     if (minGrowthBytes < 0) return null;
     if (minGrowthBytes === 0 && recordBytes === 0) return null;
     const mayUseReserve = work === "timer" || minGrowthBytes === 0;
     const limitBytes = mayUseReserve ? (1 + reserveShare) * quotaBytes : quotaBytes;
-    return after.bytes + this.#system.totalBytes + recordBytes > limitBytes ? aboveQuota(quotaBytes) : null;
+    return afterBytes + this.#system.totalBytes + recordBytes > limitBytes ? aboveQuota(quotaBytes) : null;
   }
-
-  #plainRefusal(after: StateSize): StateError | null {
-    const { plainBytes } = this.#limits;
-    const maxBeforeBytes = this.#measured.plainBytes + this.#unmeasuredPlainBytes;
-    if (after.plainBytes <= Math.max(plainBytes, maxBeforeBytes)) return null;
-    return fullError(
-      `Cannot add to the state: it would exceed ${
-        sizeText(plainBytes)
-      } outside its ReplicatedMaps, which would cause ` +
-        "elections. Delete data, or move it into a ReplicatedMap; see docs/migrations.md",
-    );
-  }
-}
-
-function withMapBytes({ bytes, plainBytes }: StateSize, mapBytes: number): StateSize {
-  return { bytes: bytes + mapBytes, plainBytes };
 }
 
 function aboveQuota(quotaBytes: number): StateError {

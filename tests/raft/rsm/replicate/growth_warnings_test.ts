@@ -1,8 +1,11 @@
 /** The warnings about a state that gets too large. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertAlmostEquals, assertEquals, assertMatch } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { replicate, ReplicatedMap } from "../../../../mod.ts";
+import { NodeMetrics } from "../../../../raft/common/monitoring/metrics.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { slow } from "../../../support/slow.ts";
+import { AppCluster } from "./app_cluster.ts";
 
 const document = "d".repeat(512 * 1024);
 
@@ -56,5 +59,41 @@ slow.test("growth: 10 MiB outside the ReplicatedMaps cause one warning, and call
       assertEquals(warnings.length, 1);
     }
     assertMatch(warnings.join(), /had 10\.0 MiB.*ReplicatedMap/);
+  }, { timeoutMs: 600_000 });
+});
+
+function plainUsageOf(metrics: NodeMetrics): number {
+  const usage = metrics.read().find(({ name }) => name === "balsa_state_usage_ratio");
+  const samples = usage?.kind === "gauge" ? usage.samples : [];
+  return samples.find(({ labels }) => labels["limit"] === "plain")?.value ?? NaN;
+}
+
+slow.test("growth: a cluster accepts over 32 MiB outside the ReplicatedMaps, and its gauge counts UTF-8", async () => {
+  const nodes = new Set<NodeMetrics>();
+  const { onRead } = NodeMetrics.prototype;
+  using _ = stub(NodeMetrics.prototype, "onRead", function (this: NodeMetrics, source) {
+    nodes.add(this);
+    onRead.call(this, source);
+  });
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new AppCluster(simulation, {
+      size: 2,
+      onEvent() {},
+      state: () => ({ ticks: 0, pages: [] as string[] }),
+      commands: {
+        tick: (state: { ticks: number }) => ++state.ticks,
+        // One such character doubles the memory of a string.
+        add: ({ pages }: { pages: string[] }) => pages.push(`\u2019${document}`),
+      },
+    });
+    await cluster.startAll();
+    const { call } = cluster.client();
+    for (let count = 1; count <= 66; count++) assertEquals(await call.add(), count);
+    for (let entry = 0; entry <= 256; entry++) await call.tick();
+    await simulation.sleep(1_000);
+
+    assertEquals(nodes.size, 2);
+    for (const metrics of nodes) assertAlmostEquals(plainUsageOf(metrics), 33 / 32, 0.001);
   }, { timeoutMs: 600_000 });
 });

@@ -4,9 +4,10 @@ import { stub } from "@std/testing/mock";
 import { kvStatusOf } from "../../../../kv/protocol.ts";
 import { CommandError, type ReplicatedContext, ReplicatedMap, StateError } from "../../../../mod.ts";
 import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
+import { defaultTiming } from "../../../../raft/node/contracts/timing.ts";
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
 import { Quota, StateLimits } from "../../../../raft/rsm/replicate/quota.ts";
-import type { Growth, StateSize } from "../../../../raft/rsm/replicate/state/size.ts";
+import type { Growth } from "../../../../raft/rsm/replicate/state/size.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { renderStatus } from "../../../../shell/common/render.ts";
 import { slow } from "../../../support/slow.ts";
@@ -205,23 +206,14 @@ test("a member that installs a snapshot never shows its discarded state", 3, asy
   assertEquals(new Set(downloads), new Set(["none"]));
 });
 
-Deno.test("quota: the plain limit spares a sole voter, and follows the election timeout", () => {
-  const bytes = 33 * mebibyte;
-  const growth = {
-    mapBytes: 0,
-    maxBytes: bytes,
-    maxPlainBytes: bytes,
-    allocatedBytes: 0,
-    measure: () => ({ bytes, plainBytes: bytes }),
-  };
-  const grow = (isSoleVoter: boolean, timing = {}): void => {
-    const limits = new StateLimits({ quotaBytes: 2 * bytes, timing });
+Deno.test("quota: the advised plain size spares a sole voter, and follows the election timeout", () => {
+  const plainMiB = (isSoleVoter: boolean, timing = {}): number => {
+    const limits = new StateLimits({ timing });
     limits.nodeStarted({ isSoleVoter });
-    new Quota(limits, new ObjectMachine({}, {})).admit("call", growth, 0);
+    return limits.plainBytes / mebibyte;
   };
-  assertThrows(() => grow(false), StateError, "outside its ReplicatedMaps");
-  grow(true);
-  grow(false, { tickMs: 1_000 });
+  assertEquals([plainMiB(false), plainMiB(true)], [32, Infinity]);
+  assertEquals(plainMiB(false, { tickMs: 2 * defaultTiming.tickMs }), 64);
 });
 
 Deno.test("quota: a full state is not measured again for commands that change only maps and numbers", () => {
@@ -229,7 +221,7 @@ Deno.test("quota: a full state is not measured again for commands that change on
   const quota = new Quota(new StateLimits({ quotaBytes: mebibyte }), machine);
   let measurements = 0;
   const admit = (growth: Growth): void => {
-    const measure = (): StateSize => {
+    const measure = (): number => {
       measurements++;
       return growth.measure();
     };

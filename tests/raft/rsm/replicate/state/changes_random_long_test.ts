@@ -8,7 +8,7 @@ import { currentVersion } from "../../../../../raft/core/version.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
-import type { Growth, StateSize } from "../../../../../raft/rsm/replicate/state/size.ts";
+import type { Growth } from "../../../../../raft/rsm/replicate/state/size.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "./random_program.ts";
 
@@ -127,11 +127,10 @@ function callBuiltIns(list: unknown, random: SeededRandom): void {
 }
 
 /** Checks the bounds on which the quota relies, and returns the size after the command. */
-function checkGrowth(before: StateSize, { mapBytes, maxBytes, maxPlainBytes, measure }: Growth): StateSize {
+function checkGrowth(before: number, { mapBytes, maxBytes, measure }: Growth): number {
   const after = measure();
-  assert(after.bytes <= before.bytes + mapBytes + maxBytes, "the size exceeds its bound");
-  assert(after.plainBytes <= before.plainBytes + maxPlainBytes, "the plain size exceeds its bound");
-  if (maxBytes === 0) assertEquals(after, { ...before, bytes: before.bytes + mapBytes });
+  assert(after <= before + mapBytes + maxBytes, "the size exceeds its bound");
+  if (maxBytes === 0) assertEquals(after, before + mapBytes);
   return after;
 }
 
