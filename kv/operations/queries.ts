@@ -88,7 +88,7 @@ interface QueryDefinition<Item extends { readonly kind: string }, Answer extends
    * The keys whose expiry outdates the answer. The read then waits for the next commit; see `kv/machine/preflight.ts`.
    * - "keys": the keys in its fields.
    * - "bounds": all keys with its `prefix`, between `from` and `to` if it has them.
-   * - "page": the entries of its answer, which must be a `RangeAnswer`.
+   * - "page": the keys and folders of its answer, which must be a `RangeAnswer`.
    * - "nothing": it does not read `state.live`, or may report expired keys.
    */
   readonly expiresWith:

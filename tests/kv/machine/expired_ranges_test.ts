@@ -55,11 +55,11 @@ function reply(machine: KvMachine, queries: KvQuery[], consistency: "stale" | "l
     assert(outcome.kind === "done");
     result = "kind" in outcome.answer ? outcome.answer.kind : outcome.answer.map(summaryOf);
   });
-  assert(workDone() - before < 51_000, `${workDone() - before} units of work`);
+  assert(workDone() - before < 8_000, `${workDone() - before} units of work`);
   return result;
 }
 
-slow.test("expired ranges: no reply or transaction skips more than 50,000 keys, and stale reads are answered", () => {
+slow.test("expired ranges: a stale read skips any number of keys with little work, and other calls wait", () => {
   const replica = new Replica();
   const { machine } = replica;
   const put = (key: string, ttlMs: number): void => void replica.run({ kind: "putWithTtl", key, value: "", ttlMs });
@@ -75,19 +75,22 @@ slow.test("expired ranges: no reply or transaction skips more than 50,000 keys, 
   replica.nowMs += 10;
   machine.clock = { ...realClock, wallMs: () => replica.nowMs };
   assertEquals(reply(machine, batch, "stale"), ["", "", "", "", ""]);
-  assertEquals(reply(machine, [all, all], "stale"), ["a100000"]);
+  assertEquals(reply(machine, [all, all], "stale"), ["a8"]);
+  const count = { kind: "count", prefix: "a", from: "", to: null } as const;
+  assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 2 }]);
   const txns = [txnOf(all), txnOf(...batch), txnOf(tenThousand)];
-  assertEquals(txns.map((txn) => machine.preflight.isTooCostly(txn)), [true, true, false]);
+  assertEquals(txns.map((txn) => machine.preflight.isTooCostly(txn)), [true, false, false]);
   assertEquals(machine.preflight.costOf(txnOf(tenThousand)), 10_001);
 
   // The log catches up while a read waits.
-  assertEquals(reply(machine, [all], "lease", () => put("b", 1_000)), "unavailable");
+  assertEquals(reply(machine, [all], "lease", () => put("b", 1_000)), ["a8"]);
+  assertEquals(reply(machine, [all], "lease"), "unavailable");
   assertEquals(reply(machine, batch, "lease"), ["", "", "", "", ""]);
   assertEquals(reply(machine, [rangeOf("b"), all], "stale"), ["b"]);
-  assertEquals(reply(machine, [all, all], "stale"), ["a150000"]);
+  assertEquals(reply(machine, [all, all], "stale"), ["a8"]);
   assertEquals(reply(machine, [{ ...all, reverse: true }], "stale"), ["a9"]);
-  const count = { kind: "count", prefix: "a", from: "", to: null } as const;
-  assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 3 }]);
+  assertEquals(reply(machine, [{ ...all, to: "a8", reverse: true }], "stale"), [""]);
+  assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 2 }]);
   assertEquals([...machine.excerpt(all) ?? []].filter((slice) => slice === flushMarker).length, 5);
 
   for (let left = 4; left > 0; left--) replica.expireAfter(0, 500);
@@ -95,20 +98,18 @@ slow.test("expired ranges: no reply or transaction skips more than 50,000 keys, 
   assertEquals(reply(machine, [count], "stale"), [{ kind: "count", count: 2 }]);
 });
 
-slow.test("expired ranges: a few expired keys hold up a transaction only if many of its ranges overlap", () => {
+slow.test("expired ranges: a few expired keys hold up no transaction, however many of its ranges overlap", () => {
   const replica = new Replica();
   const { machine } = replica;
   const putMany = (prefix: string, ttlMs: number): void => {
     for (let at = 0; at < 1_000; at++) replica.run({ kind: "putWithTtl", key: prefix + at, value: "", ttlMs });
   };
-  // Each range ends where the next begins.
   const queues = Array.from({ length: 51 }, (_, at) => rangeOf(`queue/${100 + at}`));
   for (const { prefix } of queues) putMany(prefix, 1_000);
   putMany("session/", 10);
   machine.usesVersion(9);
   machine.clock = { ...realClock, wallMs: () => replica.nowMs + 10 };
   const nested = queues.map(({ prefix }) => ({ ...rangeOf(""), from: prefix }));
-  const txns = [txnOf(...queues), txnOf(...queues, ...queues), txnOf(...nested.slice(1)), txnOf(...nested)];
-  assertEquals(txns.map((txn) => machine.preflight.isTooCostly(txn)), [false, false, false, true]);
-  assertEquals(machine.preflight.costOf(txnOf(...queues)), 51 + 1_000);
+  const txns = [txnOf(...queues), txnOf(...nested), txnOf(...queues.map(() => rangeOf("session/")))];
+  assertEquals(txns.map((txn) => machine.preflight.isTooCostly(txn)), [false, false, false]);
 });

@@ -48,3 +48,16 @@ Deno.test("preflight: only answers with an overdue key are outdated, until the l
   clock.advanceNow(20);
   assertEquals([retries, preflight.overdueAtMs(), outdated("brief")], [1, null, []]);
 });
+
+Deno.test("preflight: a listing is outdated once all keys of one of its folders are overdue", () => {
+  const { clock, machine, preflight, put } = withExpiringKey(currentVersion);
+  put("in/gone/1", 200);
+  put("in/mixed/1", 100);
+  put("in/mixed/2", 60_000);
+  const list = { kind: "list", prefix: "in/", separator: "/", cursor: null, limit: 9, keysOnly: true } as const;
+  const outdated = [100, 100].map((ms) => {
+    clock.advanceNow(ms);
+    return preflight.isOutdated(list, machine.query(list), clock.wallMs());
+  });
+  assertEquals(outdated, [false, true]);
+});

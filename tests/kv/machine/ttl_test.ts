@@ -249,7 +249,6 @@ slow.test("TTL: an export skips a mass of expired keys, and a range over them wa
   assertEquals(costly(), [false, false, false]);
   machine.usesVersion(9);
   assertEquals(costly(), [true, true, false]);
-  assertEquals(machine.preflight.answerAt(all, replica.nowMs), null);
   const exported = await Array.fromAsync(entriesIn(ReadableStream.from(machine.excerpt(all) ?? [])));
   assertEquals(exported.map(({ key }) => key), ["b"]);
   replica.expireAfter(0, 1);

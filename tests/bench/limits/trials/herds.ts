@@ -188,7 +188,7 @@ export const herdTrials: readonly Trial[] = [{
     return "200 clients each open a watch of another prefix in all 256 shards, and get a change";
   },
 }, {
-  // A range skips up to 50,000 expired keys, and beyond that waits for their deletion.
+  // A range skips up to 50,000 expired keys. Beyond that it waits for their deletion, unless it is stale.
   name: "herd/expired-ranges",
   row: "TTL of a key",
   layers: stores,

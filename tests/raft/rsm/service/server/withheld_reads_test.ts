@@ -10,12 +10,12 @@ const preflight: Preflight<string, string, string> = {
   costOf: () => 0,
   isTooCostly: () => false,
   skipShareOf: () => 0,
-  boundedAnswer: (word) => word,
+  shortened: (word) => word,
   overdueAtMs: () => null,
   isOutdated: () => false,
   awaitLog: () => {},
   isStalledFor: () => false,
-  answerAt: () => null,
+  answerAt: (word) => word,
 };
 
 Deno.test("a read with a withheld query is refused, unless it may be stale", () => {
