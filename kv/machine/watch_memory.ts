@@ -14,12 +14,6 @@ export const partBytes = {
   inClerk: 4_224,
 } as const;
 
-/**
- * The limit at a node, however large its heap is: about 800 HTTP watches of 256 shards. A node with 768 idle ones
- * pauses for 10 ms, but one with 1,024 for seconds, which costs it its leadership.
- */
-export const maxNodeWatchBytes = 1_200 * 2 ** 20;
-
 /** Watches keep this share of the capacity, however large the store is. */
 const minShare = 1 / 8;
 
@@ -30,26 +24,18 @@ const streamsShare = 0.9;
 export class WatchMemory {
   readonly #capacityBytes: number;
   readonly #storeBytes: () => number;
-  readonly #maxBytes: number;
   #waitingBytes = 0;
   #streamParts = 0;
 
-  /** `capacityBytes` is for the store and the watches together, and `maxBytes` for the watches alone. */
-  constructor(capacityBytes: number, storeBytes: () => number = () => 0, maxBytes = Infinity) {
+  /** `capacityBytes` is for the store and the watches together. */
+  constructor(capacityBytes: number, storeBytes: () => number = () => 0) {
     this.#capacityBytes = capacityBytes;
     this.#storeBytes = storeBytes;
-    this.#maxBytes = maxBytes;
   }
 
   /** The bytes that watches may take now. */
   get limitBytes(): number {
-    const freeBytes = Math.max(this.#capacityBytes - this.#storeBytes(), minShare * this.#capacityBytes);
-    return Math.min(freeBytes, this.#maxBytes);
-  }
-
-  /** Whether more memory would raise the limit. */
-  get canGrow(): boolean {
-    return this.limitBytes < this.#maxBytes;
+    return Math.max(this.#capacityBytes - this.#storeBytes(), minShare * this.#capacityBytes);
   }
 
   /** Whether the store has grown into the memory of the HTTP streams. */

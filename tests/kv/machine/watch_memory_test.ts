@@ -2,7 +2,7 @@
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { getMaxListeners } from "node:events";
 import { fromNow, type WatchSource } from "../../../kv/client/watch.ts";
-import { maxNodeWatchBytes, partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
+import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
@@ -62,18 +62,6 @@ Deno.test("watch memory: HTTP watches of all shards are refused or ended only wh
     storeBytes = 0;
     assertEquals((await open("users/")).status, 200);
   }, { hashTags: true, watchMemory: new WatchMemory(capacityBytes, () => storeBytes) });
-});
-
-Deno.test("watch memory: with any heap, a node stops at 803 watches of 256 shards, and advises a tag", () => {
-  const watchMemory = new WatchMemory(Infinity, () => 0, maxNodeWatchBytes);
-  assertEquals([watchMemory.takeStream(803 * 256), watchMemory.takeStream(256)], [true, false]);
-  while (watchMemory.takeStream(1));
-  return withShardedApi(async (client) => {
-    const refused = await client.open("GET /v1/watch?prefix=users/");
-    assertEquals(refused.status, 429);
-    assertMatch(await refused.text(), /1200 MiB.*hash tag.*or use another node"/);
-    assertEquals((await client.open("GET /v1/watch?prefix=users/{ada}/")).status, 200);
-  }, { hashTags: true, watchMemory });
 });
 
 Deno.test("watch memory: the shards of a node share one limit, and ended watches no longer count", () =>
@@ -149,3 +137,9 @@ Deno.test("watch memory: an aborted watch creates one error, not one for each sh
   await assertRejects(() => waiting, Error, "abort 1");
   assertEquals(errors, 1);
 });
+
+Deno.test("watch memory: a node with a heap of 4 GiB admits the API's 1,024 watches, each of 256 shards", () =>
+  inWorld({ groups: [1], servers: 1, heapLimitOf: () => 4_096 * mebibyte }, async (world, simulation) => {
+    while (world.servers.length === 0) await simulation.sleep(10);
+    assert(world.servers[0]!.watchMemory.takeStream(1_024 * 256));
+  }));
