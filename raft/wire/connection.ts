@@ -36,6 +36,12 @@ export interface ConnectionHandler {
   oversized?(header: Uint8Array): void;
 }
 
+/** The owner of a connection whose stream is not split into frames. */
+export interface UnframedHandler extends Pick<ConnectionHandler, "closed"> {
+  /** Called with received bytes, which are valid only during the call. */
+  data(bytes: Uint8Array): void;
+}
+
 /** Limits and timeouts after the handshake. */
 export interface ConnectionTerms {
   /** Maximum size of an incoming frame, in bytes. */
@@ -71,6 +77,8 @@ export class Connection {
   readonly #clock: Clock;
   readonly #assembler: FrameAssembler;
   #handler: ConnectionHandler;
+  /** Set by {@link openUnframed}. */
+  #unframed: UnframedHandler | null = null;
   #isOpen = true;
   /** Set once {@link ConnectionHandler.closed} was called. */
   #hasNotifiedClosed = false;
@@ -148,6 +156,17 @@ export class Connection {
   }
 
   /**
+   * Like {@link open}, for a relay: bytes go to `handler` as they arrive, pings too. The connection sends no pings of its
+   * own, which could land inside a frame.
+   *
+   * @internal
+   */
+  openUnframed(terms: ConnectionTerms, handler: UnframedHandler): void {
+    this.#unframed = handler;
+    this.open({ ...terms, idleTimeoutMs: Infinity }, { frame() {}, closed: handler.closed });
+  }
+
+  /**
    * Lets the process exit while the connection is open. A caller that waits for a frame must keep the process alive
    * with its own timer.
    */
@@ -200,6 +219,7 @@ export class Connection {
   #data(bytes: Uint8Array): void {
     this.#silentChecks = 0;
     this.#receivedBytes += bytes.length;
+    if (this.#unframed !== null) return this.#unframed.data(bytes);
     const problem = this.#assembler.push(bytes);
     if (problem?.kind === "frameTooLong") {
       this.#handler.oversized?.(Uint8Array.of(24, 16, 8, 0).map((shift) => problem.lengthBytes >>> shift));
@@ -223,6 +243,7 @@ export class Connection {
 
   #check(terms: ConnectionTerms, checkMs: number): void {
     if (!this.#isPaused) this.#checkReceiving(terms, checkMs);
+    if (this.#unframed !== null) return;
     if (++this.#unsentChecks >= checksPerKeepalive && this.#socket.queuedBytes < frameHeaderBytes) this.send(pingFrame);
   }
 

@@ -6,6 +6,8 @@
  * and operators. When all slots of a role are in use, a new connection replaces the connection that has been idle the
  * longest. As a result, leaked connections do not lock out other clients.
  *
+ * A relayed connection (`relay.ts`) also takes a client slot for its connection to the leader.
+ *
  * @module
  */
 import { isLoopback } from "../common/ports/network.ts";
@@ -20,8 +22,8 @@ type SlotRole = ConnectionRole | "new";
 export interface Slot {
   /** The connection. */
   readonly connection: Connection;
-  /** The remote host. */
-  readonly host: string;
+  /** The remote host, or that of the client if the connection is relayed to this node. */
+  host: string;
   /**
    * A logical timestamp of the last frame that this connection received. It comes from a frame counter that all
    * connections of the port share. The connection with the lowest value has been idle the longest.
@@ -68,6 +70,7 @@ export class ConnectionSlots {
     member: new RoleSlots(),
     client: new RoleSlots(),
   };
+  readonly #relayed = new Set<Slot>();
   #frames = 0;
 
   /**
@@ -84,6 +87,11 @@ export class ConnectionSlots {
     return this.#slots[role].all.size;
   }
 
+  /** The number of relayed connections. */
+  get relayedCount(): number {
+    return this.#relayed.size;
+  }
+
   /** Iterates over all connections. */
   *connections(): Generator<Connection> {
     for (const slots of Object.values(this.#slots)) for (const { connection } of slots.all) yield connection;
@@ -98,11 +106,29 @@ export class ConnectionSlots {
 
   /**
    * Moves a connection to the slots for the role that its hello declares. Returns null on success, or the limit that
-   * was reached if no slot is available.
+   * was reached if no slot is available. `host` is that of the hello's caller.
    */
-  move(slot: Slot, role: ConnectionRole): ReachedLimit | null {
+  move(slot: Slot, role: ConnectionRole, host: string = slot.host): ReachedLimit | null {
     this.#slots.new.delete(slot);
+    slot.host = host;
     return this.#enter(slot, role);
+  }
+
+  /** Takes the second slot of a relayed connection. Returns false if none is available. */
+  addRelay(slot: Slot): boolean {
+    const { maxConnections } = this.#limits;
+    if (this.#usedClientSlots >= maxConnections) {
+      const isDisplaced = this.#displace([...this.#slots.client.all].filter((other) => other !== slot));
+      this.#onLimit({ role: "client", count: maxConnections }, isDisplaced);
+      if (!isDisplaced) return false;
+    }
+    this.#relayed.add(slot);
+    return true;
+  }
+
+  /** Frees the slot that {@link addRelay} has taken. */
+  removeRelay(slot: Slot): void {
+    this.#relayed.delete(slot);
   }
 
   /** Records that a frame has arrived. */
@@ -113,6 +139,11 @@ export class ConnectionSlots {
   /** Removes a connection that has closed. */
   free(slot: Slot): void {
     for (const slots of Object.values(this.#slots)) slots.delete(slot);
+    this.removeRelay(slot);
+  }
+
+  get #usedClientSlots(): number {
+    return this.count("client") + this.#relayed.size;
   }
 
   #enter(slot: Slot, role: SlotRole): ReachedLimit | null {
@@ -136,10 +167,11 @@ export class ConnectionSlots {
     }
     const perAddress = Math.ceil(addressShare * maxConnections);
     if (!isLoopback(host) && (byHost.get(host)?.size ?? 0) >= perAddress) return { role, count: perAddress, host };
+    if (role === "client") return this.#usedClientSlots >= maxConnections ? { role, count: maxConnections } : null;
     // The limit for connections that are still in the handshake is the number of free client slots plus a quarter of
     // `spareConnections`, but at most `maxConnections`.
-    const available = maxConnections - this.count("client") + Math.ceil(spareConnections / 4);
-    const count = role === "new" ? Math.min(maxConnections, available) : maxConnections;
+    const available = maxConnections - this.#usedClientSlots + Math.ceil(spareConnections / 4);
+    const count = Math.min(maxConnections, available);
     return all.size >= count ? { role, count } : null;
   }
 

@@ -27,6 +27,7 @@ import { Connection } from "./connection.ts";
 import { decodeHelloReply, encodeHello, type Hello, type HelloReply } from "./hello.ts";
 import { isHttpResponse } from "./http_hint.ts";
 import { maxRoundTripMs, type WireLimits } from "./limits.ts";
+import { leaderTarget } from "./relay_hello.ts";
 import { isError } from "../common/ports/errors.ts";
 
 /** The timing of a dial, in milliseconds. */
@@ -314,7 +315,7 @@ function checkHelloReply(item: Uint8Array, address: string, hello: Hello, connec
       reason: `${address} belongs to cluster "${reply.clusterName}", not "${hello.clusterName}"`,
     };
   }
-  if (hello.targetNodeId !== "" && reply.nodeId !== hello.targetNodeId) {
+  if (!["", leaderTarget, reply.nodeId].includes(hello.targetNodeId)) {
     return { kind: "refused", reason: `${address} is node ${reply.nodeId}, not ${hello.targetNodeId}`, reply };
   }
   return { kind: "connected", connection, reply };

@@ -82,6 +82,14 @@ export function finishFrame(writer: CborWriter): Uint8Array {
   return frame;
 }
 
+/** Returns a frame with a copy of `item`. */
+export function frameOf(item: Uint8Array): Uint8Array {
+  const frame = new Uint8Array(frameHeaderBytes + item.length);
+  putLength(frame, item.length);
+  frame.set(item, frameHeaderBytes);
+  return frame;
+}
+
 function putLength(frame: Uint8Array, length: number): void {
   frame[0] = length >>> 24;
   frame[1] = length >>> 16;

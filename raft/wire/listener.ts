@@ -11,7 +11,7 @@ import type { Tell } from "../common/monitoring/events.ts";
 import type { NodeMetrics } from "../common/monitoring/metrics.ts";
 import type { Clock } from "../common/ports/clock.ts";
 import { type Listener, type Network, parseAddress, type Socket } from "../common/ports/network.ts";
-import { Connection, type ConnectionHandler, type ConnectionTerms } from "./connection.ts";
+import { Connection, type ConnectionHandler, type ConnectionTerms, type UnframedHandler } from "./connection.ts";
 import { ConnectionSlots, type ReachedLimit, type Slot } from "./connection_slots.ts";
 import {
   type Caller,
@@ -24,6 +24,7 @@ import {
 import { httpHintFor, httpRefusal } from "./http_hint.ts";
 import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
 import { maxListedNonVoters, type WireLimits, wireLimits } from "./limits.ts";
+import { callerOf, leaderTarget } from "./relay_hello.ts";
 
 /** Options of a {@link WireListener}. */
 export interface WireListenerOptions {
@@ -70,6 +71,13 @@ export interface WireListenerOptions {
   readonly onMember?: (connection: AcceptedConnection, hello: Hello) => void;
   /** Takes over a client's connection. */
   readonly onClient: (connection: AcceptedConnection) => void;
+  /**
+   * Takes over a connection that asks for the leader, and answers its hello or calls `serveHere`. If this option is
+   * omitted, such connections are refused.
+   *
+   * @internal
+   */
+  readonly onRelay?: (connection: AcceptedConnection, hello: Hello, serveHere: () => void) => void;
   /** Emits an event when a connection is refused or a handshake fails. */
   readonly emit?: Tell | undefined;
   /** Metrics of the node. */
@@ -102,8 +110,9 @@ export class WireListener {
     const limits = { ...wireLimits, ...options.limits };
     this.#limits = limits;
     this.#slots = new ConnectionSlots(limits, (limit, isDisplaced) => this.#reportLimit(limit, isDisplaced));
-    options.metrics?.onRead(({ connections, maxConnections }) => {
+    options.metrics?.onRead(({ connections, relayedConnections, maxConnections }) => {
       for (const role of ["peer", "member", "client"] as const) connections.set(this.#slots.count(role), { role });
+      relayedConnections.set(this.#slots.relayedCount);
       maxConnections.set(limits.maxConnections);
     });
   }
@@ -206,8 +215,8 @@ export class WireListener {
    * Counts a connection toward the connection limit of its role ("peer", "member" or "client"). Returns a refusal if
    * the limit leaves no slot for the connection, otherwise null.
    */
-  #takeSlot(slot: Slot, { role }: Hello): HelloRefusal | null {
-    const limit = this.#slots.move(slot, role);
+  #takeSlot(slot: Slot, hello: Hello): HelloRefusal | null {
+    const limit = this.#slots.move(slot, hello.role, hostOf(callerOf(hello, slot.connection).address));
     if (limit === null) return null;
     const message = `the node has reached ${this.#describe(limit, "all are in use")}`;
     return { errorCode: "tooManyConnections", message };
@@ -243,10 +252,20 @@ export class WireListener {
     const { connection } = slot;
     const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello);
     if (refusal !== null) return this.#refuse(connection, refusal);
-    const { onPeer, onMember, onClient } = this.#options;
-    connection.send(this.#encodeAcceptance(hello));
     const terms = termsFor(hello, this.#limits);
     const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello);
+    if (this.#asksForRelay(hello)) this.#options.onRelay?.(accepted, hello, () => this.#serve(accepted, hello));
+    else this.#serve(accepted, hello);
+  }
+
+  #asksForRelay({ role, targetNodeId }: Hello): boolean {
+    return targetNodeId === leaderTarget && role !== "peer" && this.#options.onRelay !== undefined;
+  }
+
+  #serve(accepted: AcceptedConnection, hello: Hello): void {
+    const { onPeer, onMember, onClient } = this.#options;
+    const { connection } = accepted;
+    connection.send(this.#encodeAcceptance(hello));
     switch (hello.role) {
       case "peer":
         return onPeer(accepted, hello);
@@ -282,7 +301,7 @@ export class WireListener {
     }
     const refusal = authorize?.(hello) ?? null;
     if (refusal !== null) return refusal;
-    if (hello.targetNodeId === "" || hello.targetNodeId === nodeId) return null;
+    if (hello.targetNodeId === "" || hello.targetNodeId === nodeId || this.#asksForRelay(hello)) return null;
     return { errorCode: "wrongNode", message: `this is node ${nodeId}, not ${hello.targetNodeId}` };
   }
 
@@ -359,9 +378,7 @@ export class AcceptedConnection {
   /** Used by {@link WireListener}. */
   constructor(slots: ConnectionSlots, slot: Slot, limits: WireLimits, terms: ConnectionTerms, hello: Hello) {
     this.connection = slot.connection;
-    const { isOnlyClient } = slot.connection;
-    const isNode = isOnlyClient === undefined ? hello.nodeId !== "" : !isOnlyClient;
-    this.caller = { token: hello.token ?? "", isNode, address: slot.connection.remoteAddress };
+    this.caller = callerOf(hello, slot.connection);
     this.version = hello.version;
     this.limits = limits;
     this.#terms = terms;
@@ -385,6 +402,40 @@ export class AcceptedConnection {
         handler.closed(reason, isFinished);
       },
     });
+  }
+
+  /**
+   * Like {@link start}, for a relay; see {@link Connection.openUnframed}.
+   *
+   * @internal
+   */
+  startUnframed({ data, closed }: UnframedHandler, isBusy: () => boolean): void {
+    this.#slot.isBusy = isBusy;
+    this.connection.openUnframed(this.#terms, {
+      data,
+      closed: (reason) => {
+        this.#slots.free(this.#slot);
+        closed(reason);
+      },
+    });
+  }
+
+  /**
+   * Counts a second connection, to the leader, until this one closes. Returns false at the connection limit.
+   *
+   * @internal
+   */
+  reserveRelay(): boolean {
+    return this.#slots.addRelay(this.#slot);
+  }
+
+  /**
+   * Undoes {@link reserveRelay}.
+   *
+   * @internal
+   */
+  releaseRelay(): void {
+    this.#slots.removeRelay(this.#slot);
   }
 }
 

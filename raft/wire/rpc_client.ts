@@ -12,6 +12,7 @@ import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import { anonymousHello, type HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
+import { leaderTarget } from "./relay_hello.ts";
 import { type BodyReader, type BodyWriter, decodeCall, encodeCall, readAnyBody } from "./rpc.ts";
 
 /** The outcome of a call. */
@@ -33,6 +34,12 @@ interface RpcClientOptions extends DialTiming {
   readonly token?: string | undefined;
   /** The caller's member id, if the caller is a node. The default is "". */
   readonly nodeId?: string | undefined;
+  /**
+   * Whether the server should relay the connection to its leader if it can; see `relay_hello.ts`.
+   *
+   * @internal
+   */
+  readonly asksForRelay?: boolean | undefined;
   /** Cancels connecting. */
   readonly signal?: AbortSignal | undefined;
   /** Limits that differ from {@link wireLimits}. */
@@ -120,10 +127,12 @@ export class RpcClient {
 
   /** Connects. Rejects with {@link RpcConnectError}, or with the signal's reason if the signal aborts. */
   static async connect(network: Network, address: string, options: RpcClientOptions): Promise<RpcClient> {
-    const { clusterName = "", token, nodeId = "", onClosed } = options;
+    const { clusterName = "", token, nodeId = "", asksForRelay = false, onClosed } = options;
     const limits = { ...wireLimits, ...options.limits };
-    const hello = { ...anonymousHello, clusterName, token, nodeId };
+    const hello = { ...anonymousHello, clusterName, token, nodeId, targetNodeId: asksForRelay ? leaderTarget : "" };
     const outcome = await dial(network, address, { ...options, hello, limits });
+    const isTooOldToRelay = asksForRelay && outcome.kind === "refused" && outcome.reply?.errorCode === "wrongNode";
+    if (isTooOldToRelay) return await RpcClient.connect(network, address, { ...options, asksForRelay: false });
     if (outcome.kind !== "connected") {
       throw new RpcConnectError(outcome.kind, outcome.reason, outcome.kind === "unreachable" && outcome.isWrongAddress);
     }

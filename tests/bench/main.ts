@@ -30,6 +30,7 @@ import { paste } from "./sections/paste.ts";
 import { leaderStall } from "./sections/leader_stall.ts";
 import { reconnects } from "./sections/reconnects.ts";
 import { reads } from "./sections/reads.ts";
+import { relay } from "./sections/relay.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
@@ -50,6 +51,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "steady-tables": steadyTables,
   "steady-map": steadyMap,
   "tls": tls,
+  "relay": relay,
   "watches": watches,
   "idle-watches": idleWatches,
   "locks": locks,

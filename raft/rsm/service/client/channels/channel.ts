@@ -10,6 +10,7 @@
 import { LinkedList } from "../../../../common/collections/linked_list.ts";
 import type { CborValue } from "../../../../common/encoding/cbor_value.ts";
 import { networkWith } from "../../../../common/platform/tls_network.ts";
+import { relayedTo } from "../../../../wire/relay_hello.ts";
 import type { BodyWriter } from "../../../../wire/rpc.ts";
 import type { Batch } from "../calls/calls.ts";
 import type { ClientSettings, ServerConnection } from "../contracts/options.ts";
@@ -21,6 +22,7 @@ import { LeaderSearch, maxPauseMs, type SearchUser } from "./leader_search.ts";
 import type { LinkState } from "./link_state.ts";
 import { MemberRefresh } from "./member_refresh.ts";
 import { prefersLeader, type Purpose, type PurposeRules, purposes } from "./purposes.ts";
+import type { NamedLeader, RelayChoice } from "./relay_choice.ts";
 import { emptyRead, readAnyReply, SilenceDetector } from "./silence.ts";
 import { StaleReads } from "./stale_reads.ts";
 import { WaitReport } from "./wait_report.ts";
@@ -43,6 +45,7 @@ export interface ChannelUser extends SearchUser {
 export interface ChannelGroup {
   readonly members: KnownMembers;
   readonly channels: ReadonlyMap<Purpose, Channel>;
+  readonly relays: RelayChoice;
   /** The server at which the last search for the leader ended; null once a channel has left it. */
   leader: string | null;
   /** Returns a request as the group's servers expect it. */
@@ -101,7 +104,7 @@ export class Channel {
       members,
       clock,
       homing: this.homing,
-      newLink: (address, client) => newLink(this, address, client, clock.monotonicMs()),
+      newLink: (address, client) => newLink(this, address, client, clock.monotonicMs(), 0),
       onReady: () => this.users.forEach((user) => user.onReady()),
     });
   }
@@ -128,6 +131,22 @@ export class Channel {
     if (link !== this.#current) return;
     this.silence.answered(link.address, tookMs, nowMs);
     this.search.succeeded(link);
+    if (link.relayedTo !== null) this.#tryDirectPath(link);
+  }
+
+  /** Leaves a relayed connection if a probe reaches its leader directly. */
+  #tryDirectPath(link: Link): void {
+    const { relays } = this.group;
+    const { server } = link.client;
+    const address = relays.nextProbe(link);
+    if (address === null) return;
+    void this.homing.identify(address).then((nodeId) => {
+      relays.probed(nodeId === server.nodeId);
+      if (nodeId !== server.nodeId) return;
+      for (const channel of this.group.channels.values()) {
+        if (channel.current?.relayedTo) channel.leave(channel.current, address);
+      }
+    });
   }
 
   /** Records that a batch was answered. Moves stale reads off a stuck server, and polls back to the client's home. */
@@ -180,6 +199,13 @@ export class Channel {
     this.#current = null;
     if (link.inFlight.oldest !== null) this.#draining.add(link);
     this.search.left(link, hint);
+  }
+
+  /** Like {@link leave}, for a server that has named the leader. */
+  redirected(link: Link, leader: NamedLeader): void {
+    // On a relayed connection, the former leader has replied, and not the server at that address.
+    if (link === this.#current && link.relayedTo === null) this.group.relays.named(leader, link.address);
+    this.leave(link, leader.address);
   }
 
   /** Leaves a server if it turns out to be cut off from its leader. Its refusals may then be out of date. */
@@ -235,7 +261,7 @@ export class Channel {
     this.#refresh.postpone(nowMs);
     // A server that was slow in the handshake will be slow to answer. Asking others about it would add more handshakes.
     this.silence.timeout.recordFalseAlarm(nowMs - dialledMs, nowMs);
-    return newLink(this, address, client, nowMs);
+    return newLink(this, address, client, nowMs, nowMs - dialledMs);
   }
 
   #use(link: Link): void {
@@ -251,12 +277,14 @@ export class Channel {
   }
 }
 
-function newLink(channel: Channel, address: string, client: ServerConnection, openedMs: number): Link {
+function newLink(channel: Channel, address: string, client: ServerConnection, openedMs: number, dialMs: number): Link {
   return {
     channel,
     address,
+    relayedTo: relayedTo(client.server),
     client,
     openedMs,
+    dialMs,
     inFlight: new LinkedList(),
     inFlightBytes: 0,
     isConfirmed: false,

@@ -6,6 +6,7 @@
  */
 import { Channel, type ChannelGroup } from "./channel.ts";
 import type { Purpose } from "./purposes.ts";
+import { RelayChoice } from "./relay_choice.ts";
 import type { ClientSettings } from "../contracts/options.ts";
 import type { KnownMembers } from "../servers/server_choice.ts";
 
@@ -14,12 +15,14 @@ export class GroupLink implements ChannelGroup {
   readonly members: KnownMembers;
   readonly wrap: ChannelGroup["wrap"];
   readonly channels: Map<Purpose, Channel> = new Map();
+  readonly relays: RelayChoice;
   leader: string | null = null;
   readonly #settings: ClientSettings;
 
   constructor(members: KnownMembers, settings: ClientSettings, wrap: ChannelGroup["wrap"] = (request) => request) {
     this.members = members;
     this.wrap = wrap;
+    this.relays = new RelayChoice(members, settings.clock);
     this.#settings = settings;
   }
 

@@ -85,6 +85,17 @@ export class Homing {
     this.#returns++;
   }
 
+  /** Returns the member id of the server at `address`; null if it does not answer, or if another probe is running. */
+  async identify(address: string): Promise<string | null> {
+    let nodeId: string | null = null;
+    this.#start(address, "reachable", (_, client) => {
+      nodeId = client.server.nodeId;
+      client.close("the probe has ended");
+    });
+    await this.#probe?.ended;
+    return nodeId;
+  }
+
   /** Records an answer to a stale read. If its server is stuck, calls `onStuck` with the address of a current one. */
   afterStaleRead(link: LinkState, nowMs: number, onStuck: (other: string) => void): void {
     if (this.#watched?.link !== link) {

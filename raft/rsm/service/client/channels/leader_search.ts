@@ -9,6 +9,9 @@
  * opens only one connection to each server. A slow dial is not restarted: it continues while the next server is tried.
  * A drained connection is *parked* for the next round. The search ends when a server proves that it has a leader.
  *
+ * While the client cannot reach the leader, each voter stands for it, because the dials ask for a relay
+ * (`relay_choice.ts`).
+ *
  * @module
  */
 import { addressStaggerMs } from "../../../../common/platform/race.ts";
@@ -20,6 +23,7 @@ import type { KnownMembers, ServerList } from "../servers/server_choice.ts";
 import { WrongAddresses } from "../servers/wrong_addresses.ts";
 import type { LinkState } from "./link_state.ts";
 import { prefersLeader, type Purpose, type PurposeRules } from "./purposes.ts";
+import type { RelayChoice } from "./relay_choice.ts";
 import type { WaitReport } from "./wait_report.ts";
 
 /** The minimum and maximum backoff after a round, in milliseconds. */
@@ -37,6 +41,9 @@ interface Dial {
   readonly abort: AbortController;
   /** Whether to continue if another server answers first: the server is said to lead, or is already in the handshake. */
   mustFinish: boolean;
+  readonly asksForRelay: boolean;
+  /** Whether the search has stopped waiting for it. */
+  isOverdue: boolean;
   /** Resolves when the dial has ended. */
   ended?: Promise<void>;
 }
@@ -55,6 +62,7 @@ export interface SearchUser {
 interface Group<Link extends LinkState> {
   readonly members: KnownMembers;
   readonly channels: ReadonlyMap<Purpose, { readonly search: LeaderSearch<Link> }>;
+  readonly relays: RelayChoice;
   leader: string | null;
 }
 
@@ -136,18 +144,17 @@ export class LeaderSearch<Link extends LinkState> {
     const calls = this.#group.channels.get("calls")?.search;
     const followsCalls = this.#channel.rules.followsCalls && this.#hint === null;
     if (followsCalls && calls !== undefined && calls.#isSearching) return void this.#wantAfter(minPauseMs);
-    const { members: { isComplete, given }, leader } = this.#group;
-    // Servers may reach each other at other addresses than clients use.
-    const hint = isComplete && !given.includes(this.#hint ?? "") ? null : this.#hint;
-    this.#hint = null;
+    const { leader, relays } = this.#group;
+    const hint = this.#takeHint();
     const isLeaderUsable = leader !== null && this.#prefersLeader && !this.#dials.has(leader);
     const address = hint ?? (isLeaderUsable ? leader : this.#nextServer());
+    const asksForRelay = this.#channel.rules.needsLeader && relays.asksAt(address);
     const parked = this.#parked.get(address);
     this.#parked.delete(address);
-    if (parked?.client.isOpen && this.#connector.isInCluster(address, parked.client)) return this.#choose(parked);
-    parked?.client.close("the server is in another cluster");
+    if (parked !== undefined && this.#mayReuse(parked, asksForRelay)) return this.#choose(parked);
+    parked?.client.close("the client needs a new connection");
     if (this.#dials.has(address)) return void this.#wantAfter(addressStaggerMs);
-    const dial: Dial = { abort: new AbortController(), mustFinish: hint !== null };
+    const dial: Dial = { abort: new AbortController(), mustFinish: hint !== null, asksForRelay, isOverdue: false };
     dial.ended = this.#dial(address, hint !== null, dial);
     this.#dials.set(address, dial);
   }
@@ -194,7 +201,7 @@ export class LeaderSearch<Link extends LinkState> {
     const { address, client } = link;
     // An address that is not a member's own may stand for several servers, so the next dial may reach another one.
     const isMember = this.#group.members.isComplete || client.server.addresses.includes(address);
-    const isOfUse = isMember && !this.#channel.current?.isConfirmed;
+    const isOfUse = isMember && link.relayedTo === null && !this.#channel.current?.isConfirmed;
     if (!isOfUse || this.#parked.has(address) || this.#isClosed) {
       return client.close("the client has switched to another server");
     }
@@ -225,6 +232,24 @@ export class LeaderSearch<Link extends LinkState> {
     return this.#channel.current === null || (this.#channel.current.inFlight.oldest?.kind ?? "stale") !== "stale";
   }
 
+  /** Returns the server that the hint leads to, if the client may dial it, and forgets the hint. */
+  #takeHint(): string | null {
+    const { members: { isComplete, given }, relays } = this.#group;
+    const hint = this.#hint;
+    this.#hint = null;
+    if (hint === null) return null;
+    // That dial may have begun before its server was named, and fails again only much later.
+    if (this.#dials.get(hint)?.isOverdue) relays.failed(hint, this.#settings.attemptTimeoutMs);
+    const address = this.#channel.rules.needsLeader ? relays.serverFor(hint) : hint;
+    // Servers may reach each other at other addresses than clients use.
+    return isComplete && !given.includes(address) ? null : address;
+  }
+
+  #mayReuse({ address, client, relayedTo }: Link, needsRelay: boolean): boolean {
+    if (needsRelay && relayedTo === null) return false;
+    return client.isOpen && this.#connector.isInCluster(address, client);
+  }
+
   /** Returns the next server of the round, preferring one that is not being dialled. */
   #nextServer(): string {
     let address = this.#servers.next();
@@ -246,37 +271,54 @@ export class LeaderSearch<Link extends LinkState> {
     const isAwaited = isHint || !this.#group.members.nonVoters.includes(address);
     const staggerMs = isAwaited ? addressStaggerMs : nonVoterStaggerMs;
     let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(staggerMs, attemptTimeoutMs));
+    const doubt = this.#doubt(address, dial);
     const onReached = (): void => {
+      doubt?.cancel();
       dial.mustFinish = true;
       if (this.#channel.current === null && isAwaited) pause = this.#wantAfter(attemptTimeoutMs);
     };
     const fail = (problem: string): void =>
       this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);
-    const overdue = clock.after(
-      attemptTimeoutMs,
-      () => fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`),
-    );
+    const overdue = clock.after(attemptTimeoutMs, () => {
+      dial.isOverdue = true;
+      fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`);
+    });
     let link: Link | null = null;
     const onClosed = (reason: string): void => {
       if (link === null) return;
       if (this.#parked.get(address) === link) this.#parked.delete(address);
       this.#listener.onClosed(link, reason);
     };
-    const client = await this.#connector.open(address, { firstIp, signal, onReached, onClosed }).catch((error) => {
+    const attempt = { firstIp, signal, onReached, onClosed, asksForRelay: dial.asksForRelay };
+    const client = await this.#connector.open(address, attempt).catch((error) => {
       if (signal.aborted) return;
       if (error instanceof NotInClusterError) return this.#notInCluster(address, error);
       fail(messageOf(error));
       this.#checkAddresses(address, error);
     });
     overdue.cancel();
+    doubt?.cancel();
     this.#dials.delete(address);
     if (signal.aborted) return client?.close(messageOf(signal.reason));
     if (client?.isOpen) {
       link = this.#listener.onOpened(address, client, startedMs);
+      this.#group.relays.opened(link, dial.asksForRelay);
       return this.#opened(link, isHint);
     }
     const searchAwaitsThisDial = this.#pause === pause || this.#dials.size === 0;
     if (this.#channel.current === null && searchAwaitsThisDial) this.#tryNext();
+  }
+
+  /** After a silent connection to the leader, the search goes on without its host unless that answers promptly. */
+  #doubt(address: string, dial: Dial): Timer | null {
+    const reachMs = this.#group.relays.reachMs(address);
+    if (reachMs === null) return null;
+    return this.#settings.clock.after(reachMs, () => {
+      dial.isOverdue = true;
+      if (this.#channel.current !== null) return;
+      this.#hint = address;
+      this.#tryNext();
+    });
   }
 
   /** Handles a server that answers, but is in no cluster yet. */
@@ -303,6 +345,7 @@ export class LeaderSearch<Link extends LinkState> {
 
   #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
     this.#servers.failed(address, tookMs);
+    this.#group.relays.failed(address, tookMs);
     this.#channel.waiting.set("unreachable", address, problem);
     this.#failed(address, tookMs);
     if (!isHint) return;

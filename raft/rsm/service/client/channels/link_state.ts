@@ -9,14 +9,18 @@ import type { ServerConnection } from "../contracts/options.ts";
 
 /** A connection and its unanswered requests. */
 export interface LinkState {
-  /** The server's address. */
+  /** The address that was dialled. */
   readonly address: string;
+  /** The leader's address, if the server at {@link address} relays the connection to it; otherwise null. */
+  readonly relayedTo: string | null;
   /** The connection. */
   readonly client: ServerConnection;
   /** The unanswered requests of all users, in the order of sending. */
   readonly inFlight: LinkedList<Batch>;
   /** When the connection was opened, in monotonic milliseconds. */
   readonly openedMs: number;
+  /** How long its dial took, in milliseconds. */
+  readonly dialMs: number;
   /** The total size of the unanswered requests, in bytes. */
   inFlightBytes: number;
   /** Whether this server has sent a reply that it could only send while in contact with a leader. */

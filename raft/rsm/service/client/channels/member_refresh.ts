@@ -55,7 +55,8 @@ export class MemberRefresh {
   }
 
   #request(link: LinkState): void {
-    const { address, client, needsWholeStatus } = link;
+    const { client, needsWholeStatus } = link;
+    const address = link.relayedTo ?? link.address;
     client.call(needsWholeStatus ? statusRequest : membersRequest, (outcome) => {
       if (outcome.kind !== "reply") return;
       if (outcome.body.kind !== "done" && !needsWholeStatus) {

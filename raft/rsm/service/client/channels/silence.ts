@@ -15,6 +15,7 @@ import type { BodyReader, BodyWriter } from "../../../../wire/rpc.ts";
 import { readRequest } from "../../protocol.ts";
 import { askStatus } from "../../../../server/status.ts";
 import type { LinkState } from "./link_state.ts";
+import type { RelayChoice } from "./relay_choice.ts";
 import type { WaitReport } from "./wait_report.ts";
 import { askTimeoutMs } from "../servers/connector.ts";
 import { Crowding } from "./crowding.ts";
@@ -39,8 +40,10 @@ interface WatchedChannel {
   readonly current: LinkState | null;
   readonly links: readonly LinkState[];
   readonly waiting: WaitReport;
+  readonly search: { suggest(address: string): void };
   readonly group: {
     leader: string | null;
+    readonly relays: RelayChoice;
     readonly channels: ReadonlyMap<string, WatchedChannel>;
     readonly wrap: (request: BodyWriter) => CborValue | BodyWriter;
   };
@@ -97,6 +100,7 @@ export class SilenceDetector {
       this.timeout.recordDisconnect();
       // A stuck server still accepts connections, and each further poll there would be lost for its whole wait time.
       if (oldest.kind === "wait") this.#servers.failed(link.address, lateMs);
+      if (link === this.#channel.current && silentMs >= limitMs) this.#doubtPath(link, silentMs);
       link.isConfirmed = false;
       link.client.close(`no answer for ${Math.round(limitMs)} ms`);
     }
@@ -112,6 +116,14 @@ export class SilenceDetector {
   async close(): Promise<void> {
     this.#closing.abort(new Error("the client was closed"));
     await this.#asking;
+  }
+
+  /** If the silent leader has served another server meanwhile, the fault may be in the path. The next dial tells. */
+  #doubtPath(link: LinkState, silentMs: number): void {
+    const hint = this.#channel.group.relays.fellSilent(link, silentMs);
+    if (hint === null) return;
+    if (link.relayedTo !== null) this.#servers.failed(link.address, silentMs);
+    this.#channel.search.suggest(hint);
   }
 
   /**
@@ -143,6 +155,9 @@ export class SilenceDetector {
     const status = await askStatus(address, options).catch(() => null);
     // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.
     if (link !== this.#channel.current || link.lastProgressMs !== lastProgressMs) return;
+    if (status?.leader === silent && status.clusterId === link.client.server.clusterId && status.id !== silent) {
+      this.#channel.group.relays.named({ name: silent, address: link.relayedTo ?? link.address }, address);
+    }
     if (status === null || status.leader === silent || !["", link.client.server.clusterId].includes(status.clusterId)) {
       return this.timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
     }

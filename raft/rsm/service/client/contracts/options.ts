@@ -90,6 +90,8 @@ interface ConnectOptions {
   readonly timeoutMs: number;
   /** Called when the host has accepted the connection, before the handshake. */
   readonly onReached?: () => void;
+  /** Whether the server should relay the connection to its leader if it can. */
+  readonly asksForRelay?: boolean | undefined;
   /** Aborts the attempt. */
   readonly signal: AbortSignal;
   /** Called once, after the connection has closed and the outcomes of all its calls have been reported. */

@@ -156,7 +156,8 @@ export class ReplyHandler<Result, Answer> {
   #redirected(link: Link, batch: Batch, { leader, address }: Extract<Refusal, { kind: "notLeader" }>): void {
     this.#pending.retry(batch);
     link.channel.waiting.set("noLeader", link.address, leader ? `it reports ${leader} as the leader` : "");
-    link.channel.leave(link, address);
+    if (leader !== null && address !== null) link.channel.redirected(link, { name: leader, address });
+    else link.channel.leave(link, address);
   }
 
   #expired(link: Link, batch: Batch, nowMs: number): void {

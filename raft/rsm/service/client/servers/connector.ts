@@ -34,6 +34,8 @@ interface Attempt {
   /** See `DialTiming.firstIp`. */
   readonly firstIp: number;
   readonly signal: AbortSignal;
+  /** Whether the server should relay the connection to its leader if it can. */
+  readonly asksForRelay?: boolean;
   /** Called when the host has accepted the connection. */
   readonly onReached: () => void;
   /** Called when the connection closes. */

@@ -1,0 +1,88 @@
+/**
+ * The handshake of a relayed connection (`relay.ts`). It has no fields of its own, because releases up to 0.10 would
+ * reject them. It uses values that those releases refuse or ignore:
+ *
+ * ```text
+ * client to voter   hello       targetNodeId  "#leader", which is no member's id
+ * voter to leader   hello       targetNodeId  the leader's member id, so the connection is not relayed again
+ *                               address       "relayed for HOST:PORT", the client's address
+ *                               token         the client's; "." if it has neither a token nor a node's certificate
+ * voter to client   helloReply  message       the leader's address; all other fields are those of the leader's reply
+ * ```
+ *
+ * A node that cannot relay accepts the connection as its own, with an empty `message`. Releases up to 0.10 refuse it
+ * as `wrongNode`; the client then connects again without a target.
+ *
+ * @module
+ */
+import type { NodeId } from "../core/types.ts";
+import type { Connection } from "./connection.ts";
+import { anonymousHello, type Caller, encodeHelloReply, type Hello, type HelloReply } from "./hello.ts";
+import { wireLimits } from "./limits.ts";
+
+/** The `targetNodeId` with which a client asks for the leader. */
+export const leaderTarget = "#leader";
+
+/**
+ * Stands for a missing token, because the relaying node's certificate gives all rights to a caller without one.
+ * Releases up to 0.10 take it for an unknown token, which grants as little as none.
+ */
+const noToken = ".";
+
+const relayMark = "relayed for ";
+
+/** The client's address goes into the audit log, so it may contain neither spaces nor control characters. */
+const plainAddress = /^[!-~]{1,128}$/;
+
+type Remote = Pick<Connection, "isOnlyClient" | "remoteAddress">;
+
+/** Returns the hello that a relaying node sends to the leader for a client. */
+export function relayedHello(hello: Hello, client: Remote, leader: NodeId): Hello {
+  const { version, clusterName, role } = hello;
+  return {
+    ...anonymousHello,
+    version,
+    clusterName,
+    role,
+    targetNodeId: leader,
+    // In requests about members, an id would make the leader dial the sender's address.
+    nodeId: role === "client" ? hello.nodeId : "",
+    address: relayMark + client.remoteAddress,
+    token: client.isOnlyClient === true ? hello.token || noToken : hello.token,
+  };
+}
+
+/** Returns who has sent a hello, directly or through a relay. */
+export function callerOf(hello: Hello, { isOnlyClient, remoteAddress }: Remote): Caller {
+  const { token = "" } = hello;
+  const isFromNode = isOnlyClient === undefined ? hello.nodeId !== "" : !isOnlyClient;
+  const isRelayed = hello.address.startsWith(relayMark) && isOnlyClient !== true;
+  if (!isRelayed) return { token, isNode: isFromNode, address: remoteAddress };
+  const address = hello.address.slice(relayMark.length);
+  return {
+    token: token === noToken ? "" : token,
+    // With any token, the certificate is only the relay's.
+    isNode: isFromNode && token === "",
+    address: plainAddress.test(address) ? address : "an unknown address",
+    relayedBy: remoteAddress,
+  };
+}
+
+/** Returns from where a caller connects, for logs. */
+export function describeOrigin({ address, relayedBy }: Caller): string {
+  return relayedBy === undefined ? address : `${address} (relayed by ${relayedBy})`;
+}
+
+/** Returns the leader's reply as the frame that a relaying node passes on to its client. */
+export function encodeRelayedReply(reply: HelloReply, leaderAddress: string): Uint8Array {
+  const relayed = { ...reply, message: leaderAddress };
+  const frame = encodeHelloReply(relayed);
+  if (frame.length <= wireLimits.maxHelloFrameBytes) return frame;
+  // The members have filled the frame. The client asks for them later.
+  return encodeHelloReply({ ...relayed, addresses: [], nonVoterCount: undefined });
+}
+
+/** Returns the leader's address if an accepted connection is relayed; null if it is direct. */
+export function relayedTo({ message }: HelloReply): string | null {
+  return message === "" ? null : message;
+}

@@ -1,0 +1,14 @@
+import { assertEquals, assertGreater } from "@std/assert";
+import { checkLinearizability } from "../../../raft/testing/mod.ts";
+import { scaled } from "../../support/scaled.ts";
+import { runCutLinks } from "./cut_links.ts";
+
+Deno.test("clients that are cut off from the leader keep their locks, and each call takes effect once", async () => {
+  for (let seed = 1; seed <= scaled(40); seed++) {
+    const { history, failures, appended, stored, relayedRounds } = await runCutLinks(seed);
+    assertEquals(failures, [], `seed ${seed}`);
+    assertEquals(stored.toSorted(), appended.toSorted(), `seed ${seed}`);
+    assertEquals(checkLinearizability(history).kind, "linearizable", `seed ${seed}`);
+    assertGreater(relayedRounds, 0, `seed ${seed}`);
+  }
+});
