@@ -5,11 +5,12 @@
  * @module
  */
 import type { LabCase } from "./harness/lab_test_case.ts";
-import { chosenMemoryCases, runMemoryCases } from "./memory/run_memory.ts";
+import { runMemoryCases } from "./memory/run_memory.ts";
 import { type LabRun, runReal, runVirtual } from "./run_case.ts";
-import { chosenMapReduceCases, runMapReduceCases } from "./run_mapreduce.ts";
+import { runMapReduceCases } from "./run_mapreduce.ts";
 import { shardsVariable } from "./scenarios/shard_checks.ts";
-import { caseName, labCases } from "./suites.ts";
+import { select, suiteList } from "./selection.ts";
+import { caseName } from "./suites.ts";
 import { heading, line } from "./table.ts";
 import type { WorkerResult, WorkerTask } from "./worker.ts";
 import { CommandLine, runProgram, UsageError } from "../support/command_line.ts";
@@ -17,8 +18,9 @@ import { CommandLine, runProgram, UsageError } from "../support/command_line.ts"
 const usage = `Usage: deno task test:lab [--filter TEXT] [--seeds N] [--jobs N] [--shards N] [--real | --processes]
        deno task test:lab --filter SUITE/NAME --seed S [--trace FILE]
 
-  --filter TEXT  run only the tests whose SUITE/NAME contains TEXT. If TEXT has
-                 a slash, SUITE/NAME must start with TEXT. May be repeated.
+  --filter TEXT  run only one lab (lab1 to lab5), or the tests whose SUITE/NAME
+                 contains TEXT, such as 3A. If TEXT has a slash, SUITE/NAME must
+                 start with TEXT. May be repeated.
   --seeds N      run each test N times, with the seeds 1 to N (default: 100 runs
                  in virtual time)
   --jobs N       number of threads (default: one per core)
@@ -30,8 +32,12 @@ const usage = `Usage: deno task test:lab [--filter TEXT] [--seeds N] [--jobs N] 
                  crashed with SIGKILL
   --shards N     number of shards in the tests of the sharded store (default, as
                  in the course: 10 in the 2024 suite, 12 in the 2025 suite)
+  --help         print this text
 
-The MapReduce suite and the memory tests always run once, as processes and in real time.`;
+Labs and their suites (see docs/labs.md):
+${suiteList()}
+
+The MapReduce suite and the memory tests always run once, as processes and in real time. --seed skips them.`;
 
 /** The parsed command line. */
 interface Settings {
@@ -42,12 +48,13 @@ interface Settings {
   readonly traceFile: string | null;
   readonly isReal: boolean;
   readonly usesProcesses: boolean;
+  readonly showsHelp: boolean;
 }
 
 function parse(args: readonly string[]): Settings {
   const flags = new CommandLine(args, {
     options: ["filter", "seeds", "jobs", "seed", "trace", "shards"],
-    switches: ["real", "processes"],
+    switches: ["real", "processes", "help"],
   });
   const [filters, seeds] = [flags.strings("filter"), flags.integer("seeds", 1)];
   const jobs = flags.integer("jobs", 1) ?? navigator.hardwareConcurrency;
@@ -59,12 +66,8 @@ function parse(args: readonly string[]): Settings {
   if (shards !== undefined) Deno.env.set(shardsVariable, String(shards));
   if (traceFile !== null && seed === null) throw new UsageError("Cannot write a trace: choose the run with --seed");
   if (traceFile !== null && isReal) throw new UsageError("Cannot write a trace in real time: traces need virtual time");
-  return { filters, seeds: seeds ?? (isReal ? 1 : 100), jobs, seed, traceFile, isReal, usesProcesses };
-}
-
-/** A filter with a slash matches a prefix of SUITE/NAME. Any other filter matches a substring. */
-function matches(test: LabCase, filter: string): boolean {
-  return filter.includes("/") ? caseName(test).startsWith(filter) : caseName(test).includes(filter);
+  const showsHelp = flags.has("help");
+  return { filters, seeds: seeds ?? (isReal ? 1 : 100), jobs, seed, traceFile, isReal, usesProcesses, showsHelp };
 }
 
 /** Runs all tests on worker threads. Calls `onDone` for each test, in order, once all its runs have completed. */
@@ -144,12 +147,19 @@ async function runTraced(test: LabCase, seed: number, traceFile: string | null):
 /** Runs the selected tests, and returns the exit code. */
 async function main(args: readonly string[]): Promise<number> {
   const settings = parse(args);
+  if (settings.showsHelp) {
+    console.log(usage);
+    return 0;
+  }
   const { filters, seeds, seed, isReal } = settings;
-  const tests = labCases.filter((test) => filters.length === 0 || filters.some((filter) => matches(test, filter)));
+  const { tests, memory, mapReduce } = select(filters);
   // The MapReduce and memory tests use real processes, so no seed can reproduce them. `--seed` therefore skips them.
-  const mapReduceCases = seed === null ? chosenMapReduceCases(filters) : [];
-  const memoryCases = seed === null ? chosenMemoryCases(filters) : [];
+  const mapReduceCases = seed === null ? mapReduce : [];
+  const memoryCases = seed === null ? memory : [];
   const count = tests.length + memoryCases.length + mapReduceCases.length;
+  if (count === 0 && memory.length + mapReduce.length > 0) {
+    throw new UsageError(`Cannot run ${filters.join(" or ")} with a seed: these tests use real processes. Omit --seed`);
+  }
   if (count === 0) throw new UsageError(`Cannot run: no test's name contains ${filters.join(" or ")}`);
   let failed = 0;
   const report = (test: LabCase, runs: readonly LabRun[]): void => {

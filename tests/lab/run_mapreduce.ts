@@ -4,19 +4,9 @@
  *
  * @module
  */
-import { type MapReduceCase, mapReduceCases } from "./scenarios/mapreduce.ts";
+import type { MapReduceCase } from "./scenarios/mapreduce.ts";
 
 const nameWidth = 70;
-
-/** Returns the scenarios that match the filters, or all of them if there are no filters. */
-export function chosenMapReduceCases(filters: readonly string[]): readonly MapReduceCase[] {
-  return mapReduceCases.filter(({ name }) =>
-    filters.length === 0 ||
-    filters.some((filter) =>
-      filter.includes("/") ? `mapreduce/${name}`.startsWith(filter) : `mapreduce/${name}`.includes(filter)
-    )
-  );
-}
 
 /** Runs scenarios sequentially and prints a line for each. Returns the number of failures. */
 export async function runMapReduceCases(cases: readonly MapReduceCase[]): Promise<number> {

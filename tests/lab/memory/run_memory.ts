@@ -4,7 +4,6 @@
  * @module
  */
 import { courseTimeLimitMs } from "../harness/lab_test_case.ts";
-import { memoryCases } from "../scenarios/memory.ts";
 import { describePublished, nameWidth } from "../table.ts";
 import type { MemoryCase } from "./memory_case.ts";
 import type { MemoryReport } from "./process.ts";
@@ -16,16 +15,6 @@ export const courseClients = 100_000;
 export interface MemoryRun extends MemoryReport {
   /** The failure message, or null if the test passed. */
   readonly failure: string | null;
-}
-
-/** Returns the memory tests that match the filters, or all of them if there are no filters. */
-export function chosenMemoryCases(filters: readonly string[]): readonly MemoryCase[] {
-  return memoryCases.filter(({ suite, name }) =>
-    filters.length === 0 ||
-    filters.some((filter) =>
-      filter.includes("/") ? `${suite}/${name}`.startsWith(filter) : `${suite}/${name}`.includes(filter)
-    )
-  );
 }
 
 /** Runs a test with `clients` clients, over TCP if `isReal`. */
