@@ -106,7 +106,14 @@ Deno.test("examples: a failing example is detected", async () => {
 });
 
 /** Guides whose programs are type-checked here. `e2e/guides/guides_long_test.ts` runs them. */
-const guides = ["docs/start.md", "docs/store.md", "docs/locks.md", "docs/state_machine.md", "docs/raft.md"];
+const guides = [
+  "docs/start.md",
+  "docs/store.md",
+  "docs/locks.md",
+  "docs/state_machine.md",
+  "docs/raft.md",
+  "docs/labs.md",
+];
 
 Deno.test("examples: all of them type-check", async () => {
   const all = [...examples, ...guides.flatMap((path) => examplesIn(path, Deno.readTextFileSync(new URL(path, root))))];

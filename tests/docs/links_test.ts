@@ -3,9 +3,9 @@ import { assertEquals } from "@std/assert";
 import { readdirSync, readFileSync } from "node:fs";
 
 const root = new URL("../../", import.meta.url);
-const forContributors = ["architecture.md", "testing.md"];
+const aboutTheCode = ["architecture.md", "labs.md", "testing.md"];
 const guides = readdirSync(new URL("docs/", root))
-  .filter((name) => name.endsWith(".md") && !forContributors.includes(name))
+  .filter((name) => name.endsWith(".md") && !aboutTheCode.includes(name))
   .map((name) => `docs/${name}`);
 
 function linksOf(page: string): string[] {

@@ -183,7 +183,7 @@ async function paste(name: string, checksOutput: boolean, isExact: boolean): Pro
   }
 }
 
-const guidesWithOutput = ["store", "locks", "timers", "migrations"];
+const guidesWithOutput = ["store", "locks", "timers", "migrations", "labs"];
 const exactGuides = ["start", "cluster"];
 const guides = [
   "start",
@@ -203,6 +203,7 @@ const guides = [
   "backups",
   "shards",
   "security",
+  "labs",
 ];
 for (const guide of guides) {
   Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () =>
