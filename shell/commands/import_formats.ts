@@ -7,9 +7,11 @@
  * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `transfer.ts` |
  * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
  * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
- * | base64 | `{"encoding":"base64","key":…,"value":…}`, for scripts that cannot escape JSON |
+ * | base64 | `{"encoding":"base64","key":…,"value":…}`, and `"ttlMs"` if the key expires; for scripts that cannot escape JSON |
  * | an object | a single JSON object that maps keys to values |
  * | CSV | two columns (RFC 4180), separated by commas or semicolons, with or without the header `key,value` |
+ *
+ * In Balsa's format, a `"value"` that is not a string is stored as its JSON.
  *
  * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field is an error,
  * because its data would otherwise be lost. The error names the field.
@@ -283,7 +285,7 @@ const foreignForms: readonly ForeignForm[] = [
   {
     name: "base64",
     matches: (entry) => "key" in entry && entry["encoding"] === "base64",
-    members: ["encoding", "key", "value"],
+    members: ["encoding", "key", "value", "ttlMs"],
     lost: {},
     read: ({ key, value }) => ({ key: fromBase64(key), value: fromBase64(value) }),
   },
@@ -422,7 +424,7 @@ class JsonReader implements ImportReader {
     for (const [name, what] of Object.entries(form.lost)) {
       if (members[name]) this.#lost.set(what, (this.#lost.get(what) ?? 0) + 1);
     }
-    return { key, value };
+    return withTtl({ key, value }, members, line);
   }
 
   /** Reads an object that maps keys to values. */
@@ -462,6 +464,21 @@ function withNumbersAsWritten(text: string): Members {
   return JSON.parse(text, keep);
 }
 
+/** `JSON.rawJSON`, which TypeScript does not declare. `JSON.stringify` writes its argument unchanged. */
+const { rawJSON } = JSON as JSON & { readonly rawJSON: (text: string) => unknown };
+
+/** Returns an entry's field "value" as compact JSON. Numbers keep their digits, so that a 64-bit id is not rounded. */
+function jsonOfValue({ text, line }: RawValue): string {
+  const keep = (_key: string, value: unknown, context?: { readonly source?: string }): unknown =>
+    typeof value === "number" && context?.source !== undefined ? rawJSON(context.source) : value;
+  try {
+    return JSON.stringify(JSON.parse(text, keep).value);
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw lineError(line, "its value is nested too deeply; write it as a string");
+  }
+}
+
 function checkMembers(members: Members, known: readonly string[], line: number): void {
   const unknown = Object.keys(members).find((name) => !known.includes(name));
   if (unknown === undefined) return;
@@ -473,23 +490,24 @@ function checkMembers(members: Members, known: readonly string[], line: number):
 
 function ownEntry(members: Members, found: RawValue): ImportedKey {
   checkMembers(members, ["key", "value", "bytes", "version", "ttlMs"], found.line);
-  const entry = keyAndValue(members, found);
-  const { ttlMs } = members;
+  return withTtl(keyAndValue(members, found), members, found.line);
+}
+
+function withTtl(entry: ImportedKey, { ttlMs }: Members, line: number): ImportedKey {
   if (ttlMs === undefined) return entry;
   if (typeof ttlMs === "number" && Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) {
     return { ...entry, ttlMs };
   }
-  throw lineError(found.line, `"ttlMs" is ${JSON.stringify(ttlMs)}; use an integer from 1 to ${maxKeyTtlMs}`);
+  throw lineError(line, `"ttlMs" is ${JSON.stringify(ttlMs)}; use an integer from 1 to ${maxKeyTtlMs}`);
 }
 
-function keyAndValue(members: Members, { text, line }: RawValue): ImportedKey {
+function keyAndValue(members: Members, found: RawValue): ImportedKey {
+  const { line } = found;
   const { key, value, bytes } = members;
   if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(line, ownForm);
   checkKey(key, line);
   if (typeof value === "string") return { key, value };
-  if (typeof value === "number" || typeof value === "boolean") {
-    return { key, value: String(withNumbersAsWritten(text)["value"]) };
-  }
+  if (value !== undefined) return { key, value: jsonOfValue(found) };
   if (isHex(bytes)) return { key, value: decodeHex(bytes) };
   throw lineError(line, ownForm);
 }
@@ -550,14 +568,14 @@ class CsvReader implements ImportReader {
   #hasHeader = false;
   /** Whether a space follows each delimiter in the header. */
   #isSpaced = false;
-  #remark = "";
+  readonly #remarks: string[] = [];
 
   constructor(line: number) {
     this.#line = line - 1;
   }
 
   get remarks(): readonly string[] {
-    return this.#remark === "" ? [] : [this.#remark];
+    return this.#remarks;
   }
 
   read(text: string): ImportedEntry[] {
@@ -630,7 +648,11 @@ class CsvReader implements ImportReader {
       );
     }
     this.#delimiter = delimiter;
-    this.#remark = `There is no "key${delimiter}value" header, so the first line was imported as data: ${shown}`;
+    this.#remarks.push(`There is no "key${delimiter}value" header, so the first line was imported as data: ${shown}`);
+    if (!cellsOf(row, delimiter)?.[1]?.startsWith(" ")) return;
+    this.#remarks.push(
+      `The space after the delimiter was kept in the values; to drop it, add the header "key${delimiter} value"`,
+    );
   }
 }
 
