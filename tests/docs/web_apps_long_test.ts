@@ -1,6 +1,7 @@
 /** Stops and replaces the guides' web apps, on real processes under load. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { replicate } from "../../mod.ts";
+import { isDeepStrictEqual } from "node:util";
+import { Clerk, replicate } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
@@ -77,6 +78,66 @@ Deno.test("served.mjs: SIGTERM lets the requests in flight finish", async () => 
     ...requests.map((request) => request.catch(String)),
   ]);
   assertEquals([code, visits.sort()], [0, [1, 2, 3, 4, 5, 6, 7, 8]], app.printed);
+});
+
+Deno.test("served.mjs: a request for another path stores nothing", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [nodePort, port = 0] = freePorts(2);
+  const listen = `127.0.0.1:${nodePort}`;
+  const run = install(stack, {
+    "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("dataDir", `listen: "${listen}", dataDir`),
+    "app.mjs": blockOf("frameworks", "served.mjs"),
+  });
+  await run(port, "serve", "-qA", "--host=127.0.0.1", `--port=${port}`, "app.mjs");
+  await (await fetch(`http://127.0.0.1:${port}/robots.txt`)).text();
+  assertEquals(await stack.use(new Clerk([listen])).count(), 0);
+});
+
+Deno.test("flags.mjs: instances start one after another, and serve what the guide says in an outage", async () => {
+  await using stack = new AsyncDisposableStack();
+  const [first = 0, second = 0, third = 0, ...nodePorts] = freePorts(6);
+  const peers = Object.fromEntries(
+    [first, second, third].map((port, at) => [`n${port}`, `127.0.0.1:${nodePorts[at]}`]),
+  );
+  const node = `id, listen: peers[id], peers, dataDir: id`;
+  const run = install(stack, {
+    "balsa.mjs": `const id = "n" + Deno.env.get("PORT"), peers = ${JSON.stringify(peers)};\n` +
+      blockOf("frameworks", "balsa.mjs").replace('dataDir: "./data/web"', node)
+        .replace("clerk()", "clerk({ timeoutMs: 200 })"),
+    // The added call shows when a mirror with the Clerk's timeout would have failed.
+    "app.mjs": `${blockOf("frameworks", "flags.mjs")}clerk.get("a").catch(() => console.log("a call timed out"));`,
+  });
+  const start = (port: number): Promise<Subprocess> => run(port, "run", "-qA", "app.mjs");
+  const served = async (port: number): Promise<unknown> => await (await fetch(`http://127.0.0.1:${port}`)).json();
+  const follows = (port: number, newCheckout: boolean): Promise<void> =>
+    until(
+      `newCheckout to be ${newCheckout}`,
+      async () => isDeepStrictEqual(await served(port), { newCheckout, isStale: false }),
+    );
+  const defaults = { newCheckout: false, isStale: true };
+
+  const early = await start(first);
+  await early.prints("a call timed out");
+  assertEquals(await served(first), defaults);
+  const others = [await start(second), await start(third)];
+  await using clerk = new Clerk(Object.values(peers), { timeoutMs: 60_000 });
+  await clerk.put("flags/newCheckout", "true");
+  for (const port of [first, second, third]) await follows(port, true);
+
+  for (const app of others) await app.stop("SIGKILL");
+  await early.prints("The flags are stale");
+  assertEquals(await served(first), { newCheckout: true, isStale: true });
+  const returned = await start(second);
+  await clerk.put("flags/newCheckout", "false");
+  await follows(first, false);
+  await clerk.put("flags/newCheckout", "true");
+
+  await returned.stop("SIGKILL");
+  assertEquals(await early.stop("SIGTERM"), 0, early.printed);
+  const restarted = await start(first);
+  await restarted.prints("a call timed out");
+  assertEquals(await served(first), defaults);
+  assertEquals(await restarted.stop("SIGTERM"), 0, restarted.printed);
 });
 
 Deno.test("live.ts: a closed tab stops following, and SIGTERM ends the other streams", async () => {

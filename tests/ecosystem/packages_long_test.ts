@@ -100,6 +100,14 @@ function instances(count: number): Record<string, string>[] {
   }));
 }
 
+/** Sends what crawlers and health checks send: requests without a cookie. */
+async function assertNoAnonymousSession(app: Program, clerk: Clerk): Promise<void> {
+  await app.fetch("/robots.txt");
+  await app.fetch("/me");
+  await app.fetch("/logout", { method: "POST" });
+  assertEquals(await clerk.count({ prefix: "sessions/" }), 0);
+}
+
 async function killOneOfThree(node: string, cwd: string): Promise<void> {
   await using stack = new AsyncDisposableStack();
   const settings = instances(3);
@@ -120,6 +128,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   });
   const leader = apps[roles.indexOf("leader")]!;
   const others = apps.filter((app) => app !== leader);
+  await assertNoAnonymousSession(leader, clerk);
   const cookie = (await leader.fetch("/login/ada", { method: "POST" })).headers.getSetCookie()[0]!.split(";")[0]!;
   const requests = (apps: Program[], count: number) =>
     Array.from({ length: count }, (_, at) => apps[at % apps.length]!.fetch("/api"));
@@ -138,8 +147,11 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
 }
 
 async function keepFastifySession(node: string, cwd: string): Promise<void> {
-  await using app = new Program([node, "fastify.mjs"], cwd, instances(1)[0]);
+  const [env] = instances(1);
+  await using app = new Program([node, "fastify.mjs"], cwd, env);
   await app.listens();
+  await using clerk = new Clerk([env!.BALSA_LISTEN!]);
+  await assertNoAnonymousSession(app, clerk);
   const cookieOf = ({ headers }: { headers: Headers }) => headers.getSetCookie()[0]!.split(";")[0]!;
   const visit = async (cookie: string) => JSON.parse((await app.fetch("/", { headers: { cookie } })).text).visits;
   const cookie = cookieOf(await app.fetch("/"));
