@@ -13,6 +13,7 @@ import { outcomeShape } from "../state/outcome_encoding.ts";
 import { CborError } from "../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { integerProblem, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { trimToken } from "../../raft/common/encoding/token_text.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 import { fingerprintOf, keyProblem, resultIn } from "../../raft/rsm/service/idempotency.ts";
 
@@ -47,7 +48,7 @@ export class IdempotencyKeys {
 
   /** Throws a {@link ClerkError} if the retention time is invalid. */
   constructor({ token, idempotency }: Pick<ClerkOptions, "token" | "idempotency">) {
-    this.#owner = /^([\w-]{1,64})\./.exec(token ?? "")?.[1] ?? "";
+    this.#owner = /^([\w-]{1,64})\./.exec(trimToken(token ?? ""))?.[1] ?? "";
     this.#retentionMs = idempotency?.retentionMs ?? defaultRetentionMs;
     const problem = integerProblem(this.#retentionMs, retentionLimits);
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a Clerk: ${problem}`);

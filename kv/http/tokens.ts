@@ -7,6 +7,7 @@ import { type Caller, Callers } from "./callers.ts";
 import { invalidToken, Problem } from "./replies.ts";
 import type { Incoming } from "./request.ts";
 import { ClerkError } from "../client/errors.ts";
+import { bearerToken } from "../../raft/common/encoding/token_text.ts";
 
 /** How long `requireTokens` caches the finding that the cluster has access tokens, in milliseconds. */
 const tokensKnownMs = 1_000;
@@ -15,8 +16,8 @@ const tokensKnownMs = 1_000;
 export function tokenOf(request: Incoming): string {
   const header = request.header("authorization");
   if (header === null) return "";
-  const [, token] = /^Bearer +([\w-]{1,64}\.[\w-]{1,128})$/i.exec(header) ?? [];
-  if (token !== undefined) return token;
+  const token = bearerToken(header);
+  if (/^[\w-]{1,64}\.[\w-]{1,128}$/.test(token)) return token;
   throw new Problem(
     "unauthorized",
     "Cannot read the Authorization header: write Bearer and a token from balsa token add",

@@ -12,6 +12,7 @@
  * @module
  */
 import { firstVersion } from "../core/version.ts";
+import { trimToken } from "../common/encoding/token_text.ts";
 import type { Clock } from "../common/ports/clock.ts";
 import { messageOf } from "../common/ports/file_system.ts";
 import {
@@ -276,7 +277,7 @@ class Dialler {
     const isExclusive = hello.role === "peer";
     if (isExclusive) this.#latest?.connection.close("no answer to the hello");
     this.#latest = { connection, outcome };
-    connection.send(encodeHello(hello));
+    connection.send(encodeHello({ ...hello, token: hello.token && trimToken(hello.token) }));
     const result = await outcome;
     // If a newer handshake is in progress, wait for it before reporting this failure. As soon as `race` sees a failure,
     // it tries the next address, and that attempt would abort the newer handshake.

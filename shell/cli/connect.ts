@@ -10,7 +10,7 @@
  * @module
  */
 import { ConnectDoor } from "../../kv/internal_node.ts";
-import { readServers, splitAddress } from "../../raft/internal.ts";
+import { readServers, splitAddress, trimToken } from "../../raft/internal.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
@@ -79,7 +79,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
   if (program !== undefined) {
     const env = {
       DENO_KV_DEFAULT_PATH: urlOf(listen, server.addr.port),
-      DENO_KV_ACCESS_TOKEN: accessToken || "any",
+      DENO_KV_ACCESS_TOKEN: trimToken(accessToken) || "any",
     };
     const { code } = await runGuarded(program, args, {
       env,

@@ -4,7 +4,15 @@
  * @module
  */
 import type { ClerkOptions, TlsOptions } from "../../mod.ts";
-import { defaultAddress, exposureProblem, readServers, readTls, realClock, sleep } from "../../raft/internal.ts";
+import {
+  defaultAddress,
+  exposureProblem,
+  readServers,
+  readTls,
+  realClock,
+  sleep,
+  trimToken,
+} from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
 import { type Flags, milliseconds, type Option } from "./command.ts";
 import type { Output } from "./output.ts";
@@ -67,9 +75,9 @@ export function readIdentity(
   servers: readonly string[],
 ): { readonly tls: TlsOptions | undefined; readonly token: string | undefined } {
   const tls = readTls(flags);
-  // A token read from a file may have a trailing line feed or a leading byte-order mark.
-  const token = flags.text("token")?.trim();
-  if (token === undefined) return { tls, token };
+  const text = flags.text("token");
+  if (text === null) return { tls, token: undefined };
+  const token = trimToken(text);
   if (!/^[\w-]+\.[\da-f]{64}$/.test(token)) {
     throw new UsageError(
       "Cannot use the token: it is not of the form that balsa token add prints: a name, a dot and 64 hex digits",

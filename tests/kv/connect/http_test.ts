@@ -54,6 +54,23 @@ Deno.test("KV Connect over HTTP: calls without a token or with a wrong token are
   assertEquals([get.status, await get.text()], [405, "This is the address for Deno.openKv.\n"]);
 });
 
+Deno.test("KV Connect over HTTP: a token from a file works on either side, and a blank one admits nobody", async () => {
+  const open = async (accessToken: string, presented: string): Promise<string | number> => {
+    const handle = connectHandler(new LocalTable(), { accessToken });
+    const response = await handle(post("/", { supportedVersions: [3] }, `Bearer ${presented}`));
+    return response.ok ? (await response.json()).token : response.status;
+  };
+  const bom = "\xef\xbb\xbf";
+  for (const accessToken of ["abc", "abc\n", "\ufeffabc\r\n"]) {
+    assertEquals(await Promise.all(["abc", `${bom}abc`, "ab"].map((one) => open(accessToken, one))), [
+      "abc",
+      "abc",
+      401,
+    ]);
+  }
+  assertEquals(await Promise.all(["abc", "", bom].map((one) => open("\ufeff\n", one))), [401, 401, 401]);
+});
+
 Deno.test("KV Connect over HTTP: writes are answered, and watches last until the client disconnects", async () => {
   const table = new LocalTable();
   const handle = connectHandler(table);

@@ -96,6 +96,12 @@ slow.test("http: each route needs exactly the right of its call", () =>
     }
   }));
 
+Deno.test("http: a token may begin with the byte-order mark of its file", () =>
+  withApi({}, async (client, cluster) => {
+    const token = await tokensOf(cluster).add({ ...none, name: "ops", admin: true, write: true });
+    assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(`\xef\xbb\xbf${token}`)), "204");
+  }));
+
 Deno.test("http: with requireTokens, the API is closed whenever the cluster has no tokens", () =>
   withApi({ requireTokens: true }, async (client, cluster, simulation) => {
     const assertClosed = async (): Promise<void> => {
