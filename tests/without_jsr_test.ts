@@ -174,6 +174,24 @@ testCommand("shows help for the root, for a command, and through the help comman
   assertEquals(calls, []);
 });
 
+testCommand("shows a custom page, which a subcommand inherits unless it has a format", async () => {
+  const root = program([]);
+  root.reset().help(() => "A custom page");
+  root.getCommand("get")?.reset().help({ colors: false });
+  for (const words of [["--help"], ["help"], ["put", "--help"]]) {
+    assertEquals(await printedBy(() => root.parse(words)), "A custom page");
+  }
+  assertMatch(await printedBy(() => root.parse(["get", "--help"])), /Usage: +balsa get <key>/);
+});
+
+testCommand("returns the parts of a help page", () => {
+  const get = balsa.getCommand("get");
+  assertEquals([get?.getVersion(), get?.getDescription()], ["1.2.3", "Reads a key."]);
+  assertEquals([get?.getArgsDefinition(), balsa.getArgsDefinition()], ["<key:string>", undefined]);
+  assertEquals(get?.getExamples(), [{ name: "Read a key", description: "balsa get color" }]);
+  assertEquals(new Command().description("One.\n\nTwo.").getShortDescription(), "One.");
+});
+
 testCommand("shows the version", async () => {
   assertStringIncludes(await printedBy(() => balsa.parse(["--version"])), "balsa 1.2.3");
   assertEquals(await printedBy(() => balsa.parse(["-V"])), "1.2.3");

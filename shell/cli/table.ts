@@ -17,7 +17,7 @@ import { snapshotCommands } from "./snapshot.ts";
 import { shellCommand, startCommand } from "./start.ts";
 import { tlsCommands } from "./tls.ts";
 
-/** All commands, in the order in which help shows them. */
+/** All commands, in the order of `docs/flags.md`. `common/help_groups.ts` has their order in help. */
 export const commands: readonly Command<Output>[] = [
   startCommand,
   demoCommand,

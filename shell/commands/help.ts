@@ -5,7 +5,8 @@
  */
 import type { Flags } from "../common/command.ts";
 import { CommandFailed } from "../common/failure.ts";
-import { palette, renderTable, width, wrap } from "../common/render.ts";
+import { columnsOf, type HelpRow, inGroups } from "../common/help_groups.ts";
+import { palette, renderTable, wrap } from "../common/render.ts";
 import { columnsFor, type ShellCommand, type ShellContext } from "../common/session.ts";
 import { suggestionFor } from "../common/suggestions.ts";
 
@@ -15,8 +16,8 @@ export function usageOf({ usage, arguments: given = "" }: ShellCommand): string 
 }
 
 /**
- * Prints a line for each command. If `topic` is given, it prints only the matching commands: "member" matches "member
- * add", "member list" and so on. If exactly one command matches, it prints that command's full help.
+ * Prints a line for each command, in groups. If `topic` is given, it prints only the matching commands: "member"
+ * matches "member add", "member list" and so on. If exactly one command matches, it prints that command's full help.
  */
 export function printHelp(
   context: ShellContext,
@@ -29,10 +30,11 @@ export function printHelp(
   const columns = columnsFor(context, flags);
   const isWide = columns === Infinity;
   const runnable = commands.filter(({ run }) => run !== undefined);
-  const chosen = runnable.filter((command) => topic === undefined || isAbout(command, topic.toLowerCase()));
+  if (topic === undefined) return printOverview(context, runnable, columns);
+  const chosen = runnable.filter((command) => isAbout(command, topic.toLowerCase()));
   const [first, ...others] = chosen;
   if (first === undefined) {
-    const suggestion = suggestionFor(topic ?? "") || "; type help for the list";
+    const suggestion = suggestionFor(topic) || "; type help for the list";
     throw new CommandFailed(`There is no command "${topic}"${suggestion}`);
   }
   if (isWide) {
@@ -45,11 +47,21 @@ export function printHelp(
       ...columnsOf(optionRowsOf(first), columns).map((line) => `  ${line}`),
     ].join("\n"));
   } else {
-    const rows = chosen.map((command) => [command.name, summaryOf(command)] as const);
-    output.result(columnsOf(rows, columns, colors.strong).join("\n"));
+    output.result(columnsOf(chosen.map(briefRowOf), columns, colors.strong).join("\n"));
   }
   if (others.length === 0 && first.details !== undefined) output.result(["", ...first.details].join("\n"));
-  if (topic !== undefined) return;
+}
+
+function printOverview({ output }: ShellContext, commands: readonly ShellCommand[], columns: number): void {
+  const { strong } = palette(output.colors);
+  const isWide = columns === Infinity;
+  const all = commands.map((command): HelpRow =>
+    isWide ? [synopsisOf(command), command.description] : briefRowOf(command)
+  );
+  const groups = inGroups(all).map(([heading, rows]) =>
+    [strong(`${heading}:`), ...columnsOf(rows, columns)].join("\n")
+  );
+  output.result(groups.join("\n\n"));
   if (!isWide) output.result("\nhelp COMMAND describes one command; help --wide lists commands with arguments.");
   output.result(`${isWide ? "\n" : ""}Quote arguments that contain spaces: put greeting "hello world"`);
 }
@@ -58,13 +70,13 @@ function synopsisOf(command: ShellCommand): string {
   return `${command.name} ${usageOf(command)}`.trim();
 }
 
-/** Returns a command's description up to its first semicolon. */
-function summaryOf({ description }: ShellCommand): string {
-  return description.replace(/;.*/, "");
+/** Returns a command's name, and its description up to the first semicolon. */
+function briefRowOf({ name, description }: ShellCommand): HelpRow {
+  return [name, description.replace(/;.*/, "")];
 }
 
 /** Returns each option with its description. The type is only for the parser, so `<n:integer>` becomes `<n>`. */
-function optionRowsOf({ options }: ShellCommand): (readonly [definition: string, description: string])[] {
+function optionRowsOf({ options }: ShellCommand): HelpRow[] {
   return (options ?? []).map(([definition, description]) => [definition.replace(/:[^>]*/, ""), description]);
 }
 
@@ -75,18 +87,4 @@ function optionRowsOf({ options }: ShellCommand): (readonly [definition: string,
 function isAbout({ name, choices = {} }: ShellCommand, topic: string): boolean {
   return `${name} `.startsWith(`${topic} `) ||
     Object.values(choices).flat().some((word) => topic === `${name} ${word}`);
-}
-
-/** Formats pairs as two columns, wrapping the second. */
-function columnsOf(
-  rows: readonly (readonly [left: string, right: string])[],
-  columns: number,
-  paint = (text: string): string => text,
-): string[] {
-  const indent = Math.max(...rows.map(([left]) => width(left))) + 2;
-  return rows.flatMap(([left, right]) =>
-    wrap(right, columns - indent - 2).map((text, at) =>
-      (at === 0 ? paint(left) + " ".repeat(indent - width(left)) : " ".repeat(indent)) + text
-    )
-  );
 }

@@ -41,7 +41,7 @@ export const clusterCommands: readonly ShellCommand[] = [
   ...tokenCommands,
 ];
 
-/** The commands of the prompt, in the order in which help shows them. */
+/** The commands of the prompt. `common/help_groups.ts` has their order in help. */
 export const promptCommands: readonly ShellCommand[] = [
   ...clusterCommands,
   ...localNodeCommands,

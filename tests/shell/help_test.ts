@@ -1,8 +1,11 @@
 /** Tests the help of the command line. */
-import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { assertArrayIncludes, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { commands } from "../../shell/cli/table.ts";
+import { commandsFor } from "../../shell/commands/table.ts";
 import { runProgram } from "../../shell/program.ts";
-import { RecordedOutput } from "./fakes.ts";
+import { LineRunner } from "../../shell/repl/line_runner.ts";
+import { fakeContext, RecordedOutput } from "./fakes.ts";
 
 /** Returns what the parser prints for a command line that must succeed. */
 async function helpOf(line: string, variables: Readonly<Record<string, string>> = {}): Promise<string> {
@@ -19,6 +22,9 @@ const requests: readonly (readonly [line: string, usage: string])[] = [
   ["", "balsa"],
   ["--help", "balsa"],
   ["help", "balsa"],
+  ["shards -h", "balsa shards"],
+  ["shards put -h", "balsa shards put"],
+  ["completions -h", "balsa completions"],
   ["node -h", "balsa node"],
   ["get color --servers a:1 --help", "balsa get"],
   ["--servers a:1 member add -h", "balsa member add"],
@@ -33,6 +39,41 @@ for (const [line, usage] of requests) {
     assertEquals([help, help.includes("\x1b")], [await helpOf(line), false]);
   });
 }
+
+/** Returns the first word of each line that is not a continuation, by heading. */
+function groupsOf(help: string): Record<string, string[]> {
+  const sections = [...help.matchAll(/^([A-Z][\w ]+):\n((?:.+\n?)+)/gm)];
+  return Object.fromEntries(
+    sections.map(([, heading, lines = ""]) => [heading, lines.match(/(?<=^ {0,2})[\w-]+/gm) ?? []]),
+  );
+}
+
+const lists = [["", ["help", "completions"], ["completions"]], ["shards ", [], undefined]] as const;
+for (const [path, builtIn, others] of lists) {
+  Deno.test(`help: "balsa ${path}--help" lists each command once, in groups, with put, append and get first`, async () => {
+    const { Options: options, Examples: examples, ...groups } = groupsOf(await helpOf(`${path}--help`));
+    const listed = Object.values(groups).flat();
+    assertEquals(Object.keys(groups).slice(0, 4), ["First steps", "Keys", "Coordination", "Cluster"]);
+    assertEquals(listed.slice(0, 3), ["put", "append", "get"]);
+    const names = commands.flatMap(({ name }) => name.match(new RegExp(`(?<=^${path})\\S+$`)) ?? []);
+    assertEquals(listed.toSorted(), [...names, ...builtIn].sort());
+    assertEquals(groups["Other"], others && [...others], "a new command needs a group in help_groups.ts");
+    assertArrayIncludes(options ?? [], ["-h", "--config", "--token"]);
+    assertArrayIncludes(examples ?? [], ["Add"]);
+  });
+}
+
+Deno.test("help: the prompt lists its commands in the same groups, on a terminal and in a pipe", async () => {
+  for (const isTerminal of [true, false]) {
+    const { context, output } = fakeContext({ isTerminal });
+    await new LineRunner(context).run("help");
+    const groups = groupsOf(output.results.join("\n"));
+    assertEquals(Object.keys(groups).slice(0, 4), ["First steps", "Keys", "Coordination", "Cluster"]);
+    assertEquals(groups["First steps"], ["put", "append", "get", "help", "exit"]);
+    assertEquals(groups["Other"], ["time", "clear"]);
+    assertEquals(Object.values(groups).flat().length, commandsFor(context).filter(({ run }) => run).length);
+  }
+});
 
 Deno.test("help: txn shows its syntax", async () => {
   assertStringIncludes(await helpOf("txn --help"), '{"kind":"put","key":"a","value":"2"}');

@@ -41,9 +41,9 @@ export class Command {
     return this;
   }
 
-  /** Sets the format of help, for this command and its subcommands. */
-  help(options: HelpOptions): this {
-    this.#selected.help = options;
+  /** Sets the format of help, or a function that returns the page, for this command and its subcommands. */
+  help(help: HelpOptions | (() => string)): this {
+    this.#selected.help = help;
     return this;
   }
 
@@ -130,6 +130,26 @@ export class Command {
 
   getPath(): string {
     return this.#node.getPath();
+  }
+
+  getVersion(): string | undefined {
+    return this.#node.getVersion();
+  }
+
+  getDescription(): string {
+    return this.#node.getDescription();
+  }
+
+  getShortDescription(): string {
+    return this.#node.getShortDescription();
+  }
+
+  getExamples(): { name: string; description: string }[] {
+    return this.#node.examples;
+  }
+
+  getArgsDefinition(): string | undefined {
+    return this.#node.getArgumentsDefinition() || undefined;
   }
 
   getArguments(): ArgumentDefinition[] {

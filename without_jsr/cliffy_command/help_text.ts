@@ -31,8 +31,10 @@ function hints(option: OptionDefinition): string {
 
 /** Returns a command's help page. */
 export function helpText(command: CommandNode): string {
+  const help = command.nearest((one) => one.help) ?? {};
+  if (typeof help === "function") return help();
   const version = command.getVersion();
-  const { colors = true, width = 150, hints: showsHints = true } = command.nearest((one) => one.help) ?? {};
+  const { colors = true, width = 150, hints: showsHints = true } = help;
   const bold = (text: string): string => colors && !Deno.noColor ? `\x1b[1m${text}\x1b[22m` : text;
   const section = (title: string, body: string): string => body === "" ? "" : `\n${bold(`${title}:`)}\n\n${body}\n`;
   const description = command.getDescription().trim().split("\n").flatMap((line) =>

@@ -23,7 +23,7 @@ export class CommandNode<Owner = unknown> {
   name = "COMMAND";
   version: string | undefined;
   description: string | (() => string) = "";
-  help: HelpOptions | undefined;
+  help: HelpOptions | (() => string) | undefined;
   throws: true | undefined;
   exits: false | undefined;
   takesGlobals = true;

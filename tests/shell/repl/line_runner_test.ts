@@ -307,7 +307,7 @@ Deno.test("the shell accepts upper-case commands, pasted prompts, and aliases fo
   ];
   for (const line of [...lines, "Member LIST", "status;", "?"]) assertEquals(await runner.run(line), 0, line);
   assertEquals([...store.values], [["Color", "Blue"], ["a", "1"], ["b", "2"], ["c", "3"], ["t", "-17"], ["u", "-18"]]);
-  assertStringIncludes(output.results.join("\n"), "what it does");
+  assertStringIncludes(output.results.join("\n"), "First steps:");
   assertEquals([await runner.run("\\q"), context.isLeaving], [0, true]);
 });
 
