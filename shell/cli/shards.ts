@@ -269,14 +269,19 @@ async function start(output: Output, flags: Flags): Promise<number> {
   // servers run on this machine.
   const { token } = readIdentity(flags, []);
   const announcer = new Announcer((text) => output.note(text));
+  const firstPort = flags.neededInteger("port", 1, 65_535);
+  const nodes = flags.neededInteger("nodes", 1, 7);
+  const shardCount = flags.neededInteger("shards", 1, maxShards);
   await refuseInsideStore(dataDir, "c1");
+  const starting = `Starting ${(groups + 1) * nodes} servers; waiting for the groups to get their shards`;
+  output.note(palette(output.colors).faint(starting));
   await using shards = await LocalShards.start({
     dataDir,
     groups,
     token,
-    firstPort: flags.neededInteger("port", 1, 65_535),
-    nodes: flags.neededInteger("nodes", 1, 7),
-    shardCount: flags.neededInteger("shards", 1, maxShards),
+    firstPort,
+    nodes,
+    shardCount,
     hashTags: flags.isSet("hashTags"),
     onLost: ({ settings: { id }, logFile }, reason) =>
       announcer.announce(

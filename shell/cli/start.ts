@@ -42,10 +42,12 @@ export const startCommand: Command<Output> = {
     // this machine, so there are no server addresses to check, and the list is empty.
     const { tls, token } = readIdentity(flags, []);
     const target = { timeoutMs: readTimeout(flags), tls, token, output };
+    const firstPort = flags.neededInteger("port", 1, 65_535);
     await refuseInsideStore(dataDir, "n1");
+    output.note(palette(output.colors).faint("Starting three nodes; waiting for them to open their data and ports"));
     await using cluster = await LocalCluster.start({
       dataDir,
-      firstPort: flags.neededInteger("port", 1, 65_535),
+      firstPort,
       tls,
       onLost: ({ settings: { id }, logFile }) =>
         announcer.announce(`Node ${id} exited unexpectedly; see ${logFile}. To start it again, type: restart ${id}`),
