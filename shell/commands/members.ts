@@ -81,7 +81,8 @@ export const memberCommands: readonly ShellCommand[] = [
     details: [
       "A change of members returns once it is committed, and an added or moved node",
       "has caught up. The leader rejects a change that the reachable nodes cannot",
-      "commit, because it would block all later changes.",
+      "commit, because it would block all later changes. A node that is still",
+      "starting has 30 s to open its port.",
       "",
       "A non-voter stores the whole log, serves watches and all reads, and can take",
       "the backups. After a restart, it first has to reach the leader. It never",
@@ -146,6 +147,11 @@ const listTimeoutMs = 5_000;
  * change is waiting for.
  */
 const noticeMs = 1_000;
+/**
+ * How long, in milliseconds, `member add` and `member move` wait for a node that was started just before, on a slow
+ * machine. It is finite, so that a script with a wrong address fails.
+ */
+const startTimeoutMs = 30_000;
 /** Interval, in milliseconds, at which `status --check` polls members that are behind. */
 const pollMs = 100;
 
@@ -251,6 +257,7 @@ export async function change<Result>(
   const members = context.members({
     signal,
     timeoutMs: context.timeoutMs ?? Infinity,
+    startTimeoutMs,
     onProgress: (text) => {
       if (signal.aborted) return;
       waiting.clear();

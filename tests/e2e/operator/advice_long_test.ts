@@ -449,7 +449,7 @@ test("member add finds no node", { voters: 2 }, async (site) => {
   await site.operate().remove("n2");
   await site.lose("n2");
   const add = ["member", "add", "n2", site.address("n2"), ...site.serversFlag("n1")];
-  await site.bootWith(passage((await site.balsa(...add)).err, "--id", " --data DIR"));
+  await site.bootWith(passage((await site.balsa(...add, "--timeout", "3s")).err, "--id", " --data DIR"));
   await site.balsaOk(...add);
 });
 

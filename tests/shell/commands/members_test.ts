@@ -55,6 +55,14 @@ Deno.test("members: changes report progress on standard error, and have no timeo
   ]);
 });
 
+Deno.test("members: add and move give a starting node the 30 s that the help promises", async () => {
+  const { context, output, members } = fakeContext();
+  const runner = new LineRunner(context);
+  for (const line of ["member add n4 a:4", "member move n4 b:4", "help member add"]) await runner.run(line);
+  assertEquals(members.options.map(({ startTimeoutMs }) => startTimeoutMs), [30_000, 30_000]);
+  assertStringIncludes(output.results.join("\n"), "has 30 s to open its port");
+});
+
 Deno.test("members: Ctrl-C stops waiting for a change, and reports that the change may still take effect", async () => {
   const { context, output } = fakeContext();
   const interrupt = new AbortController();
@@ -104,7 +112,7 @@ slow.test("members: add, move and remove work on real nodes; invalid changes hav
         `n2 is already a member, at ${n2}; to move it: balsa member move n2 ${nowhere}`,
       ],
       [["member", "add", "n3", n2], `Cannot add n3: ${n2} is the address of member n2`],
-      [["member", "add", "n3", nowhere], `no node answers at ${nowhere}`],
+      [["member", "add", "n3", nowhere, "--timeout", "1s"], `no node answers at ${nowhere}`],
       [["member", "move", "n2", n1], `Cannot move n2: ${n1} is the address of member n1`],
       [["member", "move", "n3", nowhere], "the cluster has no member n3; its members are n1, n2"],
       [["member", "remove", "n3"], "the cluster has no member n3; its members are n1, n2"],

@@ -1,6 +1,6 @@
 /** Members that are far away, or not there yet. */
 import { assertAlmostEquals, assertEquals, assertLess, assertRejects } from "@std/assert";
-import { MembersError } from "../../../../mod.ts";
+import { MembersClient, MembersError } from "../../../../mod.ts";
 import { maxRoundTripMs } from "../../../../raft/wire/limits.ts";
 import { administerAtDistance, moveAway } from "../../../simulation/distances/distant_non_voter.ts";
 import { slow } from "../../../support/slow.ts";
@@ -32,6 +32,23 @@ test("add gives up on a closed port after 3 s, or at its timeout", { size: 1 }, 
     assertEquals((await assertRejects(add, MembersError, "Start it first")).outcome, "notDone");
     assertAlmostEquals(simulation.nowMs - startedMs, Math.min(timeoutMs, 3_000), 200);
   }
+});
+
+test("add waits for startTimeoutMs, says so, and then fails as after 3 s", { size: 1 }, async (world, simulation) => {
+  const { network, clock } = world.platform("operator");
+  const problems = new Set<string>();
+  const onWaiting = (problem: string) => void problems.add(problem.split(" at ")[0] ?? "");
+  const members = new MembersClient(world.addresses, { network, clock, onWaiting, startTimeoutMs: 8_000 });
+  await members.list();
+  problems.clear();
+  const add = () => members.add("n2", world.address("n2"));
+  const startedMs = simulation.nowMs;
+  assertEquals((await assertRejects(add, MembersError, "Cannot add n2: no node answers")).outcome, "notDone");
+  assertAlmostEquals(simulation.nowMs - startedMs, 8_000, 200);
+  assertEquals([...problems], ["n2 has 8 s to start: no node answers"]);
+
+  await Promise.all([simulation.sleep(6_000).then(() => world.join("n2")), add()]);
+  assertEquals(await world.roles(), "n1 n2");
 });
 
 test("add gives up on a silent host after one timeout", { size: 1 }, async (world, simulation) => {
