@@ -79,6 +79,7 @@ async function addToken(context: ShellContext, flags: Flags, [name = ""]: readon
   await call(context, async (tokens, limits) => {
     context.output.result(await tokens.add(token, limits));
     context.output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
+    if (isPrompt(context) && !context.hasToken) context.output.note(reopenAdvice(context));
   });
 }
 
@@ -111,12 +112,25 @@ async function call(
   try {
     await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
   } catch (error) {
-    throw isForbidden(error) ? new CommandFailed(`${error.message}\n${lostTokenAdvice}`) : error;
+    if (!isForbidden(error)) throw error;
+    const advice = isPrompt(context) ? reopenAdvice(context) : "Pass an admin token in BALSA_TOKEN or with --token";
+    throw new CommandFailed(`${error.message}\n${advice}. ${lostTokenAdvice}`);
   }
 }
 
+/** Whether the shell reads its commands from standard input. Those commands take no `--token`. */
+function isPrompt({ stdinIsFree }: ShellContext): boolean {
+  return !stdinIsFree;
+}
+
+/** Returns how the prompt gets an access token. It keeps the one with which it was opened. */
+export function reopenAdvice({ hasToken }: ShellContext): string {
+  const lead = hasToken ? "To use another token" : "This shell has no token. To use one";
+  return `${lead}, type exit, and open the shell again with the token in BALSA_TOKEN`;
+}
+
 /** Whether this is the refusal of a plain store (`CallError`) or of a sharded one (`ClerkError`). */
-function isForbidden(error: unknown): error is Error {
+export function isForbidden(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   if ("reason" in error && error.reason === "forbidden") return true;
   return "code" in error && error.code === "forbidden";

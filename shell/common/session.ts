@@ -68,6 +68,8 @@ export interface ShellContext {
   readonly localNodes?: LocalNodes | undefined;
   /** Whether this shell has opened the store with `--data`. */
   readonly isOffline?: boolean;
+  /** Whether this shell was opened with an access token. */
+  readonly hasToken?: boolean;
   /** Whether a child process may read standard input; false while the shell reads commands from it. */
   readonly stdinIsFree: boolean;
   /** Creates a membership client for one call. */
@@ -151,6 +153,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     isSharded: target.isSharded === true,
     localNodes: target.localNodes,
     isOffline: offline !== undefined,
+    hasToken: token !== undefined,
     stdinIsFree: target.stdinIsFree ?? false,
     members: (calls) => new MembersClient(target.servers, { tls, token, clusterName, network, ...calls }),
     tokens: () =>

@@ -7,6 +7,7 @@
 import { Command } from "jsr:@cliffy/command@^1.2.0";
 import { usageOf } from "../commands/help.ts";
 import { promptCommands } from "../commands/table.ts";
+import { isForbidden, reopenAdvice } from "../commands/tokens.ts";
 import { acceptsSeparator, addCommands, explain, hideWord, markValues } from "./parser.ts";
 import { flagOf, hasWord, isLongFlag, readCommandLine } from "./words.ts";
 import { eachLine, missingUnits, TextError } from "../../raft/internal.ts";
@@ -73,6 +74,7 @@ export class LineRunner {
       this.#reportError(
         place + failure.message + (hint === "" ? "" : /[?!]$/.test(failure.message) ? ` (${hint})` : `; ${hint}`),
       );
+      if (isForbidden(error)) this.#reportError(reopenAdvice(this.#context));
       return failure.exitCode;
     }
   }

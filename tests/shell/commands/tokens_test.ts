@@ -1,7 +1,9 @@
 /** Tests `token`, `--token` and BALSA_TOKEN: usage errors and output. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../kv/mod.ts";
+import { withShell } from "../../../shell/common/session.ts";
 import { runProgram } from "../../../shell/program.ts";
+import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { RecordedOutput } from "../fakes.ts";
 
 async function balsa(words: string, variables: Readonly<Record<string, string>> = {}): Promise<string[]> {
@@ -64,4 +66,47 @@ Deno.test("tokens: add prints only the secret, list shows rights, and removing t
     assertEquals((await balsa("put k v", env))[0], "0");
   }
   await Deno.remove(dataDir, { recursive: true });
+});
+
+/** Opens a prompt, and runs `lines`. Returns the exit code, the results and the notes of each. */
+function atPrompt(server: string, token: string | undefined, lines: readonly string[]): Promise<string[][]> {
+  const output = new RecordedOutput();
+  return withShell({ servers: [server], token, timeoutMs: null, output }, async (context) => {
+    const runner = new LineRunner(context);
+    const outcomes: string[][] = [];
+    for (const line of lines) {
+      const code = await runner.run(line);
+      outcomes.push([String(code), output.results.splice(0).join("\n"), output.notes.splice(0).join("\n")]);
+    }
+    return outcomes;
+  });
+}
+
+Deno.test("tokens: a prompt without a token says how to reopen it, and the reopened prompt works", async () => {
+  await using cleanup = new AsyncDisposableStack();
+  const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
+  cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));
+  const { address } = cleanup.use(await KvServer.start({ listen: "127.0.0.1:0", dataDir }));
+  const reopen = "type exit, and open the shell again with the token in BALSA_TOKEN";
+
+  const lockedOut = await atPrompt(address, undefined, [
+    "token add ops --admin --write",
+    "put k v",
+    "token remove ops",
+  ]);
+  assertEquals(lockedOut.map(([code]) => code), ["0", "1", "1"]);
+  for (const [, , notes = ""] of lockedOut) assertStringIncludes(notes, `no token. To use one, ${reopen}`);
+
+  const output = new RecordedOutput();
+  assertEquals(await runProgram(["token", "remove", "ops", "--servers", address], output), 1);
+  assertStringIncludes(output.notes.join(), "\nPass an admin token in BALSA_TOKEN or with --token. If no admin token");
+
+  const ops = lockedOut[0]?.[1];
+  const [added = []] = await atPrompt(address, ops, ["token add app --read"]);
+  assertEquals([added[0], added[2]?.includes(reopen)], ["0", false]);
+  const [refused = []] = await atPrompt(address, added[1], ["put k v"]);
+  assertStringIncludes(refused[2] ?? "", `To use another token, ${reopen}`);
+
+  const reopened = await atPrompt(address, ops, ["put k v", "token remove app", "token remove ops", "put k w"]);
+  assertEquals(reopened.map(([code]) => code), ["0", "0", "0", "0"]);
 });
