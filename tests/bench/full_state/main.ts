@@ -11,7 +11,6 @@ const [pattern = "", checkout = "."] = Deno.args;
 const moduleUrl = pathToFileURL(`${checkout}/mod.ts`).href;
 
 const plans: Omit<Plan, "moduleUrl">[] = [
-  { part: "plain", heapMiB: 96, nodes: 3, isSlow: false, valueBytes: 20_000 },
   { part: "plain", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20_000 },
   { part: "map", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 20 },
   { part: "map", heapMiB: 96, nodes: 1, isSlow: false, valueBytes: 500, smallCalls: 100_000 },
