@@ -102,9 +102,12 @@ export class Pipe implements OpenPipe {
     return this.#writeTurn === this.#core.scheduler.eventsRun ? this.#turnBytes : 0;
   }
 
-  /** Number of bytes that are in transit, held back by a blocked link, or received but not read yet. */
+  /**
+   * Number of bytes that are in transit, held back by a blocked link, or received but not read yet. An incomplete frame
+   * does not count: it is sent only when it is complete, so a writer that waited for it to drain would wait for ever.
+   */
   get unreadBytes(): number {
-    return this.#unreadBytes;
+    return this.#unreadBytes - this.#splitter.pendingBytes;
   }
 
   get #block(): BlockMode | null {

@@ -133,6 +133,14 @@ slow.test("relay: replies that a client does not read wait at the leader", () =>
     assertEquals(relayedBy(cluster.server(follower)), 1);
   }));
 
+Deno.test("relay: a value that exceeds the relay's buffers passes in both directions", () =>
+  inCluster({}, async ({ clerk }) => {
+    const client = clerk();
+    const value = "v".repeat(1_000_000);
+    await client.put("k", value);
+    assert(await client.get("k") === value);
+  }));
+
 Deno.test("relay: the audit log names the client and the relaying node", () => {
   const lines: string[] = [];
   const onEvent = ({ event, message }: { event: string; message: string }) => event === "audit" && lines.push(message);
