@@ -66,6 +66,8 @@ export class Channel {
   readonly waiting: WaitReport;
   readonly #settings: ClientSettings;
   readonly #refresh: MemberRefresh;
+  /** Probes the direct path. That can take seconds, and must not hold up the probes of {@link homing}. */
+  readonly #directPath: Homing;
   /** Former connections that still have unanswered requests. */
   readonly #draining = new Set<Link>();
   #current: Link | null = null;
@@ -100,6 +102,7 @@ export class Channel {
       onClosed: (link, reason) => this.#closed(link, reason),
     });
     this.homing = new Homing(group, settings, servers, connector);
+    this.#directPath = new Homing(group, settings, servers, connector);
     this.staleReads = new StaleReads({
       members,
       clock,
@@ -140,7 +143,7 @@ export class Channel {
     const { server } = link.client;
     const address = relays.nextProbe(link);
     if (address === null) return;
-    void this.homing.identify(address).then((nodeId) => {
+    void this.#directPath.identify(address).then((nodeId) => {
       relays.probed(nodeId === server.nodeId);
       if (nodeId !== server.nodeId) return;
       for (const channel of this.group.channels.values()) {
@@ -153,6 +156,7 @@ export class Channel {
   served(link: Link, batch: Batch, nowMs: number): void {
     this.group.channels.get("calls")?.staleReads.answered(link, batch, nowMs);
     if (!this.rules.needsLeader) return this.#polled(link, batch, nowMs);
+    if (batch.kind === "commands" && link === this.#current) this.group.relays.wrote(link);
     if (batch.kind !== "stale") return;
     this.homing.afterStaleRead(link, nowMs, (other) => {
       if (link === this.staleReads.link) this.staleReads.leave();
@@ -247,13 +251,13 @@ export class Channel {
   /** Closes all connections and stops dialling. */
   async close(): Promise<void> {
     this.search.close();
-    const probe = this.homing.close();
+    const probes = [this.homing.close(), this.#directPath.close()];
     this.staleReads.leave();
     // A socket writes in a microtask, and closing it before then would drop the last requests.
     await Promise.resolve();
     for (const link of this.links) link.client.close("the client was closed");
     for (const user of this.users) user.onFailure(0);
-    await Promise.all([...this.search.pendingDials, this.silence.close(), probe]);
+    await Promise.all([...this.search.pendingDials, this.silence.close(), ...probes]);
   }
 
   #opened(address: string, client: ServerConnection, dialledMs: number): Link {

@@ -42,7 +42,7 @@ interface Dial {
   /** Whether to continue if another server answers first: the server is said to lead, or is already in the handshake. */
   mustFinish: boolean;
   readonly asksForRelay: boolean;
-  /** Whether the search has stopped waiting for it. */
+  /** Whether it has taken so long that the path to its server counts as broken. */
   isOverdue: boolean;
   /** Resolves when the dial has ended. */
   ended?: Promise<void>;
@@ -272,16 +272,22 @@ export class LeaderSearch<Link extends LinkState> {
     const staggerMs = isAwaited ? addressStaggerMs : nonVoterStaggerMs;
     let pause = this.#wantAfter(isHint ? attemptTimeoutMs : Math.min(staggerMs, attemptTimeoutMs));
     const doubt = this.#doubt(address, dial);
+    let isBusy = false;
     const onReached = (): void => {
+      // A relay would only add a handshake to those of a busy leader. But after a silence, a proxy may have accepted.
+      isBusy = doubt === null;
       doubt?.cancel();
       dial.mustFinish = true;
       if (this.#channel.current === null && isAwaited) pause = this.#wantAfter(attemptTimeoutMs);
     };
-    const fail = (problem: string): void =>
-      this.#unreachable(address, isHint, clock.monotonicMs() - startedMs, problem);
+    const fail = (problem: string, isPathBroken: boolean): void => {
+      const tookMs = clock.monotonicMs() - startedMs;
+      if (isPathBroken) this.#group.relays.failed(address, tookMs);
+      this.#unreachable(address, isHint, tookMs, problem);
+    };
     const overdue = clock.after(attemptTimeoutMs, () => {
-      dial.isOverdue = true;
-      fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`);
+      dial.isOverdue = !isBusy;
+      fail(`Cannot connect to ${address}: no answer within ${attemptTimeoutMs} ms`, dial.isOverdue);
     });
     let link: Link | null = null;
     const onClosed = (reason: string): void => {
@@ -293,7 +299,7 @@ export class LeaderSearch<Link extends LinkState> {
     const client = await this.#connector.open(address, attempt).catch((error) => {
       if (signal.aborted) return;
       if (error instanceof NotInClusterError) return this.#notInCluster(address, error);
-      fail(messageOf(error));
+      fail(messageOf(error), true);
       this.#checkAddresses(address, error);
     });
     overdue.cancel();
@@ -345,7 +351,6 @@ export class LeaderSearch<Link extends LinkState> {
 
   #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
     this.#servers.failed(address, tookMs);
-    this.#group.relays.failed(address, tookMs);
     this.#channel.waiting.set("unreachable", address, problem);
     this.#failed(address, tookMs);
     if (!isHint) return;

@@ -3,7 +3,7 @@
  *
  * The client is *cut off* if the direct path to the leader has failed, and a server has still named that leader
  * afterwards. Its channels that need the leader then ask each voter that they dial for a relay. That ends when a direct
- * dial reaches the leader, or when a server names another leader.
+ * dial reaches the leader, or when another server leads.
  *
  * @module
  */
@@ -115,6 +115,13 @@ export class RelayChoice {
     } else if (hasAsked) {
       this.#declinedUntilMs.set(address, nowMs + declinedMs);
     }
+  }
+
+  /** Records that a server has executed commands, and so leads. A former leader's failures then no longer count. */
+  wrote({ relayedTo, client: { server } }: LinkState): void {
+    // This runs for every batch, so it must be cheap.
+    if (this.#failedMs === -Infinity || relayedTo !== null) return;
+    if (nameOf(server.nodeId) !== this.#leader.name) this.#reset();
   }
 
   /**

@@ -67,7 +67,7 @@ export class StaleReads<Link extends LinkState> {
     if (this.#isLinkObsolete(main)) this.leave();
     if (this.#link !== null && this.#coveredAnswers === this.#answers) return this.#link;
     const hasTimeToUpgrade = batch.deadlineMs - nowMs > dialWaitMs + upgradeLatencies * this.#latencyMs;
-    const isAway = main !== null && !this.#owner.members.isHome(main.address);
+    const isAway = main !== null && !this.#owner.members.isHome(main.relayedTo ?? main.address);
     if (isAway && this.#link === null) this.#dial(nowMs);
     if (!hasTimeToUpgrade) return main;
     if (this.#link !== null) {

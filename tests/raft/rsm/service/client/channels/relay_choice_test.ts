@@ -3,6 +3,7 @@ import { assert, assertEquals, assertLess, assertRejects } from "@std/assert";
 import { MembersClient } from "../../../../../../mod.ts";
 import { HttpApi } from "../../../../../../kv/http/mod.ts";
 import { ShardClerk } from "../../../../../../kv/mod.ts";
+import type { Network } from "../../../../../../raft/common/ports/network.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { inWorld, numberOf } from "../../../../../kv/shards/in_world.ts";
 import { cut, reachingOnly, relayedBy, tunnelled } from "../../../../../support/relays.ts";
@@ -140,6 +141,91 @@ slow.test("relay: a client that reaches the leader is not relayed in a failover,
     }
   }
 });
+
+Deno.test("relay: a leader that is slow in the handshake is not dialled again through a voter", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, relayed }) => {
+    const { network } = cluster.platform();
+    let dials = 0;
+    const connect: Network["connect"] = async (address, options) => {
+      dials++;
+      const socket = await network.connect(address, options);
+      options?.onReached?.();
+      if (address === cluster.address(leader)) await simulation.sleep(3_000);
+      return socket;
+    };
+    await cluster.client("client", { network: { ...network, connect } }, [cluster.address(follower)]).put("k", "v");
+    assertEquals([dials, relayed()], [2, 0]);
+  }));
+
+Deno.test("relay: a client leaves a silent path to the leader even if a proxy accepts its dials", () =>
+  inCluster(async ({ simulation, cluster, leader, relayed, timed }) => {
+    const { network } = cluster.platform();
+    const connect: Network["connect"] = (address, options) => {
+      options?.onReached?.();
+      return network.connect(address, options);
+    };
+    const clerk = cluster.client("client", { network: { ...network, connect } });
+    await clerk.put("k", "v");
+    cut(simulation, "client", [leader], "drop");
+    assertLess(await timed(() => clerk.put("k", "v")), 4_600);
+    assertEquals(relayed(), 1);
+  }));
+
+Deno.test("relay: a failed dial of a former leader does not count when it leads again", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, other, relayed }) => {
+    const members = new MembersClient(cluster.addresses, cluster.platform("setup"));
+    const clerk = cluster.client("client", {}, [cluster.address(follower)]);
+    cut(simulation, "client", [leader, other], "reset");
+    await assertRejects(() => clerk.put("k", "v", { timeoutMs: 100 }));
+    await members.lead(follower);
+    await clerk.put("k", "v");
+    simulation.network.heal();
+    await simulation.sleep(1_000);
+    await members.lead(leader);
+    await clerk.put("k", "v");
+    assertEquals(relayed(), 0);
+  }));
+
+for (const [mode, idleMs] of [["reset", 0], ["drop", 6_000]] as const) {
+  Deno.test(`relay: stale reads stay at the voter that relays the other calls (${mode})`, () =>
+    inCluster(async ({ simulation, cluster, leader, follower, other }) => {
+      cut(simulation, "client", [leader, other], mode);
+      const clerk = cluster.client("client", {}, [cluster.address(follower)]);
+      const read = () => clerk.get("k", { consistency: "stale", timeoutMs: 500 });
+      await clerk.put("k", "1");
+      // After a pause, the next answer starts a probe of the direct path.
+      await simulation.sleep(idleMs);
+      await clerk.put("k", "2");
+      assertEquals(await read(), "2");
+      cut(simulation, follower, [leader, other], "drop");
+      assertEquals(await read(), "2");
+    }));
+}
+
+Deno.test("relay: a client that is relayed to a new leader finds the direct path to it", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, other, relayed }) => {
+    cut(simulation, "client", [leader], "reset");
+    const clerk = cluster.client("client", {}, [cluster.address(follower)]);
+    await clerk.put("k", "v");
+    await new MembersClient(cluster.addresses, cluster.platform("setup")).lead(other);
+    await simulation.sleep(1_000);
+    await cluster.until("the direct path", async () => {
+      await clerk.put("k", "v");
+      await simulation.sleep(500);
+      return relayed() === 0;
+    }, 7_000);
+  }));
+
+Deno.test("relay: if a voter has no slot for a relay, the client asks another", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, other, timed }) => {
+    await cluster.stop(follower);
+    await cluster.start(follower, { maxConnections: 1 });
+    await simulation.sleep(2_000);
+    cut(simulation, "client", [leader], "reset");
+    const clerk = cluster.client("client", {}, [cluster.address(follower)]);
+    assertLess(await timed(() => clerk.put("k", "v")), 2_000);
+    assertEquals(relayedBy(cluster.server(other)), 1);
+  }));
 
 Deno.test("relay: a non-voter relays nobody, and its client goes on to a voter that it reaches", () =>
   inCluster(async ({ simulation, cluster, leader, follower }) => {
