@@ -282,7 +282,8 @@ export class LeaderSearch<Link extends LinkState> {
     };
     const fail = (problem: string, isPathBroken: boolean): void => {
       const tookMs = clock.monotonicMs() - startedMs;
-      if (isPathBroken) this.#group.relays.failed(address, tookMs);
+      // Unless a server has just named it, the leader may only be restarting.
+      if (isPathBroken && isHint) this.#group.relays.failed(address, tookMs);
       this.#unreachable(address, isHint, tookMs, problem);
     };
     const overdue = clock.after(attemptTimeoutMs, () => {

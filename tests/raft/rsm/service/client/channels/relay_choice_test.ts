@@ -227,6 +227,24 @@ Deno.test("relay: if a voter has no slot for a relay, the client asks another", 
     assertEquals(relayedBy(cluster.server(other)), 1);
   }));
 
+slow.test("relay: no client is relayed when the same node leads after a restart of the whole cluster", async () => {
+  let reelections = 0;
+  for (let seed = 1; seed <= 8; seed++) {
+    await inCluster(async ({ simulation, cluster, leader, follower, relayed }) => {
+      const clerks = Array.from({ length: 10 }, (_, at) => cluster.client(`c${at}`, {}, [cluster.address(follower)]));
+      await Promise.all(clerks.map((clerk) => clerk.put("k", "1")));
+      for (const id of cluster.ids) cluster.kill(id);
+      const puts = clerks.map((clerk) => clerk.put("k", "2"));
+      await simulation.sleep(1_000);
+      await cluster.startAll();
+      await Promise.all(puts);
+      if (cluster.leader() === leader) reelections++;
+      assertEquals(relayed(), 0, `seed ${seed}`);
+    }, seed);
+  }
+  assert(reelections > 0);
+});
+
 Deno.test("relay: a non-voter relays nobody, and its client goes on to a voter that it reaches", () =>
   inCluster(async ({ simulation, cluster, leader, follower }) => {
     await cluster.start("edge", { join: cluster.addresses });
