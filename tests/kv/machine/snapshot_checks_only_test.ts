@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { WrongContentsError } from "../../../kv/state/corruption.ts";
+import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { Replica, restoredFrom } from "../replica.ts";
 
 /** Returns a snapshot in which each kind of entry fills several frames. */
@@ -19,6 +20,10 @@ function largeSnapshot(): Uint8Array {
     table.set(`key ${at}`, { data, encoding: 3, version: 1, expiresAtMs: 0 });
   }
   assertEquals([expiries.size, leases.keyCount], [5, 5]);
+  return bytesOf(machine);
+}
+
+function bytesOf(machine: KvMachine): Uint8Array {
   return Uint8Array.from(Array.from(machine.snapshot(), (slice) => [...slice]).flat());
 }
 
@@ -38,5 +43,19 @@ Deno.test("checksOnly: rejects a wrong value as a restore does", () => {
     const wrong = snapshot.with(offset, "X".charCodeAt(0));
     const { message } = assertThrows(() => restoredFrom([wrong]), WrongContentsError);
     assertThrows(() => check(wrong), WrongContentsError, message);
+  }
+});
+
+Deno.test("checksOnly: rejects a lease's key that is missing or has a TTL, as a restore does", () => {
+  const { machine } = new Replica(
+    { kind: "putWithLease", key: "key/1", value: "", lease: 1 },
+    { kind: "putWithTtl", key: "key/2", value: "", ttlMs: 1_000 },
+  );
+  const snapshot = bytesOf(machine);
+  const digitOffset = new TextDecoder("latin1").decode(snapshot).lastIndexOf("key/1") + "key/".length;
+  for (const digit of ["2", "3"]) {
+    const wrong = snapshot.with(digitOffset, digit.charCodeAt(0));
+    assertThrows(() => restoredFrom([wrong]), ShapeError, "lease");
+    assertThrows(() => check(wrong), ShapeError, "lease");
   }
 });
