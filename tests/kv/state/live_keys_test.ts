@@ -4,6 +4,7 @@ import { ExpiryTable } from "../../../kv/state/expiries.ts";
 import { liveKeys } from "../../../kv/state/live_keys.ts";
 import { Store } from "../../../kv/state/store.ts";
 import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
+import { workDone } from "../../../raft/common/hooks/work.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 
 const nowMs = 100;
@@ -39,3 +40,18 @@ for (const size of ["normal", "tiny"] as const) {
     }
   });
 }
+
+Deno.test("live keys: a range does not jump over short runs, however many it has skipped", () => {
+  using _thresholds = overrideThresholds((_name, threshold) => threshold.normal);
+  const store = new Store({});
+  const expiries = new ExpiryTable();
+  const pairs = 500;
+  for (let at = 0; at < pairs; at++) {
+    store.put(`${at}/expired`, "");
+    expiries.set(`${at}/expired`, nowMs);
+    store.put(`${at}/live`, "");
+  }
+  const before = workDone();
+  assertEquals(Array.from(liveKeys(store, expiries, nowMs).entries.range("", undefined)).length, pairs);
+  assertEquals(workDone() - before, pairs);
+});
