@@ -277,7 +277,9 @@ class Dialler {
     const isExclusive = hello.role === "peer";
     if (isExclusive) this.#latest?.connection.close("no answer to the hello");
     this.#latest = { connection, outcome };
-    connection.send(encodeHello({ ...hello, token: hello.token && trimToken(hello.token) }));
+    // A blank token stays as it is. Without a token, a node's certificate would grant all rights.
+    const token = trimToken(hello.token ?? "") || hello.token;
+    connection.send(encodeHello({ ...hello, token }));
     const result = await outcome;
     // If a newer handshake is in progress, wait for it before reporting this failure. As soon as `race` sees a failure,
     // it tries the next address, and that attempt would abort the newer handshake.

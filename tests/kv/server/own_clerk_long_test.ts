@@ -99,6 +99,14 @@ for (const [way, wayOptions] of Object.entries({ "in memory": {}, "over TCP": { 
     await assertRejects(() => connect({ tls: undefined, timeoutMs: 3_000 }).get("k"), ClerkError, "does not use TLS");
   });
 
+  const tls = certificates.of("node");
+  test("a blank token does not get the rights of the node's certificate", { tls }, async ({ server, connect }) => {
+    await using tokens = new TokensClient([server.address], { tls });
+    await tokens.add({ name: "ops", admin: true });
+    await connect().put("k", "v");
+    for (const token of ["\n", "\ufeff\r\n"]) assertEquals(await codeOf(connect({ token }).get("k")), "forbidden");
+  });
+
   test(
     "connections count towards the limit until they are closed",
     { maxConnections: 1 },
