@@ -129,7 +129,7 @@ export function reopenAdvice({ hasToken }: ShellContext): string {
   return `${lead}, type exit, and open the shell again with the token in BALSA_TOKEN`;
 }
 
-/** Whether this is the refusal of a plain store (`CallError`) or of a sharded one (`ClerkError`). */
+/** Whether a `CallError`, `ClerkError` or `MembersError` says that the caller lacks a right. */
 export function isForbidden(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   if ("reason" in error && error.reason === "forbidden") return true;

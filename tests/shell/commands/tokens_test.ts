@@ -93,8 +93,10 @@ Deno.test("tokens: a prompt without a token says how to reopen it, and the reope
     "token add ops --admin --write",
     "put k v",
     "token remove ops",
+    "member remove n1",
+    "leader transfer",
   ]);
-  assertEquals(lockedOut.map(([code]) => code), ["0", "1", "1"]);
+  assertEquals(lockedOut.map(([code]) => code), ["0", "1", "1", "1", "1"]);
   for (const [, , notes = ""] of lockedOut) assertStringIncludes(notes, `no token. To use one, ${reopen}`);
 
   const output = new RecordedOutput();
@@ -106,6 +108,9 @@ Deno.test("tokens: a prompt without a token says how to reopen it, and the reope
   assertEquals([added[0], added[2]?.includes(reopen)], ["0", false]);
   const [refused = []] = await atPrompt(address, added[1], ["put k v"]);
   assertStringIncludes(refused[2] ?? "", `To use another token, ${reopen}`);
+
+  const [invalid = []] = await atPrompt(address, ops, ["member remove n9"]);
+  assertEquals([invalid[0], invalid[2]?.includes(reopen)], ["1", false]);
 
   const reopened = await atPrompt(address, ops, ["put k v", "token remove app", "token remove ops", "put k w"]);
   assertEquals(reopened.map(([code]) => code), ["0", "0", "0", "0"]);
