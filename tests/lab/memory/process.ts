@@ -25,8 +25,8 @@ export interface MemoryReport {
 /** The log size that triggers a snapshot. It is small so that the log does not dominate the measurement. */
 const maxRaftState = 256 * 1024;
 
-/** The number of clients in the warm-up run. */
-const warmClients = 300;
+/** The number of clients in the warm-up run. With fewer, V8's optimized code would count as a megabyte of growth. */
+const warmClients = 10_000;
 
 /** The maximum time to wait for in-flight work to complete, in milliseconds. */
 const settleMs = 10_000;

@@ -2,10 +2,10 @@
  * The memory tests of lab 2 of MIT 6.5840 ("the course"): a server must not retain its replies, and may retain only a
  * little state per client.
  *
- * These tests differ from the course's in two ways. First, values are limited to 1 MiB here, so ten keys hold the data
+ * These tests differ from the course's in three ways. First, values are limited to 1 MiB here, so ten keys hold the data
  * that the course stores under one key. Second, in the many-clients tests each client opens a connection and closes it
  * when it is done. Closing the connection does not affect the result, because these tests measure the state that the
- * *server* retains per client.
+ * *server* retains per client. Third, their baseline includes a full watch history.
  *
  * @module
  */
@@ -51,6 +51,18 @@ async function manyClients(
   };
   await Promise.all(Array.from({ length: 64 }, work));
   return bench.clients;
+}
+
+/**
+ * Fills the node's watch history, which the course's server does not have. It keeps the last 32 MiB of changes whoever
+ * has made them, so it belongs to the baseline, and not to the memory for each client.
+ */
+async function fillWatchHistory(bench: MemoryBench): Promise<void> {
+  await using clerk = bench.clerk();
+  const value = text(1000);
+  for (let round = 0; round < 50; round++) {
+    await Promise.all(Array.from({ length: 1000 }, () => clerk.put("other", value)));
+  }
 }
 
 const perClient = (bytes: number) => (clients: number): number => bytes * clients;
@@ -103,6 +115,7 @@ export const memoryCases: readonly MemoryCase[] = [
     name: "TestMemPutManyClients",
     limitBytes: perClient(200),
     hasManyClients: true,
+    prepare: fillWatchHistory,
     run: (bench) => manyClients(bench, true, (clerk) => clerk.put("k", text(1000))),
   },
   {
@@ -137,6 +150,7 @@ export const memoryCases: readonly MemoryCase[] = [
     limitBytes: perClient(200),
     hasManyClients: true,
     isDiskSmall: true,
+    prepare: fillWatchHistory,
     async run(bench) {
       let version = 0;
       // Each client puts with the version that the previous client created.
