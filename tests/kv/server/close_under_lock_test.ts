@@ -157,3 +157,32 @@ for (const [name, hasPort] of [["without a port", false], ["with a port", true]]
     });
   });
 }
+
+Deno.test("close under a lock: the abort does not wait for the disk", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const server = await start(simulation, false);
+    const { signal } = await server.clerk().lock("job");
+    let abortedAtMs = NaN;
+    signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
+    const closedAtMs = simulation.nowMs;
+    await server.close();
+    assertEquals([abortedAtMs, simulation.nowMs > closedAtMs], [closedAtMs, true]);
+  });
+});
+
+slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {
+  using stack = new DisposableStack();
+  const root = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  const backups = { directory: `${root}/backups` };
+  Deno.mkdirSync(backups.directory);
+  const saved = () => [...Deno.readDirSync(backups.directory)].map(({ name }) => name);
+  const server = await KvServer.start({ dataDir: `${root}/data`, listen: "none", backups });
+  await using clerk = server.clerk();
+  await clerk.put("k", "v");
+  const { signal } = await clerk.lock("job");
+  let savedAtAbort: string[] = [];
+  signal.addEventListener("abort", () => savedAtAbort = saved());
+  await server.close();
+  assertEquals([savedAtAbort.length, savedAtAbort], [1, saved()]);
+});
