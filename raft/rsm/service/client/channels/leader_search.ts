@@ -280,11 +280,13 @@ export class LeaderSearch<Link extends LinkState> {
       dial.mustFinish = true;
       if (this.#channel.current === null && isAwaited) pause = this.#wantAfter(attemptTimeoutMs);
     };
+    // A voter that is asked for a relay only stands in for the leader, and may decline.
+    const isLeader = isHint && !dial.asksForRelay;
     const fail = (problem: string, isPathBroken: boolean): void => {
       const tookMs = clock.monotonicMs() - startedMs;
       // Unless a server has just named it, the leader may only be restarting.
       if (isPathBroken && isHint) this.#group.relays.failed(address, tookMs);
-      this.#unreachable(address, isHint, tookMs, problem);
+      this.#unreachable(address, isLeader, tookMs, problem);
     };
     const overdue = clock.after(attemptTimeoutMs, () => {
       dial.isOverdue = !isBusy;
@@ -310,7 +312,7 @@ export class LeaderSearch<Link extends LinkState> {
     if (client?.isOpen) {
       link = this.#listener.onOpened(address, client, startedMs);
       this.#group.relays.opened(link, dial.asksForRelay);
-      return this.#opened(link, isHint);
+      return this.#opened(link, isLeader || link.relayedTo !== null);
     }
     const searchAwaitsThisDial = this.#pause === pause || this.#dials.size === 0;
     if (this.#channel.current === null && searchAwaitsThisDial) this.#tryNext();
@@ -350,11 +352,11 @@ export class LeaderSearch<Link extends LinkState> {
     this.#wrong.connected(address);
   }
 
-  #unreachable(address: string, isHint: boolean, tookMs: number, problem: string): void {
+  #unreachable(address: string, isLeader: boolean, tookMs: number, problem: string): void {
     this.#servers.failed(address, tookMs);
     this.#channel.waiting.set("unreachable", address, problem);
     this.#failed(address, tookMs);
-    if (!isHint) return;
+    if (!isLeader) return;
     const detail = `the leader is at ${address}, which this client cannot reach: ${problem}`;
     this.#channel.waiting.setLasting("unreachable", address, detail);
   }
@@ -365,10 +367,10 @@ export class LeaderSearch<Link extends LinkState> {
     for (const user of this.#channel.users) user.onFailure(tookMs);
   }
 
-  #opened(link: Link, isHint: boolean): void {
+  #opened(link: Link, reachesLeader: boolean): void {
     const { address } = link;
     this.#reached(address);
-    this.#channel.waiting.clearLasting(isHint ? undefined : address);
+    this.#channel.waiting.clearLasting(reachesLeader ? undefined : address);
     if (this.#channel.current !== null) {
       this.#parked.get(address)?.client.close("the client has a newer connection");
       return void this.#parked.set(address, link);

@@ -227,6 +227,21 @@ Deno.test("relay: if a voter has no slot for a relay, the client asks another", 
     assertEquals(relayedBy(cluster.server(other)), 1);
   }));
 
+slow.test("relay: if no voter relays, a timeout at any moment names the leader", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, other }) => {
+    await cluster.stop(follower);
+    await cluster.start(follower, { maxConnections: 1 });
+    await simulation.sleep(2_000);
+    cut(simulation, "client", [leader, other], "reset");
+    simulation.network.setLinkLatency("client", follower, { minMs: 20, maxMs: 20 });
+    const clerk = cluster.client("client", {}, [cluster.address(follower)]);
+    const unreachable = `the leader is at ${cluster.address(leader)}, which this client cannot reach`;
+    const timeoutsMs = Array.from({ length: 500 }, (_, at) => 1_000 + 10 * at);
+    await Promise.all(
+      timeoutsMs.map((timeoutMs) => assertRejects(() => clerk.put("k", "v", { timeoutMs }), Error, unreachable)),
+    );
+  }));
+
 slow.test("relay: no client is relayed when the same node leads after a restart of the whole cluster", async () => {
   let reelections = 0;
   for (let seed = 1; seed <= 8; seed++) {
