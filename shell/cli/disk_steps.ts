@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { joinAdvice, nameOf } from "../../raft/internal.ts";
+import { joinAdvice, nameOf, portlessAddress } from "../../raft/internal.ts";
 import type { DecidedDirectory, DirectoryReport } from "../../raft/internal_node.ts";
 
 /** Returns the steps that bring back the former members, each with its former right to vote. */
@@ -17,7 +17,10 @@ export function nextSteps({ name, others, nonVoters = [] }: DecidedDirectory, { 
   const own = addressOf(name);
   // A member that was being replaced shares its name with its replacement.
   const returning = others.filter((other) => other !== name);
-  if (returning.length === 0) return `Next: start ${name} as before. ${joinAdvice("any other node", own)}.`;
+  if (returning.length === 0) {
+    const start = `Next: start ${name} as before.`;
+    return own === portlessAddress ? start : `${start} ${joinAdvice("any other node", own)}.`;
+  }
 
   const names = returning.join(", ");
   const voters = returning.filter((other) => !nonVoters.includes(other));
