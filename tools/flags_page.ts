@@ -8,6 +8,7 @@ import type { Command, Option } from "../shell/common/command.ts";
 import type { Output } from "../shell/common/output.ts";
 import { dataOption, identityOptions, targetOptions } from "../shell/common/target.ts";
 import { commands } from "../shell/cli/table.ts";
+import { detailsMarkdown, escape } from "./help_markdown.ts";
 
 /** The location of the page. */
 export const flagsPageUrl: URL = new URL("../docs/flags.md", import.meta.url);
@@ -44,11 +45,6 @@ const models: Readonly<Record<string, string>> = {
   "shards node": "node",
   "shards start": "start",
 };
-
-/** Escapes the characters that Markdown would interpret in a paragraph or a table cell. */
-function escape(text: string): string {
-  return text.replace(/[\\`*_<>[\]|]/g, "\\$&");
-}
 
 /** Removes the parser's types from a definition: `<count:integer>` becomes `<count>`. */
 function withoutTypes(definition: string): string {
@@ -112,17 +108,19 @@ function isCommon(option: Option): boolean {
     targetOptions.some((other) => flagRow("", other) === flagRow("", option));
 }
 
-/** Returns the row of a command, followed by a row for each flag that the page has not described yet. */
+/** Returns the row of a command, and those of its flags. It only names several flags that an earlier command shares. */
 function commandRows(command: Command<Output>): string[] {
   const { name, description } = command;
   const all = optionsOf(command);
   const connects = targetOptions.every((option) => all.includes(option));
   const rows: string[] = [];
   const elsewhere = new Map<string, string[]>([["", []]]); // the key is a command, or empty for the common flags
-  for (const option of all.filter((option) => !(connects && targetOptions.includes(option)))) {
-    const place = isCommon(option) ? "" : describedBy(command, option);
+  const placed = all.filter((option) => !(connects && targetOptions.includes(option)))
+    .map((option) => ({ option, place: isCommon(option) ? "" : describedBy(command, option) }));
+  for (const { option, place } of placed) {
     if (place === "shards shell") continue; // its `--servers` stands in the section's introduction
-    if (place === undefined) rows.push(flagRow(name, option, "&emsp;"));
+    const isAlone = place !== "" && placed.filter((other) => other.place === place).length === 1;
+    if (place === undefined || isAlone) rows.push(flagRow(name, option, "&emsp;"));
     else elsewhere.set(place, [...elsewhere.get(place) ?? [], code(`--${nameOf(option)}`)]);
   }
   const others = [...elsewhere].filter(([, flags]) => flags.length > 0)
@@ -152,7 +150,7 @@ function section(heading: string, members: readonly Command<Output>[]): string[]
   const derived = members.filter((command) => isDerived(command) && command.run !== undefined)
     .map(({ name }) => code(name.replace("shards ", "")));
   const details = own.flatMap(({ name, details = [] }) =>
-    details.length === 0 ? [] : [`### balsa ${name}`, ["```text", ...details, "```"].join("\n")]
+    details.length === 0 ? [] : [`### balsa ${name}`, ...detailsMarkdown(name, details)]
   );
   return [
     `## ${heading}`,

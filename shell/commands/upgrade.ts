@@ -19,8 +19,7 @@ export const upgradeCommands: readonly ShellCommand[] = [
     details: [
       "The leader's --upgrade-after applies, and the delay restarts with each new",
       "leader and after a member was down. A `replicate()` program counts the delay",
-      "from its first call, and switches with a call. Up to cluster version 7,",
-      "a call of such a program that needs the switch does not wait for the delay.",
+      "from its first call, and switches with a call.",
       "",
       "A new cluster uses the highest version that all of its members support, and",
       "a recovered or restored one the newest. So does an only voter after `balsa",

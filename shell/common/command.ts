@@ -42,7 +42,10 @@ export interface Command<Context> {
   readonly usage?: string;
   /** What the command does, in one sentence. */
   readonly description: string;
-  /** More lines for the command's own help, such as the syntax of an argument. Each has at most 76 characters. */
+  /**
+   * More lines for the command's own help, such as the syntax of an argument. Each has at most 76 characters.
+   * `tools/help_markdown.ts` lists the forms that the manual can show.
+   */
   readonly details?: readonly string[];
   /** Whether the argument `-` stands for standard input. If so, `run` receives that argument as {@link inputWord}. */
   readonly readsInput?: boolean;

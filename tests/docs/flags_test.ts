@@ -3,10 +3,11 @@
  *
  * @module
  */
-import { assert, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch } from "@std/assert";
 import { targetOptions } from "../../shell/common/target.ts";
 import { commands } from "../../shell/cli/table.ts";
 import { flagsPage, flagsPageUrl } from "../../tools/flags_page.ts";
+import { detailsMarkdown } from "../../tools/help_markdown.ts";
 
 const page = flagsPage();
 
@@ -39,4 +40,25 @@ Deno.test("docs/flags.md names every flag of a command in the command's rows", (
       assertMatch(rows, new RegExp(`\`${flag}[\` ]`), `${name} lacks ${flag}`);
     }
   }
+});
+
+Deno.test("docs/flags.md repeats the row of a single flag, instead of referring to another command", () => {
+  assertMatch(rowsOf("disk export"), /`--prefix <prefix>` \| Only keys/);
+  assertMatch(rowsOf("shards node"), /`--listen <address>` \|/);
+});
+
+Deno.test("docs/flags.md shows the details of a command as prose", () => {
+  const cases = [
+    ["Members (--peers)", "#### Members (`--peers`)"],
+    ["There are two cases:", "There are two cases:"],
+    ["Run `ulimit\n-n` on <host>, within\n1. Or not.", "Run `ulimit -n` on \\<host\\>, within 1. Or not."],
+    ['Give {"then":[]} or `a_b --json`.', 'Give `{"then":[]}` or `a_b --json`.'],
+    ["- One\n  item.\n- Two.", "- One item.\n- Two."],
+    ["1. One\n   step.\n2. Two.", "1. One step.\n2. Two."],
+    ["lease ttl <id>: show it\nlease list: show all", "- `lease ttl <id>`: show it\n- `lease list`: show all"],
+    ['Steps:\n  {"key":"a"}', 'Steps:\n\n```json\n{"key":"a"}\n```'],
+  ];
+  const details = cases.map(([help]) => help).join("\n\n").split("\n");
+  assertEquals(detailsMarkdown("lease", details), cases.map(([, markdown]) => markdown));
+  assertMatch(page, /^### balsa node\n\n#### Members/m);
 });
