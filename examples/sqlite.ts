@@ -19,6 +19,9 @@
  * Foreign keys are always enforced. Refused, each with advice, are `INITIALLY DEFERRED`, `ROLLBACK`, local time in a
  * write, a `DROP TABLE` that cascades, and `'now'` in a function that also computes an index or a generated column.
  *
+ * Whole numbers are bound as integers. A time function on a column, such as `date(at)`, blocks the node for 2 to 4 µs a
+ * row, so filter with `at >= ? AND at < ?`.
+ *
  * Send only SQL that you trust. A write that never ends, or that exhausts memory or an `AUTOINCREMENT`, stays in the log,
  * and stops every node at each start.
  */
