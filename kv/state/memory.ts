@@ -9,7 +9,7 @@
  *    writes.
  * 2. **Real memory exceeds the charge by at most an eighth.** Appends cause overhead that is not charged, so
  *    `Store.append` must keep it small. For a string, the overhead is the nodes of V8's rope. For a byte value, it is
- *    the spare capacity of the buffer. The same bound limits the dead and spare bytes of slabs (`packed/packed_map.ts`).
+ *    the free capacity of the buffer. The same bound limits the dead and free bytes of slabs (`packed/packed_map.ts`).
  * 3. **A charge is at least the encoded size.** So the quota also bounds the size of the snapshot. The size of the
  *    snapshot in turn bounds the size of the log.
  * 4. **Everything that grows with the number of keys is charged**, and the quota is checked before it grows. Any new

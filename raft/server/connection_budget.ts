@@ -13,7 +13,7 @@ import type { Platform } from "./platform.ts";
 /** How many connections of each kind a node accepts. */
 export interface ConnectionBudget {
   /** The limits of the port for peers and clients. */
-  readonly limits: Pick<WireLimits, "maxConnections" | "reservedConnections" | "spareConnections">;
+  readonly limits: Pick<WireLimits, "maxConnections" | "reservedConnections" | "extraConnections">;
   /** Whether `limits.maxConnections` is lower than the configured limit, for lack of descriptors. */
   readonly isLimitLowered: boolean;
   /** Maximum number of connections to the monitoring port. */
@@ -33,10 +33,10 @@ const httpReserve: Reserve = { share: 1 / 16, min: 8, max: 512 };
 /**
  * For incoming connections that do not count as clients: connections from members, and any that are opening or closing.
  */
-const spareReserve: Reserve = { share: 1 / 8, min: 32, max: 512 };
+const extraReserve: Reserve = { share: 1 / 8, min: 32, max: 512 };
 
 /** The descriptors that a node needs in addition to those for its clients. */
-const fullReserve = ownReserve.max + httpReserve.max + spareReserve.max;
+const fullReserve = ownReserve.max + httpReserve.max + extraReserve.max;
 
 /**
  * Additional descriptors for connections in the TLS handshake. These descriptors are optional: if the process lacks
@@ -49,10 +49,10 @@ export function budgetOf(free: number, wanted: number): ConnectionBudget {
   const sizeOf = ({ share, min, max }: Reserve): number => Math.max(min, Math.min(max, Math.floor(share * free)));
   const httpConnections = sizeOf(httpReserve);
   const sockets = free - sizeOf(ownReserve) - httpConnections;
-  const maxConnections = Math.max(1, Math.min(wanted, sockets - sizeOf(spareReserve)));
-  const spareConnections = Math.max(spareReserve.min, sockets - maxConnections);
-  const reservedConnections = Math.min(wireLimits.reservedConnections, Math.floor(spareConnections / 4));
-  const limits = { maxConnections, reservedConnections, spareConnections };
+  const maxConnections = Math.max(1, Math.min(wanted, sockets - sizeOf(extraReserve)));
+  const extraConnections = Math.max(extraReserve.min, sockets - maxConnections);
+  const reservedConnections = Math.min(wireLimits.reservedConnections, Math.floor(extraConnections / 4));
+  const limits = { maxConnections, reservedConnections, extraConnections };
   return { limits, isLimitLowered: maxConnections < wanted, httpConnections };
 }
 

@@ -33,8 +33,8 @@ export function skippingBadSectors(fileSystem: FileSystem, onSkipped?: (name: st
 function viewOf(file: StorageFile, onSkipped: () => void): StorageFile {
   return {
     size: () => file.size(),
-    read: async (offset, length, spare) =>
-      await tryRead(file, offset, length, spare) ?? await readSectors(file, offset, length, onSkipped),
+    read: async (offset, length, reusable) =>
+      await tryRead(file, offset, length, reusable) ?? await readSectors(file, offset, length, onSkipped),
     write: (offset, bytes) => file.write(offset, bytes),
     truncate: (size) => file.truncate(size),
     sync: () => file.sync(),

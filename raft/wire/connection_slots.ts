@@ -161,7 +161,7 @@ export class ConnectionSlots {
   /** Returns the limit that one more connection would exceed, or null. */
   #reachedBy({ host }: Slot, role: SlotRole): ReachedLimit | null {
     const { all, byHost } = this.#slots[role];
-    const { maxConnections, addressShare, reservedConnections, spareConnections } = this.#limits;
+    const { maxConnections, addressShare, reservedConnections, extraConnections } = this.#limits;
     if (role === "peer" || role === "member") {
       return all.size >= reservedConnections ? { role, count: reservedConnections } : null;
     }
@@ -169,8 +169,8 @@ export class ConnectionSlots {
     if (!isLoopback(host) && (byHost.get(host)?.size ?? 0) >= perAddress) return { role, count: perAddress, host };
     if (role === "client") return this.#usedClientSlots >= maxConnections ? { role, count: maxConnections } : null;
     // The limit for connections that are still in the handshake is the number of free client slots plus a quarter of
-    // `spareConnections`, but at most `maxConnections`.
-    const available = maxConnections - this.#usedClientSlots + Math.ceil(spareConnections / 4);
+    // `extraConnections`, but at most `maxConnections`.
+    const available = maxConnections - this.#usedClientSlots + Math.ceil(extraConnections / 4);
     const count = Math.min(maxConnections, available);
     return all.size >= count ? { role, count } : null;
   }

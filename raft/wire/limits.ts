@@ -66,7 +66,7 @@ export interface WireLimits {
    * The number of sockets that the port may have open in addition to `maxConnections`. These sockets are for members,
    * and for connections that are in the handshake or closing. The number is at least four times `reservedConnections`.
    */
-  readonly spareConnections: number;
+  readonly extraConnections: number;
   /**
    * Maximum number of connections with the role "peer", which carry Raft messages. The same limit applies separately to
    * connections with the role "member", which carry requests about members and their logs. These connections do not
@@ -125,7 +125,7 @@ export const wireLimits: WireLimits = {
   peerKeepaliveMs: 1_500,
   maxConnections: 4_096,
   addressShare: 3 / 4,
-  spareConnections: 16_384,
+  extraConnections: 16_384,
   reservedConnections: 256,
   maxInflightRequests: 4_096,
   maxInflightBytes: 64 * mebibyte,

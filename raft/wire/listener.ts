@@ -131,10 +131,10 @@ export class WireListener {
       },
       {
         get maxSockets() {
-          return limits.maxConnections + limits.spareConnections;
+          return limits.maxConnections + limits.extraConnections;
         },
         get maxPending() {
-          return Math.ceil(limits.spareConnections / 3);
+          return Math.ceil(limits.extraConnections / 3);
         },
         onAccepting(openSockets) {
           const lower = options.recount?.(openSockets);

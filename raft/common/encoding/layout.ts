@@ -156,9 +156,9 @@ function readBody<Item>(from: CborReader, body: Inline<Item>, count: number, oth
   throw new CborError(`${name} must have ${min === max ? min : `${min} to ${max}`} items, found ${count}`);
 }
 
-/** Writes `[code, field, …]`. The array has `spare` more items, which the caller writes. */
-export function writeVariant<Item>(to: CborWriter, code: number, body: Inline<Item>, item: Item, spare = 0): void {
-  to.array(1 + body.widthOf(item) + spare);
+/** Writes `[code, field, …]`. The array has `extra` more items, which the caller writes. */
+export function writeVariant<Item>(to: CborWriter, code: number, body: Inline<Item>, item: Item, extra = 0): void {
+  to.array(1 + body.widthOf(item) + extra);
   to.integer(code);
   body.write(to, item);
 }
@@ -177,7 +177,7 @@ export function union<Item extends Record<Tag, string>, Tag extends string = "ki
   variants: Variants<Item, Tag>,
   { hasChecksum = false }: { readonly hasChecksum?: boolean } = {},
 ): Layout<Item> & { has(code: number): boolean } {
-  const spare = hasChecksum ? 1 : 0;
+  const extra = hasChecksum ? 1 : 0;
   const rows = Object.entries(variants as object as Record<string, readonly [number, FieldLayouts<Item>]>).map((
     [kind, [code, fields]],
   ) => ({ kind, code, label: `${name} ${code}`, body: inline(fields, () => tagged(tag, kind)) }));
@@ -189,13 +189,13 @@ export function union<Item extends Record<Tag, string>, Tag extends string = "ki
     write(to, item) {
       const row = byKind.get(item[tag]);
       if (row === undefined) throw new CborError(`${name} ${item[tag]} is unknown`);
-      writeVariant(to, row.code, row.body, item, spare);
+      writeVariant(to, row.code, row.body, item, extra);
     },
     read(from) {
       const count = from.array();
       const code = from.unsigned();
       const row = byCode.get(code);
-      if (row !== undefined) return readBody(from, row.body, count, 1 + spare, row.label);
+      if (row !== undefined) return readBody(from, row.body, count, 1 + extra, row.label);
       throw new CborError(`${name} ${code} is unknown; it may come from a later version of Balsa`);
     },
   };

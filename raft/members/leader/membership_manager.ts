@@ -74,7 +74,7 @@ export class MembershipManager {
    * must confirm this leader. The requesting node follows no leader, so it cannot be part of that majority. Success
    * therefore proves that the other members form a majority on their own.
    */
-  async spare(): Promise<MemberReply> {
+  async confirmQuorum(): Promise<MemberReply> {
     const status = this.#node.status();
     if (status.role !== "leader") return this.facts.notLeader(status.leader);
     const isConfirmed = await new Promise<boolean>((resolve) =>

@@ -7,8 +7,8 @@ Deno.test("connection budget: the socket limits leave file descriptors for the d
     for (let free = 80; free < 2 ** 21; free = Math.ceil(1.1 * free)) {
       const { limits, httpConnections, isLimitLowered } = budgetOf(free, wanted);
       const what = `${wanted} clients with ${free} descriptors`;
-      assert(free - limits.maxConnections - limits.spareConnections - httpConnections >= 32, what);
-      assert(limits.reservedConnections >= 8 && 4 * limits.reservedConnections <= limits.spareConnections, what);
+      assert(free - limits.maxConnections - limits.extraConnections - httpConnections >= 32, what);
+      assert(limits.reservedConnections >= 8 && 4 * limits.reservedConnections <= limits.extraConnections, what);
       assertEquals(isLimitLowered, limits.maxConnections < wanted, what);
       assert(!isLimitLowered || free < wanted + 1_280, what);
     }

@@ -42,6 +42,6 @@ Deno.test("limits: timeouts are consistent", () => {
 
 Deno.test("limits: one address cannot take all connections, and every limit is positive and finite", () => {
   assertLess(limits.addressShare, 1);
-  assertLessOrEqual(4 * limits.reservedConnections, limits.spareConnections);
+  assertLessOrEqual(4 * limits.reservedConnections, limits.extraConnections);
   for (const [name, limit] of Object.entries(limits)) assert(limit > 0 && Number.isFinite(limit), name);
 });

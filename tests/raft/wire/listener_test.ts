@@ -146,7 +146,7 @@ Deno.test("listener: the per-address limit scales with the connection limit, and
 });
 
 Deno.test("listener: connections without a hello are limited to the free client slots plus a few spare slots", async () => {
-  const { connectFrom, greet } = await listenScripted({ limits: { maxConnections: 10, spareConnections: 8 } });
+  const { connectFrom, greet } = await listenScripted({ limits: { maxConnections: 10, extraConnections: 8 } });
   for (let count = 0; count < 9; count++) greet({});
   const silent = Array.from({ length: 10 }, () => connectFrom("127.0.0.1:9"));
   assertEquals(silent.filter(({ closeReason }) => closeReason === null).length, 3);

@@ -64,8 +64,8 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #sender: Sender<Command, Result, Query, Answer>;
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
-  /** See {@link spare}. */
-  #spare: ServiceClient<Command, Result, Query, Answer> | null = null;
+  /** See {@link urgentClient}. */
+  #urgentClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   #isClosed = false;
   #closing: Promise<unknown> | null = null;
 
@@ -177,10 +177,10 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    *
    * @internal
    */
-  get spare(): ServiceClient<Command, Result, Query, Answer> {
+  get urgentClient(): ServiceClient<Command, Result, Query, Answer> {
     if (this.#isClosed) return this;
-    this.#spare ??= this.#newPart("urgent");
-    return this.#spare;
+    this.#urgentClient ??= this.#newPart("urgent");
+    return this.#urgentClient;
   }
 
   /** Fails all pending calls, and closes the session and all connections. */
@@ -198,7 +198,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     // Closing the session could overtake a command in flight, which would otherwise still take effect.
     const isWriting = this.#pending.batches().some(({ kind, isInFlight }) => kind === "commands" && isInFlight);
     if (isWriting) this.#sessions.abandon();
-    const parts = [this.#longPollClient, this.#spare].map((part) => part?.[Symbol.asyncDispose]());
+    const parts = [this.#longPollClient, this.#urgentClient].map((part) => part?.[Symbol.asyncDispose]());
     return Promise.all([this.#release.close(() => this.#route.close()), ...parts]);
   }
 
@@ -234,7 +234,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         // While only long-poll queries are pending, the next timeout scan is scheduled for much later. Cancel that scan
         // when the last query ends, or its timer would keep the process alive.
         if (this.#pending.count === 0 && kind === "wait") this.#timeouts.scanner.stop();
-        // The first check spares successful calls the slower, custom `instanceof` of CallError.
+        // The first check saves successful calls the slower, custom `instanceof` of CallError.
         if (outcome instanceof Error && outcome instanceof CallError) {
           const { explain = withNewStack } = this.#options;
           return resolve(rejectInCaller(() => explain(outcome, item)));

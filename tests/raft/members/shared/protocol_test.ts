@@ -69,7 +69,7 @@ const requests: Samples<MemberRequest> = {
     { kind: "change", change: { action, name: "n4", address: "d:4" } },
     [5, action, "n4", "d:4"],
   ]),
-  spare: [[{ kind: "spare" }, [6]]],
+  quorum: [[{ kind: "quorum" }, [6]]],
   report: [[{ kind: "report" }, [7]]],
   entries: [[{ kind: "entries", term: 4, first: 5, last: 2 ** 52 }, [8, 4, 5, 2 ** 52]]],
   time: [[{ kind: "time" }, [9]]],

@@ -171,7 +171,7 @@ export class FlowControl {
   /** Whether the requests in flight are too many for the timeout, given that `load` took `tookMs`. */
   #isFallingBehind(load: number, tookMs: number, idleMs: number, timeoutMs: number): boolean {
     // Even without a queue, a request may wait for the fsync before its own. If the timeout is too short for that,
-    // as on a long route, half of the spare time is allowed.
+    // as on a long route, half of the slack is allowed.
     const unqueuedMs = 2 * idleMs < timeoutMs ? 2 * idleMs : (idleMs + timeoutMs) / 2;
     const isOnlySlow = tookMs <= unqueuedMs;
     const drainMs = tookMs * this.#window.inFlight / load;

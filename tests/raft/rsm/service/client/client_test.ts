@@ -180,8 +180,8 @@ Deno.test("service client: the calls and polls of the spare client cause no repo
   await simulation.run(async () => {
     let reports = 0;
     await using client = new LineCluster(simulation).client("client", { timeoutMs: 2_500, onWaiting: () => reports++ });
-    client.spare.wait("poll", { waitMs: 0 }).catch(() => {});
-    await Promise.allSettled([client.execute("call"), client.spare.execute("urgent")]);
+    client.urgentClient.wait("poll", { waitMs: 0 }).catch(() => {});
+    await Promise.allSettled([client.execute("call"), client.urgentClient.execute("urgent")]);
     assertEquals(reports, 2);
   });
 });
