@@ -20,7 +20,7 @@ import {
 } from "../raft/rsm/admin/wrong_snapshots.ts";
 import { Sessions } from "../raft/rsm/service/server/sessions.ts";
 import { KvMachine, type KvMachineOptions } from "./machine/machine.ts";
-import { type Doubts, SnapshotSalvage } from "./machine/snapshot_salvage.ts";
+import { type Doubts, LenientRestore } from "./machine/lenient_restore.ts";
 import { groupOfCluster } from "./shards/config.ts";
 import { ShardGroupMachine } from "./shards/machine/machine.ts";
 
@@ -34,7 +34,7 @@ export interface WrongValues {
 /** A store that was rebuilt in memory. */
 type RebuiltStore = Replay<AnyMachine> & WrongValues & {
   /** Whether it began with a wrong snapshot, for lack of a better one. */
-  readonly isSalvaged: boolean;
+  readonly usesWrongSnapshot: boolean;
 };
 
 /** Rebuilds the state before `limit`. Modifies no file. */
@@ -43,28 +43,28 @@ export async function rebuildStore(
   limit: ReplayLimit,
   platform: DiskPlatform = readOnlyDisk,
 ): Promise<RebuiltStore> {
-  const salvage = new SnapshotSalvage();
-  let isSalvaged = false;
+  const lenient = new LenientRestore();
+  let usesWrongSnapshot = false;
   // A shard that arrives through the log must be checked as strictly as it was at the time.
   let isRestoring = false;
   const options: KvMachineOptions = {
-    salvage: () => isRestoring ? salvage : undefined,
-    onFull: () => salvage.refusedWrite(),
+    lenient: () => isRestoring ? lenient : undefined,
+    onFull: () => lenient.refusedWrite(),
   };
   const replay = await replayDataDirectory(
     platform.fileSystem(directory),
     limit,
     (clusterName) => machineOf(clusterName, options),
     async (machine, chunks) => {
-      isSalvaged = true;
+      usesWrongSnapshot = true;
       isRestoring = true;
       await machine.restore(chunks);
       isRestoring = false;
     },
   );
-  const doubts = salvage.doubts();
-  salvage.acceptValues();
-  return { ...replay, isSalvaged, doubts };
+  const doubts = lenient.doubts();
+  lenient.acceptValues();
+  return { ...replay, usesWrongSnapshot, doubts };
 }
 
 /** Returns the snapshot that keeps a store from starting; null if there is none, or if it is no store's directory. */
@@ -92,11 +92,11 @@ export async function recoverStore(
   const fileSystem = platform.fileSystem(directory);
   // This comes first, because the salvage of a damaged log drops the entries before the newest snapshot.
   const before = await rebuildIfWrong(directory, platform);
-  if (before?.isSalvaged === false) await setSnapshotsAside(fileSystem, before.wrongSnapshots);
+  if (before?.usesWrongSnapshot === false) await setSnapshotsAside(fileSystem, before.wrongSnapshots);
   const decided = await salvageDataDirectory(directory, platform);
   // That salvage may have promoted a spare, which can be wrong too.
   const rebuilt = before ?? (decided.loss ? await rebuildIfWrong(directory, platform) : null);
-  if (rebuilt?.isSalvaged) await replaceSnapshots(fileSystem, rebuilt.machine, rebuilt.newest);
+  if (rebuilt?.usesWrongSnapshot) await replaceSnapshots(fileSystem, rebuilt.machine, rebuilt.newest);
   return { ...decided, wrongValues: rebuilt };
 }
 

@@ -12,7 +12,7 @@
 import type { SnapshotOptions } from "../../client/options.ts";
 import type { SnapshotEntry } from "../../operations/answers.ts";
 import type { BackupContents } from "../../machine/backup_reading.ts";
-import { type Doubts, SnapshotSalvage } from "../../machine/snapshot_salvage.ts";
+import { type Doubts, LenientRestore } from "../../machine/lenient_restore.ts";
 import { WrongContentsError } from "../../state/corruption.ts";
 import { owned } from "../../state/entry.ts";
 import { exportedTtlMs } from "../../operations/queries.ts";
@@ -101,9 +101,9 @@ export async function* entriesOfShards(
 ): AsyncGenerator<SnapshotEntry> {
   const allDoubts: Doubts[] = [];
   for (const offset of offsets.values()) {
-    const salvage = new SnapshotSalvage();
-    const shard = await shardFromSnapshot(chunks(offset), salvage);
-    const doubts = salvage.doubts();
+    const lenient = new LenientRestore();
+    const shard = await shardFromSnapshot(chunks(offset), lenient);
+    const doubts = lenient.doubts();
     if (doubts !== null) allDoubts.push(doubts);
     const wrongKeys = new Set(doubts?.keys);
     for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) })) {

@@ -9,7 +9,7 @@ import type { GroupId, ShardConfiguration } from "../config.ts";
 import { configurationToCbor } from "../config_codec.ts";
 import { HostedShard } from "../machine/hosted_shard.ts";
 import { contentFrame, formatVersion, headerFrom, lastFrame, magic, servingFrame } from "../machine/snapshot.ts";
-import type { SnapshotSalvage } from "../../machine/snapshot_salvage.ts";
+import type { LenientRestore } from "../../machine/lenient_restore.ts";
 import type { CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { arrayFrom, counterFrom, formatValue, ShapeError } from "../../../raft/common/encoding/fields.ts";
@@ -100,9 +100,9 @@ export async function indexOfSnapshot(chunks: AsyncIterable<Uint8Array>): Promis
 /** Restores one shard of a merged snapshot. `chunks` must start at the shard's offset in the {@link SnapshotIndex}. */
 export async function shardFromSnapshot(
   chunks: AsyncIterable<Uint8Array>,
-  salvage?: SnapshotSalvage,
+  lenient?: LenientRestore,
 ): Promise<HostedShard> {
-  const hosted = new HostedShard({ salvage: () => salvage });
+  const hosted = new HostedShard({ lenient: () => lenient });
   const restoring = hosted.restoring();
   let hasContent = false;
   let isPastContent = false;

@@ -14,7 +14,7 @@ import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";
 import { continueHash, emptyHash, measure } from "../values.ts";
 
-/** What a salvaged state cannot vouch for. */
+/** What a lenient restore cannot vouch for. */
 export interface Doubts {
   /** The keys whose values are wrong, or look cut short. */
   readonly keys: readonly string[];
@@ -27,7 +27,7 @@ export interface Doubts {
 }
 
 /** Receives the faults for which a restore would otherwise throw a `WrongContentsError`. */
-export class SnapshotSalvage {
+export class LenientRestore {
   readonly #wrongStores: Store[] = [];
   #mayBeMore = false;
   #hasWrongOpenKvEntry = false;
