@@ -15,7 +15,7 @@ import type { SnapshotFile } from "./snapshot_file.ts";
 /** The settings of a node that takes its own snapshots, and keeps its state in memory. */
 export interface QuickStart {
   /** Whether a small state resumes from its spare; see `server/start_shortcuts.ts`. */
-  readonly resumes: "always" | "never";
+  readonly resumesFromSpare: boolean;
   /** The highest cluster version that the node supports. */
   readonly version: number;
 }
@@ -37,8 +37,8 @@ const fullCheckTerms = 13;
 type Saved = Pick<SnapshotFile, "bytes" | "snapshot">;
 
 /** Whether a node with this regular snapshot has a use for a spare at its start. */
-export function mayResume({ resumes }: QuickStart, newest: Saved | null): boolean {
-  if (resumes === "never") return false;
+export function mayResume({ resumesFromSpare }: QuickStart, newest: Saved | null): boolean {
+  if (!resumesFromSpare) return false;
   // A watch may need a replay from that snapshot, beside the live state.
   return newest === null || newest.bytes <= smallStateBytes;
 }

@@ -15,7 +15,7 @@ import { configuration, inChunks, pattern } from "./samples.ts";
 /** Opens a directory, however short its log. Spans end early, because one that reaches beyond the spare is not skimmed. */
 export async function openQuickly(options: OpenOptions): Promise<FileStorage> {
   using _thresholds = setThresholds({ "spare.replayBytes": 1, "log.spanBytes": 400 });
-  return await FileStorage.open({ ...options, quickStart: { resumes: "always", version: currentVersion } });
+  return await FileStorage.open({ ...options, quickStart: { resumesFromSpare: true, version: currentVersion } });
 }
 
 /** Saves a spare from which a node can resume. */
