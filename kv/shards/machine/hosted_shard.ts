@@ -16,25 +16,28 @@ import type { SessionLimits } from "../../../raft/rsm/service/session_table.ts";
 import type { SequenceScale } from "../../../raft/rsm/service/sequence.ts";
 
 /**
- * A shard takes no steps ahead of the clock: if it is lost entirely, the clock alone must lead to a number above all
- * that it has issued. Its rate is lower than a cluster's, because the index of a page is the sum over all shards.
+ * How a shard's sequence numbers follow the wall clock; see `raft/rsm/service/sequence.ts`.
+ *
+ * - The rate is lower than a cluster's, because the index of a page is the sum of all shards' numbers.
+ * - A recovery adds no safety margin. A shard that is later lost entirely restarts from the clock alone, and must still
+ *   exceed every number that it has issued.
  */
 const shardScale: SequenceScale = { numbersPerMs: 16, maxSteps: 0 };
 
-/** What a group's quota counts. */
+/** How a group measures its shards against its quota. */
 interface Accounting {
-  /** See `GroupState.countsMemory`. */
+  /** Whether the quota counts memory usage instead of encoded size. */
   readonly countsMemory: boolean;
 }
 
-/** A shard with its data. */
+/** A shard whose data this group holds. Its sessions move with it, so retries are deduplicated after a move. */
 export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer> {
   /** The shard's key/value store. */
   readonly store: KvMachine;
-  /** How much memory the shard's sessions may use, in bytes. The group sets it before each command. */
+  /** The memory limits of the shard's sessions. The group sets it before each command. */
   sessionAllowance: SessionLimits | null = null;
 
-  /** The first cluster version whose members can decode the results in the restored sessions. */
+  /** The minimum cluster version that can decode the results in the restored sessions. */
   #resultsSince = 0;
 
   /** Creates an empty shard. */
@@ -44,7 +47,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     this.store = store;
   }
 
-  /** The first cluster version whose members can read what has been restored so far. */
+  /** The minimum cluster version that a group needs to receive this shard, given the data restored so far. */
   get restoredSince(): number {
     return Math.max(this.#resultsSince, this.store.restoredSince);
   }
@@ -61,7 +64,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return shardScale;
   }
 
-  /** See `Sessions.timeStepped`. */
+  /** Postpones deadlines after a jump of cluster time, and passes the new time to the store. */
   override timeStepped(fromMs: number, toMs: number): void {
     super.timeStepped(fromMs, toMs);
     this.store.timeAdvanced(this.clusterTimeMs);
@@ -73,7 +76,7 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return countsMemory ? store.memoryBytes : store.encodedBytes;
   }
 
-  /** Executes a command that may add at most `freeBytes`. */
+  /** Executes a command that may grow the store by at most `freeBytes`, the unused part of the group's quota. */
   applyWithin(
     group: Accounting,
     freeBytes: number,
@@ -84,7 +87,10 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return store.withSharedQuota(freeBytes, group.countsMemory, () => this.apply(command, context));
   }
 
-  /** Stands in for `recovered` in logs before cluster version 10. It can resume twice at the same number. */
+  /**
+   * Handles a disaster recovery before cluster version 10; later versions use `recovered`. The new sequence number follows
+   * the log's time instead of the recovery's, so two recoveries of the same state can issue the same numbers.
+   */
   recoveredByLogTime(clusterTimeMs: number): void {
     this.resumeAt(shardScale.numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));
   }
