@@ -215,8 +215,8 @@ export class WireListener {
    * Counts a connection toward the connection limit of its role ("peer", "member" or "client"). Returns a refusal if
    * the limit leaves no slot for the connection, otherwise null.
    */
-  #takeSlot(slot: Slot, hello: Hello): HelloRefusal | null {
-    const limit = this.#slots.move(slot, hello.role, hostOf(callerOf(hello, slot.connection).address));
+  #takeSlot(slot: Slot, hello: Hello, caller: Caller): HelloRefusal | null {
+    const limit = this.#slots.move(slot, hello.role, hostOf(caller.address));
     if (limit === null) return null;
     const message = `the node has reached ${this.#describe(limit, "all are in use")}`;
     return { errorCode: "tooManyConnections", message };
@@ -250,10 +250,11 @@ export class WireListener {
 
   #admit(slot: Slot, hello: Hello): void {
     const { connection } = slot;
-    const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello);
+    const caller = callerOf(hello, connection);
+    const refusal = this.#checkHello(hello) ?? this.#takeSlot(slot, hello, caller);
     if (refusal !== null) return this.#refuse(connection, refusal);
     const terms = termsFor(hello, this.#limits);
-    const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello);
+    const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello, caller);
     if (this.#asksForRelay(hello)) this.#options.onRelay?.(accepted, hello, () => this.#serve(accepted, hello));
     else this.#serve(accepted, hello);
   }
@@ -376,9 +377,16 @@ export class AcceptedConnection {
   readonly #slot: Slot;
 
   /** Used by {@link WireListener}. */
-  constructor(slots: ConnectionSlots, slot: Slot, limits: WireLimits, terms: ConnectionTerms, hello: Hello) {
+  constructor(
+    slots: ConnectionSlots,
+    slot: Slot,
+    limits: WireLimits,
+    terms: ConnectionTerms,
+    hello: Hello,
+    caller: Caller,
+  ) {
     this.connection = slot.connection;
-    this.caller = callerOf(hello, slot.connection);
+    this.caller = caller;
     this.version = hello.version;
     this.limits = limits;
     this.#terms = terms;

@@ -7,6 +7,7 @@ import { anonymousHello } from "../../../raft/wire/hello.ts";
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { ConnectionSlots } from "../../../raft/wire/connection_slots.ts";
 import { AcceptedConnection } from "../../../raft/wire/listener.ts";
+import { callerOf } from "../../../raft/wire/relay_hello.ts";
 import { decodeCall, encodeCall, readAnyBody } from "../../../raft/wire/rpc.ts";
 import { failWith, RpcServer } from "../../../raft/wire/rpc_server.ts";
 import { microtasks, ScriptedSocket } from "./scripted_network.ts";
@@ -44,7 +45,10 @@ function serve(
 function connect(server: RpcServer, socket: ScriptedSocket, clock: ManualClock): void {
   const connection = new Connection(socket, clock, wireLimits, { frame: () => {}, closed: () => {} });
   const slots = new ConnectionSlots(wireLimits, () => {});
-  server.accept(new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, anonymousHello));
+  const caller = callerOf(anonymousHello, connection);
+  server.accept(
+    new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, anonymousHello, caller),
+  );
 }
 
 /** The bodies of the replies written so far. */
@@ -137,7 +141,8 @@ Deno.test("rpc server: the reply to a failed request depends on the version in t
     const connection = new Connection(socket, clock, wireLimits, { frame: () => {}, closed: () => {} });
     const slots = new ConnectionSlots(wireLimits, () => {});
     const hello = { ...anonymousHello, version };
-    server.accept(new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, hello));
+    const caller = callerOf(hello, connection);
+    server.accept(new AcceptedConnection(slots, slots.take(connection, "127.0.0.1"), wireLimits, terms, hello, caller));
     socket.receive(encodeCall(1, null));
     assertEquals(bodies(socket), [[version, "why"]]);
   }
