@@ -155,12 +155,15 @@ export class SilenceDetector {
     const status = await askStatus(address, options).catch(() => null);
     // If the silent server has answered in the meantime, keep the connection: newer requests may be in flight on it.
     if (link !== this.#channel.current || link.lastProgressMs !== lastProgressMs) return;
-    if (status?.leader === silent && status.clusterId === link.client.server.clusterId && status.id !== silent) {
+    const { clusterId } = link.client.server;
+    const isStillLeader = status?.leader === silent;
+    const isFromOtherMember = status?.clusterId === clusterId && status.id !== silent;
+    if (isStillLeader && isFromOtherMember) {
       this.#channel.group.relays.named({ name: silent, address: link.relayedTo ?? link.address }, address);
     }
-    if (status === null || status.leader === silent || !["", link.client.server.clusterId].includes(status.clusterId)) {
-      return this.timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
-    }
+    // A node that has not joined yet has no cluster id.
+    const isUsable = status !== null && ["", clusterId].includes(status.clusterId);
+    if (!isUsable || isStillLeader) return this.timeout.recordFalseAlarm(silentMs, this.#settings.clock.monotonicMs());
     const leader = [{ id: status.id, address }, ...status.peers].find(({ id }) => id === status.leader);
     if (leader === undefined) return;
     this.#channel.group.leader = null;
