@@ -88,8 +88,8 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
   }
 
   /**
-   * Handles a disaster recovery before cluster version 10; later versions use `recovered`. The new sequence number follows
-   * the log's time instead of the recovery's, so two recoveries of the same state can issue the same numbers.
+   * Handles a disaster recovery before cluster version 10; later versions use `recovered`. The new sequence number
+   * follows the log's time instead of the recovery's, so two recoveries of one state can issue the same numbers.
    */
   recoveredByLogTime(clusterTimeMs: number): void {
     this.resumeAt(shardScale.numbersPerMs * Math.max(this.clusterTimeMs, clusterTimeMs));

@@ -46,7 +46,7 @@ Deno.test("renewal rounds: 256 members of one shard share a timer, which ends wi
   assertEquals(clock.pendingTimers, 0);
 });
 
-Deno.test("renewal rounds: late renewals take the spare connection together", async () => {
+Deno.test("renewal rounds: late renewals take the urgent connection together", async () => {
   const clock = new ManualClock();
   const client = { clock, renewalRounds: new RenewalRounds(() => clock) };
   const stuck = () => new Promise<number>(() => {});

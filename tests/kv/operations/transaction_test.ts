@@ -122,7 +122,7 @@ Deno.test("transaction: a failed write rolls back all earlier writes, including 
     assertEquals(
       store.read("bytes").value,
       new Uint8Array([1, 2, 3, 9]),
-      "the spare capacity of the buffer can be reused",
+      "the free capacity of the buffer can be reused",
     );
   }
 });

@@ -175,7 +175,7 @@ Deno.test("service client: many clients share one timer, each call times out at 
   assertEquals(clock.pendingTimers, 0);
 });
 
-Deno.test("service client: the calls and polls of the spare client cause no reports of their own", async () => {
+Deno.test("service client: the calls and polls of the urgent client cause no reports of their own", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     let reports = 0;
