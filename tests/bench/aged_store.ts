@@ -25,8 +25,10 @@ export interface Run {
   readonly hosts?: readonly number[];
 }
 
-/** The cost of a start up to the first answered write, without the imports. */
+/** The cost of a start up to the first answered write. */
 export interface StartCost {
+  /** The import of the library's sources, which the other times do not include. */
+  readonly importMs: number;
   readonly ms: number;
   readonly cpuMs: number;
   readonly residentMiB: number;
@@ -68,13 +70,14 @@ async function openDenoKv({ directory }: Run): Promise<Store> {
   return { put: (key, value) => kv.set([key], value), [Symbol.asyncDispose]: () => Promise.resolve(kv.close()) };
 }
 
-async function measureAndWrite(release: Bundle | null, run: Run): Promise<void> {
+async function measureAndWrite(release: Bundle | null, run: Run, importMs: number): Promise<void> {
   const sinceMs = performance.now();
   const before = process.cpuUsage();
   await using store = release === null ? await openDenoKv(run) : await openBalsa(release, run);
   const ms = performance.now() - sinceMs;
   const { user, system } = process.cpuUsage(before);
-  const cost: StartCost = { ms, cpuMs: (user + system) / 1000, residentMiB: process.memoryUsage.rss() / 2 ** 20 };
+  const residentMiB = process.memoryUsage.rss() / 2 ** 20;
+  const cost: StartCost = { importMs, ms, cpuMs: (user + system) / 1000, residentMiB };
   console.log(JSON.stringify(cost));
   const value = "v".repeat(run.valueBytes);
   let written = 0;
@@ -86,8 +89,9 @@ async function measureAndWrite(release: Bundle | null, run: Run): Promise<void> 
 
 if (import.meta.main) {
   const run: Run = JSON.parse(Deno.args[0] ?? "");
+  const sinceMs = performance.now();
   const release = run.url === null ? null : await import(run.url);
-  if (run.hosts === undefined) await measureAndWrite(release, run);
+  if (run.hosts === undefined) await measureAndWrite(release, run, performance.now() - sinceMs);
   else {
     await Promise.all(run.hosts.map((at) => startNode(release, run, at)));
     await new Response(Deno.stdin.readable).text();

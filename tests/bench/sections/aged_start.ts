@@ -1,6 +1,6 @@
 /**
- * What it costs to start a store that has a past, beside release 0.9.0 and Deno KV. A million lone writes need as many
- * fsyncs, so set `TMPDIR` to a tmpfs.
+ * What it costs to start a store that has a past, beside Deno KV, and a large store, beside the last release. A million
+ * lone writes need as many fsyncs, so set `TMPDIR` to a tmpfs.
  *
  * @module
  */
@@ -14,7 +14,7 @@ import type { Findings, Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { checkOut } from "./releases.ts";
 
-const release = "0.9.0";
+const release = Object.keys(commits).at(-1) ?? "";
 const ownUrl = new URL("../../../mod.ts", import.meta.url).href;
 const program = fileURLToPath(new URL("../aged_store.ts", import.meta.url));
 const trials = 3;
@@ -35,7 +35,7 @@ async function costOf(run: Run): Promise<StartCost> {
 
 function medianOf(costs: readonly StartCost[]): StartCost {
   const of = (field: keyof StartCost): number => median(costs.map((cost) => cost[field]));
-  return { ms: of("ms"), cpuMs: of("cpuMs"), residentMiB: of("residentMiB") };
+  return { importMs: of("importMs"), ms: of("ms"), cpuMs: of("cpuMs"), residentMiB: of("residentMiB") };
 }
 
 async function medianCostOf(run: Run): Promise<StartCost> {
@@ -55,8 +55,8 @@ async function releaseUrl(): Promise<string> {
   return pathToFileURL(`${directory}/mod.ts`).href;
 }
 
-/** Ages one store in steps. The release opens the same directory, whose log and regular snapshots are as its own. */
-async function balsaRows(load: Load, pasts: readonly number[], oldUrl: string): Promise<Table["rows"]> {
+/** Ages one store in steps. */
+async function balsaRows(load: Load, pasts: readonly number[]): Promise<Table["rows"]> {
   await using store = await newStore(ownUrl, load);
   const isMember = load.addresses.length > 0;
   await using _others = isMember ? commandOf({ ...store, hosts: [1, 2] }, "piped").spawn() : null;
@@ -68,10 +68,9 @@ async function balsaRows(load: Load, pasts: readonly number[], oldUrl: string): 
     await costOf({ ...store, writes: past - (pasts[at - 1] ?? -load.keys), end: "kill" });
     const killed = await costOf(store);
     const closed = await medianCostOf(store);
-    const old = await costOf({ ...store, url: oldUrl });
     youngMs ??= closed.ms;
-    const others = [killed, old].flatMap(({ ms, residentMiB }) => [ms, residentMiB]);
-    rows.push([name, load.keys, past, closed.ms, closed.cpuMs, closed.ms / youngMs, closed.residentMiB, ...others]);
+    const afterClose = [closed.importMs, closed.ms, closed.cpuMs, closed.ms / youngMs, closed.residentMiB];
+    rows.push([name, load.keys, past, ...afterClose, killed.ms, killed.residentMiB]);
   }
   return rows;
 }
@@ -91,25 +90,23 @@ async function denoKvRows(load: Load, pasts: readonly number[]): Promise<Table["
 
 /** Starts of small stores after many writes. */
 export async function agedStart({ entries }: Sizes): Promise<Findings> {
-  const oldUrl = await releaseUrl();
   // By default, the third is near the longest log: lone writes of one key are about to cause a regular snapshot.
   const pasts = [0, 0.2, 0.6, 1].map((share) => Math.round(share * entries));
   const rows = [];
   const peerRows = [];
   for (const [keys, valueBytes] of [[1, 8], [10_000, 100]] as const) {
     const load = { keys, valueBytes, inFlight: batched, addresses: [] };
-    rows.push(...await balsaRows({ ...load, inFlight: 1 }, pasts, oldUrl));
-    rows.push(...await balsaRows(load, pasts, oldUrl));
-    rows.push(...await balsaRows({ ...load, addresses: Array.from({ length: 3 }, freeAddress) }, pasts, oldUrl));
+    rows.push(...await balsaRows({ ...load, inFlight: 1 }, pasts));
+    rows.push(...await balsaRows(load, pasts));
+    rows.push(...await balsaRows({ ...load, addresses: Array.from({ length: 3 }, freeAddress) }, pasts));
     peerRows.push(...await denoKvRows(load, pasts));
   }
-  const closed = ["ms", "CPU ms", "times no past", "MiB"];
+  const closed = ["import, ms", "start, ms", "CPU ms", "times no past", "MiB"];
   return {
     tables: [{
       title: "The start of a store with a past",
-      note:
-        `up to the first answered write, without imports; medians of ${trials} starts after a close, then single starts`,
-      columns: ["", "keys", "overwrites", ...closed, "after kill -9, ms", "MiB", `${release}, ms`, "MiB"],
+      note: `up to the first answered write; medians of ${trials} starts after a close, then single starts`,
+      columns: ["", "keys", "overwrites", ...closed, "after kill -9, ms", "MiB"],
       rows,
     }, {
       title: "The same for Deno KV",
