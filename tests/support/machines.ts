@@ -5,6 +5,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { bundled } from "./bundles.ts";
 import { ProcessCluster } from "./process_cluster.ts";
 import { until } from "./until.ts";
 import { configFlags } from "./deno_config.ts";
@@ -12,8 +13,18 @@ import { configFlags } from "./deno_config.ts";
 const root = new URL("../../", import.meta.url);
 const main = fileURLToPath(new URL("shell/main.ts", root));
 
-/** The arguments with which Deno runs `balsa`. The working directory must be the repository's root. */
-export const balsa: readonly string[] = ["run", "--quiet", "--no-lock", ...await configFlags("shell"), "-A", main];
+/** The arguments with which Deno runs `balsa` from the sources. The working directory must be the repository's root. */
+export const balsaSources: readonly string[] = [
+  "run",
+  "--quiet",
+  "--no-lock",
+  ...await configFlags("shell"),
+  "-A",
+  main,
+];
+
+/** The same, from the bundle if this run has one. A test that patches a module of Balsa needs the sources. */
+export const balsa: readonly string[] = bundled(balsaSources);
 
 /** The exit code and output of a command. */
 export interface CommandOutcome {

@@ -10,6 +10,7 @@ import {
   nodeEnvironment,
   type NodeSettings,
 } from "../../shell/process/node_settings.ts";
+import { bundled } from "./bundles.ts";
 import { freePorts } from "./free_ports.ts";
 import { until } from "./until.ts";
 
@@ -105,9 +106,10 @@ export class ProcessCluster implements AsyncDisposable {
   spawn(id: string, command: Deno.CommandOptions): void {
     const { program = Deno.execPath } = this.#options;
     const { stdout = "null", stderr = "piped" } = command;
+    const args = bundled(command.args ?? []);
     const env = { ...this.#options.env ?? nodeEnvironment(), ...command.env };
     // The nodes of `balsa start` exit when their standard input closes, so the pipe has to stay open.
-    const process = new Deno.Command(program(), { ...command, env, stdin: "piped", stdout, stderr }).spawn();
+    const process = new Deno.Command(program(), { ...command, args, env, stdin: "piped", stdout, stderr }).spawn();
     const log = { text: "" };
     const collect = async (stream: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<void> => {
       for await (const text of stream.pipeThrough(new TextDecoderStream())) log.text += text;

@@ -5,7 +5,7 @@
 import { assert } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { configFlags } from "../../support/deno_config.ts";
-import { balsa } from "../../support/machines.ts";
+import { balsaSources } from "../../support/machines.ts";
 import { hostIps, inSandbox, run, whyNoSandbox } from "./sandbox.ts";
 
 const skipReason = await whyNoSandbox();
@@ -19,10 +19,10 @@ Deno.test({
     try {
       // This also downloads the shell's packages, which is impossible in the sandbox.
       const peers = Object.keys(hostIps).map((host) => `${host}=${host}.balsa.test:7001`).join();
-      await run([Deno.execPath(), ...balsa, "tls", "init", "--peers", peers, "--out", directory]);
+      await run([Deno.execPath(), ...balsaSources, "tls", "init", "--peers", peers, "--out", directory]);
       const scenario = fileURLToPath(new URL("scenario.ts", import.meta.url));
       const deno = [Deno.execPath(), "run", "--quiet", "--no-lock", ...await configFlags(), "-A"];
-      const { success, stdout, stderr } = await inSandbox(...deno, scenario, directory, ...balsa).output();
+      const { success, stdout, stderr } = await inSandbox(...deno, scenario, directory, ...balsaSources).output();
       console.log(new TextDecoder().decode(stdout).trimEnd());
       assert(success, new TextDecoder().decode(stderr));
     } finally {

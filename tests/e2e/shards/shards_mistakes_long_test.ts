@@ -6,14 +6,15 @@ import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { ShardClerk, ShardController, shardOf } from "../../../kv/mod.ts";
 import { LocalShards, type NodeChild, startNode } from "../../../shell/process/local_cluster.ts";
 import { freePorts } from "../../support/free_ports.ts";
+import { balsa } from "../../support/machines.ts";
 import { until } from "../../support/until.ts";
 
 const shardCount = 64;
 
-/** Runs `balsa shards …` through `deno task`. */
+/** Runs `balsa shards …`. */
 async function shards(servers: readonly string[], ...words: readonly string[]) {
   const { code, stdout, stderr } = await new Deno.Command(Deno.execPath(), {
-    args: ["task", "--quiet", "shards", ...words, "--servers", servers.join(",")],
+    args: [...balsa, "shards", ...words, "--servers", servers.join(",")],
     cwd: new URL("../../../", import.meta.url),
     env: { NO_COLOR: "1" },
     stdin: "null",
