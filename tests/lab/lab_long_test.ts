@@ -5,7 +5,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
-import { scaled } from "../support/scaled.ts";
+import { seeds } from "../support/seeds.ts";
 import { publishedResults } from "./published.ts";
 import { runVirtual } from "./run_case.ts";
 import { memoryCases } from "./scenarios/memory.ts";
@@ -13,7 +13,7 @@ import { caseName, labCases } from "./suites.ts";
 
 for (const test of labCases) {
   Deno.test(`lab: ${caseName(test)}`, async () => {
-    for (let seed = 1; seed <= scaled(test.seedsInTest); seed++) {
+    for (const seed of seeds(test.seedsInTest)) {
       const { failure } = await runVirtual(test, seed);
       if (failure === null) continue;
       throw new Error(
