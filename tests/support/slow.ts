@@ -1,6 +1,6 @@
 /**
  * Marks the tests that need only Deno, but take too long for the quick run. `deno task test` leaves them out when it is
- * given neither a path nor a filter, and `deno task test --slow` runs only them.
+ * given neither a path nor a filter, and `deno task test --slow` leaves out the quick ones.
  *
  * @module
  */

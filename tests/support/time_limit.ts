@@ -15,13 +15,15 @@ const register = Deno.test;
 
 /** Accepts every overload of `Deno.test`: a name, options and a function, each optional, in this order. */
 function test(...parts: readonly Part[]): void {
-  if (skipsAsQuick()) return;
   const definition = { timeout } as Deno.TestDefinition;
   for (const part of parts) {
     if (typeof part === "string") definition.name = part;
     else if (typeof part === "function") definition.fn = part;
     else Object.assign(definition, part);
   }
+  // A run of the quick tests may have skipped a conditional one, for lack of a program.
+  const isConditional = definition.ignore !== undefined;
+  if (skipsAsQuick() && !isConditional) return;
   // Record the caller's location. Otherwise Deno reports this file as the location of every test.
   const caller = new Error().stack?.split("\n").slice(2).find((frame) => !frame.includes("/support/slow.ts"));
   const location = /file:.+:\d+:\d+/.exec(caller ?? "")?.[0];
