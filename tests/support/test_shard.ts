@@ -19,7 +19,23 @@ export function shardIn(args: readonly string[]): Shard | null {
   return number >= 1 && number <= count ? { number, count } : null;
 }
 
-/** Returns a shard's modules. Neighbours tend to cost the same, so they are dealt out in turn. */
-export function modulesOf({ number, count }: Shard, modules: readonly string[]): string[] {
-  return modules.toSorted().filter((_, at) => at % count === number - 1);
+/** Returns a shard's items. Neighbours tend to cost the same, so they are dealt out in turn. */
+export function itemsOf<Item>({ number, count }: Shard, items: readonly Item[]): Item[] {
+  return items.filter((_, at) => at % count === number - 1);
+}
+
+/** Returns a shard's modules, whatever their order. */
+export function modulesOf(shard: Shard, modules: readonly string[]): string[] {
+  return itemsOf(shard, modules.toSorted());
+}
+
+/** Returns a shard's part of `total` consecutive seeds. */
+export function seedsOf(
+  { number, count }: Shard,
+  firstSeed: number,
+  total: number,
+): { firstSeed: number; seeds: number } {
+  const start = Math.floor(total * (number - 1) / count);
+  const end = Math.floor(total * number / count);
+  return { firstSeed: firstSeed + start, seeds: end - start };
 }

@@ -3,8 +3,10 @@
  * sources compile.
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { itemsOf, seedsOf } from "../../support/test_shard.ts";
+import { parseArguments } from "./arguments.ts";
 import { catalogue } from "./catalogue.ts";
-import { checkNames } from "./checks.ts";
+import { checkNames, exemptChecks } from "./checks.ts";
 import { knownBugs } from "./known_bugs.ts";
 import { formatCatches, parseCatches, readCatches } from "./last_catches.ts";
 import { editsOf, locate, patched, trialName } from "./mutant.ts";
@@ -25,6 +27,23 @@ Deno.test("every check that a mutant names exists", () => {
   for (const { name, provokes = [] } of catalogue) {
     for (const check of provokes) assert(checkNames.includes(check), `${name}: ${check}`);
   }
+});
+
+Deno.test("every check is tried alone on a mutant, so that a run in shards finds a check that catches none", () => {
+  const provoked = new Set(catalogue.flatMap(({ provokes = [] }) => provokes));
+  assertEquals(checkNames.filter((check) => !provoked.has(check) && !exemptChecks.has(check)), []);
+});
+
+Deno.test("the shards together try each mutant and each control seed once", () => {
+  const parts = [1, 2, 3].map((number) => parseArguments([`--shard=${number}/3`, "--shards"]).part);
+  const names = catalogue.map(({ name }) => name);
+  assertEquals(parts.flatMap((part) => itemsOf(part, names)).sort(), names.toSorted());
+  assertEquals(parts.map((part) => seedsOf(part, 1, 25)), [
+    { firstSeed: 1, seeds: 8 },
+    { firstSeed: 9, seeds: 8 },
+    { firstSeed: 17, seeds: 9 },
+  ]);
+  assertThrows(() => parseArguments(["--shard=4/3"]), RangeError, "--shard=2/3");
 });
 
 Deno.test("every patch finds its text exactly once, and changes it", async () => {

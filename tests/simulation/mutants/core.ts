@@ -32,6 +32,7 @@ export const coreMutants: readonly Mutant[] = [
     }],
     whyItMatters: "each election times out while its votes are being written, so slow disks never get a leader",
     focus: "syncs",
+    provokes: ["liveness"],
   },
   {
     name: "leader-not-sticky",

@@ -12,6 +12,7 @@ import { catchesOf, idleChecks, lineOf, matrix, survivors, type Tried } from "./
 import { tryMutant } from "./trial.ts";
 import { ScratchCopy } from "./scratch_copy.ts";
 import { runProgram } from "../../support/command_line.ts";
+import { itemsOf, seedsOf } from "../../support/test_shard.ts";
 
 /** Number of seeds that the unmodified sources must pass before any mutant is tried. */
 const controlSeeds = 25;
@@ -45,8 +46,8 @@ async function control(
   signal: AbortSignal,
 ): Promise<string | null> {
   await using copy = await ScratchCopy.open();
-  const seeds = Math.min(given.seeds, controlSeeds);
-  const budget = { firstSeed: given.seed, seeds, timeMs: controlMs, signal };
+  const { firstSeed, seeds } = seedsOf(given.part, given.seed, Math.min(given.seeds, controlSeeds));
+  const budget = { firstSeed, seeds, timeMs: controlMs, signal };
   for (const swarm of new Set(tasks.map(({ mutant }) => mutant.swarm))) {
     const { verdict, tookMs } = await tryMutant(copy, null, budget, { swarm });
     const which = swarm === undefined ? "swarm" : `swarm of ${swarm}`;
@@ -85,8 +86,9 @@ async function tryAll(
 async function main(): Promise<number> {
   const given = parseArguments(Deno.args);
   const tasks = tasksOf(given);
+  const ownTasks = itemsOf(given.part, tasks);
   if (given.list) {
-    for (const { mutant: { name, origin, whyItMatters } } of tasks.filter(({ only }) => only === null)) {
+    for (const { mutant: { name, origin, whyItMatters } } of ownTasks.filter(({ only }) => only === null)) {
       console.log(`${name}\n  ${origin}\n  ${whyItMatters}`);
     }
     return 0;
@@ -104,10 +106,12 @@ async function main(): Promise<number> {
     return 1;
   }
   const lastCatches = await readCatches();
-  const tried = await tryAll(tasks, given, given.afresh ? new Map() : lastCatches, interrupted.signal);
+  const tried = await tryAll(ownTasks, given, given.afresh ? new Map() : lastCatches, interrupted.signal);
   console.log(matrix(tried));
   if (given.remember) await writeCatches(new Map([...lastCatches, ...catchesOf(tried)]));
-  const idle = given.filter.length === 0 && !given.shards ? idleChecks(tried) : [];
+  // A partial run answers only for the checks that it has tried alone.
+  const isWhole = given.filter.length === 0 && !given.shards && given.part.count === 1;
+  const idle = idleChecks(tried).filter((check) => isWhole || tried.some(({ only }) => only === check));
   if (idle.length > 0) console.log(`Checks that caught no mutant: ${idle.join(", ")}`);
   const left = survivors(tried);
   if (left.length > 0) console.log(`NOT CAUGHT: ${left.join(", ")}`);

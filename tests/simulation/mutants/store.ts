@@ -118,6 +118,7 @@ export const storeMutants: readonly Mutant[] = [
       "    const groups = this.#groups.along(key);\n",
     whyItMatters: "idle watches slow down the writes to other keys",
     focus: "steady",
+    provokes: ["cost"],
   },
   {
     name: "expiry-at-a-fixed-rate",
@@ -127,6 +128,7 @@ export const storeMutants: readonly Mutant[] = [
     replace: "const extra = 0 * added + ",
     whyItMatters: "expired keys stay readable, and fill the store",
     focus: "steady",
+    provokes: ["backlog"],
   },
   {
     name: "costly-batch-in-one-entry",
@@ -136,5 +138,6 @@ export const storeMutants: readonly Mutant[] = [
     replace: "if (starts.length >= 1) return",
     whyItMatters: "a batch of revocations pauses all nodes for a second",
     focus: "steady",
+    provokes: ["turn-budget"],
   },
 ];
