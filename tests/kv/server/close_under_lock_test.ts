@@ -171,6 +171,25 @@ Deno.test("close under a lock: the abort does not wait for the disk", async () =
   });
 });
 
+Deno.test("close: a server without a port answers a call that was made just before", async () => {
+  const server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  await clerk.increment("rounds");
+  const [rounds] = await Promise.all([clerk.increment("rounds"), server.close()]);
+  assertEquals(rounds, 2);
+});
+
+Deno.test("close under a lock: work that was stopped just before the close still releases its lock", async () => {
+  const server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const held = await clerk.lock("job");
+  const closing = server.close();
+  // Stopped work unwinds through its callers first.
+  for (let depth = 0; depth < 20; depth++) await null;
+  const [isReleased] = await Promise.all([held.release(), closing]);
+  assertEquals(isReleased, true);
+});
+
 slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {
   using stack = new DisposableStack();
   const root = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
