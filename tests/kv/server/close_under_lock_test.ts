@@ -10,8 +10,9 @@
  */
 import { assertEquals } from "@std/assert";
 import { stub } from "@std/testing/mock";
-import { type Clerk, ClerkError, KvServer } from "../../../mod.ts";
+import { type Clerk, ClerkError, KvServer, MemoryPlatform } from "../../../mod.ts";
 import { TestClock } from "../../../kv/server/test_clock.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { slow } from "../../support/slow.ts";
 
@@ -179,15 +180,53 @@ Deno.test("close: a server without a port answers a call that was made just befo
   assertEquals(rounds, 2);
 });
 
-Deno.test("close under a lock: work that was stopped just before the close still releases its lock", async () => {
-  const server = await KvServer.inMemory();
-  await using clerk = server.clerk();
-  const held = await clerk.lock("job");
-  const closing = server.close();
-  // Stopped work unwinds through its callers first.
-  for (let depth = 0; depth < 20; depth++) await null;
-  const [isReleased] = await Promise.all([held.release(), closing]);
-  assertEquals(isReleased, true);
+/** Starts a server without a port on a platform of the program's own, in real time. */
+function startOnOwnPlatform(): Promise<KvServer> {
+  const memory = new MemoryPlatform({ clock: new TestClock(realClock) });
+  const platform = { ...memory, fileSystem: (directory: string) => memory.fileSystem(directory) };
+  return KvServer.start({ dataDir: "data", listen: "none", platform });
+}
+
+const realTimeStarts = { "in memory": () => KvServer.inMemory(), "on a custom platform": startOnOwnPlatform };
+
+for (const [where, startServer] of Object.entries(realTimeStarts)) {
+  Deno.test(`close under a lock: ${where}, work that was just stopped still releases its lock`, async () => {
+    const server = await startServer();
+    await using clerk = server.clerk();
+    const held = await clerk.lock("job");
+    const closing = server.close();
+    // Stopped work unwinds through its callers first.
+    for (let depth = 0; depth < 20; depth++) await null;
+    const [isReleased] = await Promise.all([held.release(), closing]);
+    assertEquals(isReleased, true);
+  });
+
+  Deno.test(`close under a lock: ${where}, calls in flight with the lock's signal get their answers`, async () => {
+    const server = await startServer();
+    await using clerk = server.clerk();
+    await clerk.put("color", "blue");
+    const { signal } = await clerk.lock("job");
+    const calls = Promise.all([clerk.get("color", { signal }), clerk.increment("rounds", 1, { signal })]);
+    const [results] = await Promise.all([calls, server.close()]);
+    assertEquals([results, signal.aborted], [["blue", 1], true]);
+  });
+}
+
+Deno.test("close under a lock: a call that the server never answers is aborted when the server is gone", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const server = await start(simulation, false);
+    await using clerk = server.clerk({ network: simulation.process("client").start().network });
+    await clerk.put("color", "blue");
+    const { signal } = await clerk.lock("job");
+    simulation.network.block("client", "n1");
+    let code = "pending";
+    clerk.get("color", { signal, timeoutMs: Infinity }).then(() => code = "answered", (error) => code = error.code);
+    await simulation.sleep(10);
+    await server.close();
+    await simulation.sleep(0);
+    assertEquals(code, "aborted");
+  });
 });
 
 slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {
