@@ -17,8 +17,8 @@ import { itemsOf, seedsOf } from "../../support/test_shard.ts";
 /** Number of seeds that the unmodified sources must pass before any mutant is tried. */
 const controlSeeds = 25;
 
-/** Time limit for those seeds, in milliseconds. */
-const controlMs = 900_000;
+/** Time limit for those seeds, in milliseconds. They take a quarter of it on a slow core. */
+const controlMs = 3_600_000;
 
 /** A mutant to try. `only` is the single check to enable, or null for all checks. */
 interface Task {
