@@ -212,21 +212,36 @@ for (const [where, startServer] of Object.entries(realTimeStarts)) {
   });
 }
 
-Deno.test("close under a lock: a call that the server never answers is aborted when the server is gone", async () => {
+Deno.test("close under a lock: an unanswered call fails when the server is gone, or when the program aborts it", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const server = await start(simulation, false);
     await using clerk = server.clerk({ network: simulation.process("client").start().network });
     await clerk.put("color", "blue");
-    const { signal } = await clerk.lock("job");
+    const held = await clerk.lock("job");
+    const own = new AbortController();
     simulation.network.block("client", "n1");
-    let code = "pending";
-    clerk.get("color", { signal, timeoutMs: Infinity }).then(() => code = "answered", (error) => code = error.code);
+    const failures = [own, held].map(({ signal }) =>
+      clerk.get("color", { signal }).catch(({ code }) => [code, simulation.nowMs])
+    );
     await simulation.sleep(10);
-    await server.close();
-    await simulation.sleep(0);
-    assertEquals(code, "aborted");
+    const closingAtMs = simulation.nowMs;
+    const closing = server.close();
+    own.abort();
+    await closing;
+    const goneAtMs = simulation.nowMs;
+    assertEquals(await Promise.all(failures), [["aborted", closingAtMs], ["aborted", goneAtMs]]);
   });
+});
+
+Deno.test("close under a lock: a grant during the close starts no work", async () => {
+  const server = await KvServer.inMemory();
+  const clerk = server.clerk();
+  await clerk.put("color", "blue");
+  const outcome = clerk.lock("job").then(() => "granted", (error) => error.code);
+  await server.close();
+  await clerk.close();
+  assertEquals(await outcome, "closed");
 });
 
 slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {

@@ -261,7 +261,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const fail = (): void => call.fail("aborted", "its signal was aborted", reason);
     const { ownNode } = this.#options;
     const isAnswerDue = call.batch.isInFlight && call.batch.kind !== "wait";
-    if (isAnswerDue && ownNode?.isClosing && !ownNode.isGone) ownNode.onGone(fail);
+    if (isAnswerDue && ownNode?.isAbortingWork) ownNode.onGone(fail);
     else fail();
   }
 

@@ -25,6 +25,7 @@ export class OwnNode {
   /** The cluster that answered while the node was in none. */
   #expectedId = "";
   #isClosing = false;
+  #isAbortingWork = false;
   #isGone = false;
   readonly #closingListeners = new Set<() => void>();
   readonly #goneListeners = new Set<() => void>();
@@ -74,12 +75,19 @@ export class OwnNode {
     return () => void this.#closingListeners.delete(listener);
   }
 
+  /** Whether the listeners of {@link onClosing} are running, and the node can still answer. */
+  get isAbortingWork(): boolean {
+    return this.#isAbortingWork;
+  }
+
   /** See {@link isClosing}. */
   markClosing(): void {
     this.#isClosing = true;
+    this.#isAbortingWork = !this.#isGone;
     for (const listener of [...this.#closingListeners]) {
       if (this.#closingListeners.delete(listener)) listener();
     }
+    this.#isAbortingWork = false;
   }
 
   /**
