@@ -11,6 +11,7 @@
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
+import { minLeaseMs } from "../../../kv/limits.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { Violation } from "../checks/violation.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
@@ -79,7 +80,9 @@ export class LeasesWorkload implements FeatureWorkload {
   }
 
   /** See {@link FeatureWorkload.audit}. */
-  async audit({ clerk, sleep }: FeatureClient): Promise<void> {
+  async audit(client: FeatureClient): Promise<void> {
+    const { clerk, sleep } = client;
+    await renewTooLate(client);
     if (!this.#context.hasAccurateClocks) return;
     const untilMs = this.#context.simulation.nowMs + auditMs;
     for (;;) {
@@ -217,6 +220,23 @@ export class LeasesWorkload implements FeatureWorkload {
   #violated(message: string): void {
     this.#context.onViolation(new Violation("lease", message));
   }
+}
+
+/**
+ * Renews leases that have expired but are not removed yet, which random calls rarely do. They expire a millisecond
+ * apart, so the leader is still removing the first when the others end. {@link LeaseTruth} checks the results.
+ */
+async function renewTooLate({ clerk, sleep }: FeatureClient): Promise<void> {
+  const staggeredMs = Array.from({ length: 8 }, (_, at) => minLeaseMs + at);
+  await Promise.all(staggeredMs.map(async (ttlMs) => {
+    try {
+      const lease = await clerk.grantLease(ttlMs);
+      await sleep(ttlMs);
+      await clerk.keepLeaseAlive(lease);
+    } catch (error) {
+      if (!(error instanceof ClerkError)) throw error;
+    }
+  }));
 }
 
 /** Describes a granted lease that was requested at `sentAtMs`. */
