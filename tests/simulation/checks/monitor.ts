@@ -295,8 +295,8 @@ export class Monitor implements Observer {
     outcome: Outcome,
     previousMs: number,
   ): void {
-    const machine = this.#machineOf.get(nameOf(this.#current));
-    const isDisregarded = machine?.inner === store && this.#disregarded.has(machine);
+    // The harness applies a stray command from outside, so the store need not be that of the current node.
+    const isDisregarded = this.#machineOf.values().some((one) => one.inner === store && this.#disregarded.has(one));
     if (isDisregarded || this.#disregarded.has(nameOf(this.#current)) || isOutsider(this.#current)) return;
     for (const listener of this.operationListeners) listener({ store, operation, context, outcome, previousMs });
   }
