@@ -223,6 +223,8 @@ testNeeding("Linux", "sh")(
       const program = `
       import { RealFileSystem } from ${JSON.stringify(source)};
       const file = await new RealFileSystem(".").open("marker", { create: true });
+      // Deno sets up its signal handling lazily, and panics if no descriptor is free then.
+      Deno.addSignalListener("SIGUSR2", () => {});
       const opened = [];
       try {
         while (true) opened.push(Deno.openSync("marker"));
