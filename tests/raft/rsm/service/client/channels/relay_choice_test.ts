@@ -77,6 +77,25 @@ for (const client of ["a remote client", "an embedded client"]) {
   });
 }
 
+Deno.test("relay: a busy client dials the leader five seconds after it is relayed, and then every five seconds", () =>
+  inCluster(async ({ simulation, cluster, leader, follower, relayed }) => {
+    cut(simulation, "client", [leader], "reset");
+    const { network } = cluster.platform();
+    const dialsMs: number[] = [];
+    const connect: Network["connect"] = (address, options) => {
+      if (address === cluster.address(leader) && relayed() > 0) dialsMs.push(simulation.nowMs);
+      return network.connect(address, options);
+    };
+    const clerk = cluster.client("client", { network: { ...network, connect } }, [cluster.address(follower)]);
+    await clerk.put("k", "v");
+    const relayedMs = simulation.nowMs;
+    while (simulation.nowMs < relayedMs + 12_000) {
+      await simulation.sleep(200);
+      await clerk.put("k", "v");
+    }
+    assertEquals(dialsMs.map((atMs) => Math.round((atMs - relayedMs) / 1_000)), [5, 10]);
+  }));
+
 Deno.test("relay: a client leaves a relaying node that loses power", () =>
   inCluster(async ({ simulation, cluster, leader, follower, other, timed }) => {
     cut(simulation, "client", [leader], "drop");
