@@ -1,5 +1,5 @@
 /** A program that holds a lock finishes its shutdown after it has closed a server without a port. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import { Subprocess } from "../../support/subprocess.ts";
 
 const prelude = `
@@ -50,12 +50,31 @@ const programs: Record<string, string> = {
   "ignores the signal": `await clerk.lock("l", { leaseMs: hourMs }); await server.close(); ${finish}`,
 };
 
+/** Runs `program` after the prelude, in a directory of its own, until it exits. */
+async function run(program: string): Promise<{ code: number | null; output: string; printed: string }> {
+  using stack = new DisposableStack();
+  const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
+  Deno.writeTextFileSync(`${cwd}/app.mjs`, prelude + program);
+  await using app = new Subprocess([Deno.execPath(), "run", "-A", "--no-config", "app.mjs"], { cwd });
+  return { code: await app.exit(), output: app.output, printed: app.printed };
+}
+
 for (const [name, program] of Object.entries(programs)) {
   Deno.test(`shutdown: a program that ${name} finishes with code 0`, async () => {
-    using stack = new DisposableStack();
-    const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-    Deno.writeTextFileSync(`${cwd}/app.mjs`, prelude + program);
-    await using app = new Subprocess([Deno.execPath(), "run", "-A", "--no-config", "app.mjs"], { cwd });
-    assertEquals([await app.exit(), app.output], [0, "finished\n"], app.printed);
+    const { code, output, printed } = await run(program);
+    assertEquals([code, output], [0, "finished\n"], printed);
   });
 }
+
+Deno.test("shutdown: closing the server does not hide an uncaught error in the work of lead()", async () => {
+  const { code, printed } = await run(`
+    const leads = Promise.withResolvers();
+    clerk.election("e").lead(async ({ signal }) => {
+      leads.resolve();
+      await once(signal, "abort");
+      throw new TypeError("the cleanup fails");
+    });
+    await leads.promise; await server.close();`);
+  assertEquals(code, 1, printed);
+  assertStringIncludes(printed, "TypeError: the cleanup fails");
+});
