@@ -75,6 +75,16 @@ Deno.test("help: the prompt lists its commands in the same groups, on a terminal
   }
 });
 
+Deno.test("help: the prompt lists arguments in a pipe and with --wide, and otherwise points to --wide", async () => {
+  const cases = [["help", true, false], ["help --wide", true, true], ["help", false, true]] as const;
+  for (const [line, isTerminal, isWide] of cases) {
+    const { context, output } = fakeContext({ isTerminal });
+    await new LineRunner(context).run(line);
+    const help = output.results.join("\n");
+    assertEquals([/^get <key>/m.test(help), help.includes("help --wide lists")], [isWide, !isWide], help);
+  }
+});
+
 Deno.test("help: txn shows its syntax", async () => {
   assertStringIncludes(await helpOf("txn --help"), '{"kind":"put","key":"a","value":"2"}');
 });
