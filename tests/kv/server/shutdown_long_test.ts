@@ -47,6 +47,13 @@ const programs: Record<string, string> = {
     const held = await clerk.lock("l", { leaseMs: hourMs });
     const work = sleep(held).catch(() => {});
     await server.close(); await held.release(); await work; ${finish}`,
+  "asks for a lock just before the close": `
+    await server.close();
+    const inMemory = await KvServer.inMemory();
+    const late = inMemory.clerk();
+    await late.put("k", "v");
+    late.lock("l", { leaseMs: hourMs });
+    await inMemory.close(); ${finish}`,
   "ignores the signal": `await clerk.lock("l", { leaseMs: hourMs }); await server.close(); ${finish}`,
 };
 
