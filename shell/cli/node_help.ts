@@ -78,6 +78,6 @@ export const nodeDetails: readonly string[] = [
   "one too: each deletes only its own files, which are named like",
   "`balsa-CLUSTERID-2026-01-31T06-00-00Z`. A restored or recovered cluster has",
   "a new id, which sorts last. Delete the former cluster's files yourself.",
-  "A file with another cluster's contents is renamed to `NAME.holds-ID`. Files",
+  "A file whose name has the wrong id is renamed to `NAME.holds-ID`. Files",
   "from the future are ignored.",
 ];
