@@ -256,12 +256,10 @@ Deno.test("close: after a server without a port, calls end by their timeout, the
 Deno.test("close: a server without a port holds on to a Clerk only during its background work", async () => {
   await using server = await KvServer.inMemory();
   const listeners = new Set<unknown>();
-  const listen = (listener: () => void): () => void => {
+  using _onGone = stub(server.service.ownNode, "onGone", (listener) => {
     listeners.add(listener);
     return () => void listeners.delete(listener);
-  };
-  using _onClosing = stub(server.service.ownNode, "onClosing", listen);
-  using _onGone = stub(server.service.ownNode, "onGone", listen);
+  });
   await using clerk = server.clerk();
   const held = await clerk.lock("a");
   assertEquals(listeners.size, 1);

@@ -123,7 +123,7 @@ export class Election {
     const leading: Promise<Result> = this.#lead(work, options).catch((error) => {
       // Closing the server stops the work. That must not crash a program that has left it in the background.
       const isAbort = [error, error?.cause].some((one) => one instanceof ClerkError && one.code === "lockLost");
-      if (isAbort && this.#clerk.lifetime?.server?.isClosing) leading.catch(() => {});
+      if (isAbort && this.#clerk.lifetime?.server?.isGone) leading.catch(() => {});
       throw error;
     });
     return leading;

@@ -25,11 +25,6 @@ export function deliverLater(deliver: () => void): void {
   if (slice === null) resume();
 }
 
-/** Resolves when all that was sent so far has been delivered, including a send that waits for the ready events. */
-export function deliveriesDone(): Promise<void> {
-  return new Promise((resolve) => afterEvents(() => deliverLater(resolve)));
-}
-
 function resume(): void {
   slice = { startedMs: realTime.nowMs(), turns: 0 };
   afterEvents(turn);

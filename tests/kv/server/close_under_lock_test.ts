@@ -2,17 +2,16 @@
  * What becomes of work under a lock when its server closes. The table has the programs that a release has served:
  *
  * - 0.8.0 aborts a signal when the lease expires. So does every release if the server has a port.
- * - 0.9.0 aborts it when a server without a port closes, which stops every kind of work.
+ * - 0.9.0 aborts it when a server without a port has closed, which stops every kind of work. That is the rule.
  * - 0.10.0 waits 7 s, for a listener that ends the process. Meanwhile other work makes calls, which can only fail.
  *
  * A listener that ends the process needs a late abort, and one that stops calls needs an early one. Balsa cannot tell
  * them apart. The first program therefore releases its lock before it closes the server, as the guide says.
  */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertGreater } from "@std/assert";
 import { stub } from "@std/testing/mock";
-import { type Clerk, ClerkError, KvServer, MemoryPlatform } from "../../../mod.ts";
+import { type Clerk, ClerkError, type HeldLock, KvServer, MemoryPlatform } from "../../../mod.ts";
 import { TestClock } from "../../../kv/server/test_clock.ts";
-import { realClock } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { slow } from "../../support/slow.ts";
 
@@ -159,89 +158,74 @@ for (const [name, hasPort] of [["without a port", false], ["with a port", true]]
   });
 }
 
-Deno.test("close under a lock: the abort does not wait for the disk", async () => {
+interface Holding {
+  readonly simulation: Simulation;
+  readonly server: KvServer;
+  readonly clerk: Clerk;
+  readonly held: HeldLock;
+}
+
+/** Runs `program` while a Clerk holds a lock of a server without a port. */
+async function whileHolding(program: (holding: Holding) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const server = await start(simulation, false);
-    const { signal } = await server.clerk().lock("job");
-    let abortedAtMs = NaN;
-    signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
-    const closedAtMs = simulation.nowMs;
-    await server.close();
-    assertEquals([abortedAtMs, simulation.nowMs > closedAtMs], [closedAtMs, true]);
+    await using clerk = server.clerk();
+    await clerk.put("color", "blue");
+    await program({ simulation, server, clerk, held: await clerk.lock("job") });
   });
-});
-
-Deno.test("close: a server without a port answers a call that was made just before", async () => {
-  const server = await KvServer.inMemory();
-  await using clerk = server.clerk();
-  await clerk.increment("rounds");
-  const [rounds] = await Promise.all([clerk.increment("rounds"), server.close()]);
-  assertEquals(rounds, 2);
-});
-
-/** Starts a server without a port on a platform of the program's own, in real time. */
-function startOnOwnPlatform(): Promise<KvServer> {
-  const memory = new MemoryPlatform({ clock: new TestClock(realClock) });
-  const platform = { ...memory, fileSystem: (directory: string) => memory.fileSystem(directory) };
-  return KvServer.start({ dataDir: "data", listen: "none", platform });
 }
 
-const realTimeStarts = { "in memory": () => KvServer.inMemory(), "on a custom platform": startOnOwnPlatform };
+Deno.test("close under a lock: the abort is the last step, so its listener may end the process", () =>
+  whileHolding(async ({ simulation, server, held }) => {
+    let abortedAtMs = NaN;
+    held.signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
+    const beganAtMs = simulation.nowMs;
+    await server.close();
+    assertGreater(simulation.nowMs, beganAtMs);
+    assertEquals(abortedAtMs, simulation.nowMs);
+  }));
 
-for (const [where, startServer] of Object.entries(realTimeStarts)) {
-  Deno.test(`close under a lock: ${where}, work that was just stopped still releases its lock`, async () => {
-    const server = await startServer();
-    await using clerk = server.clerk();
-    const held = await clerk.lock("job");
+Deno.test("close under a lock: work that was just stopped still releases its lock", () =>
+  whileHolding(async ({ server, held }) => {
     const closing = server.close();
     // Stopped work unwinds through its callers first.
     for (let depth = 0; depth < 20; depth++) await null;
     const [isReleased] = await Promise.all([held.release(), closing]);
     assertEquals(isReleased, true);
-  });
+  }));
 
-  Deno.test(`close under a lock: ${where}, calls in flight with the lock's signal get their answers`, async () => {
-    const server = await startServer();
-    await using clerk = server.clerk();
-    await clerk.put("color", "blue");
-    const { signal } = await clerk.lock("job");
-    const calls = Promise.all([clerk.get("color", { signal }), clerk.increment("rounds", 1, { signal })]);
-    const [results] = await Promise.all([calls, server.close()]);
-    assertEquals([results, signal.aborted], [["blue", 1], true]);
-  });
-}
+Deno.test("close under a lock: calls in flight with the lock's signal get their answers", () =>
+  whileHolding(async ({ server, clerk, held: { signal } }) => {
+    const [color, rounds, nested] = await Promise.all([
+      clerk.get("color", { signal }),
+      clerk.increment("rounds", 1, { signal }),
+      clerk.lock("nested", { signal }),
+      server.close(),
+    ]);
+    assertEquals([color, rounds, nested.signal.aborted], ["blue", 1, true]);
+  }));
 
-Deno.test("close under a lock: an unanswered call fails when the server is gone, or when the program aborts it", async () => {
-  using simulation = new Simulation({ seed: 1 });
-  await simulation.run(async () => {
-    const server = await start(simulation, false);
-    await using clerk = server.clerk({ network: simulation.process("client").start().network });
-    await clerk.put("color", "blue");
-    const held = await clerk.lock("job");
-    const own = new AbortController();
-    simulation.network.block("client", "n1");
-    const failures = [own, held].map(({ signal }) =>
-      clerk.get("color", { signal }).catch(({ code }) => [code, simulation.nowMs])
-    );
-    await simulation.sleep(10);
-    const closingAtMs = simulation.nowMs;
-    const closing = server.close();
-    own.abort();
-    await closing;
-    const goneAtMs = simulation.nowMs;
-    assertEquals(await Promise.all(failures), [["aborted", closingAtMs], ["aborted", goneAtMs]]);
-  });
-});
+Deno.test("close under a lock: a call in flight is answered before a listener closes its Clerk", () =>
+  whileHolding(async ({ server, clerk, held }) => {
+    held.signal.addEventListener("abort", () => void clerk.close());
+    const [rounds] = await Promise.all([clerk.increment("rounds"), server.close()]);
+    assertEquals(rounds, 1);
+  }));
 
-Deno.test("close under a lock: a grant during the close starts no work", async () => {
-  const server = await KvServer.inMemory();
+Deno.test("close: a lock that is requested in the same turn is not granted, and is free at the next start", async () => {
+  const options = { dataDir: "data", listen: "none", platform: new MemoryPlatform() };
+  const server = await KvServer.start(options);
   const clerk = server.clerk();
   await clerk.put("color", "blue");
-  const outcome = clerk.lock("job").then(() => "granted", (error) => error.code);
+  const request = Promise.allSettled([clerk.lock("job")]);
   await server.close();
   await clerk.close();
-  assertEquals(await outcome, "closed");
+  const [{ status }] = await request;
+
+  await using restarted = await KvServer.start(options);
+  await using next = restarted.clerk();
+  assertEquals([status, (await next.lockState("job")).token], ["rejected", 0]);
 });
 
 slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {

@@ -4,7 +4,7 @@ import { Subprocess } from "../../support/subprocess.ts";
 
 const prelude = `
   import { once } from "node:events";
-  import { setImmediate, setTimeout } from "node:timers/promises";
+  import { setTimeout } from "node:timers/promises";
   import { KvServer } from ${JSON.stringify(import.meta.resolve("../../../mod.ts"))};
   const server = await KvServer.start({ dataDir: "data", listen: "none" });
   const clerk = server.clerk();
@@ -36,24 +36,21 @@ const programs: Record<string, string> = {
     await Promise.all(await closeDuring(({ signal }) => once(signal, "abort"), hourMs)); ${finish}`,
   "waits for work that sleeps": `
     await Promise.all(await closeDuring((held) => sleep(held).catch(() => {}), hourMs)); ${finish}`,
-  "has work whose next round is due while the server closes": `
-    const { signal } = await clerk.lock("l");
-    await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
-    const closing = server.close();
-    await setImmediate();
-    if (!signal.aborted) await clerk.increment("rounds");
-    await closing; ${finish}`,
   "releases a lock, and then waits for its work": `
     const held = await clerk.lock("l", { leaseMs: hourMs });
     const work = sleep(held).catch(() => {});
     await server.close(); await held.release(); await work; ${finish}`,
   "asks for a lock just before the close": `
-    await server.close();
-    const inMemory = await KvServer.inMemory();
-    const late = inMemory.clerk();
-    await late.put("k", "v");
-    late.lock("l", { leaseMs: hourMs });
-    await inMemory.close(); ${finish}`,
+    await clerk.put("k", "v");
+    clerk.lock("l", { leaseMs: hourMs }).then(async ({ signal }) => {
+      while (!signal.aborted) await clerk.increment("rounds", 1, { signal });
+    });
+    await server.close(); ${finish}`,
+  "opens the directory again when it loses a lock": `
+    const { signal } = await clerk.lock("l");
+    await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
+    const restart = once(signal, "abort").then(() => KvServer.start({ dataDir: "data", listen: "none" }));
+    await server.close(); await (await restart).close(); ${finish}`,
   "ignores the signal": `await clerk.lock("l", { leaseMs: hourMs }); await server.close(); ${finish}`,
 };
 

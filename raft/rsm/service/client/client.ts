@@ -224,7 +224,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (this.#isClosed) return reject(this.#error("notDone", "closed", closedMessage, item));
       const nowMs = this.#sender.schedule();
       const { sinceMs = nowMs } = options;
-      const onAbort = signal === undefined ? null : (): void => this.#abort(call, signal.reason);
+      const onAbort = signal === undefined ? null : (): void => {
+        call.fail("aborted", "its signal was aborted", signal.reason);
+      };
       const batch = this.#pending.queue.batchFor(kind, isLong, isUrgent);
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
@@ -254,15 +256,6 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       if (call.deadlineMs <= nowMs) return this.#timeouts.timeOut(call, nowMs);
       this.#timeouts.scanner.repeat(nowMs, call.deadlineMs);
     });
-  }
-
-  /** A closing node aborts the signals of its locks first, and then still answers the calls that have reached it. */
-  #abort(call: Call, reason: unknown): void {
-    const fail = (): void => call.fail("aborted", "its signal was aborted", reason);
-    const { ownNode } = this.#options;
-    const isAnswerDue = call.batch.isInFlight && call.batch.kind !== "wait";
-    if (isAnswerDue && ownNode?.isAbortingWork) ownNode.onGone(fail);
-    else fail();
   }
 
   #connected(): void {

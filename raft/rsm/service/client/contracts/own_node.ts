@@ -24,10 +24,7 @@ export class OwnNode {
   #source: (() => NodeFacts) | NodeFacts;
   /** The cluster that answered while the node was in none. */
   #expectedId = "";
-  #isClosing = false;
-  #isAbortingWork = false;
   #isGone = false;
-  readonly #closingListeners = new Set<() => void>();
   readonly #goneListeners = new Set<() => void>();
 
   constructor(read: () => NodeFacts) {
@@ -61,35 +58,6 @@ export class OwnNode {
     this.#source = this.#facts;
   }
 
-  /** Whether the node is gone, or is about to go and may refuse any further call. */
-  get isClosing(): boolean {
-    return this.#isClosing;
-  }
-
-  /**
-   * Calls `listener` when the node begins to go; if it has begun, when it is gone. Returns a function that removes the
-   * listener.
-   */
-  onClosing(listener: () => void): () => void {
-    this.#closingListeners.add(listener);
-    return () => void this.#closingListeners.delete(listener);
-  }
-
-  /** Whether the listeners of {@link onClosing} are running, and the node can still answer. */
-  get isAbortingWork(): boolean {
-    return this.#isAbortingWork;
-  }
-
-  /** See {@link isClosing}. */
-  markClosing(): void {
-    this.#isClosing = true;
-    this.#isAbortingWork = !this.#isGone;
-    for (const listener of [...this.#closingListeners]) {
-      if (this.#closingListeners.delete(listener)) listener();
-    }
-    this.#isAbortingWork = false;
-  }
-
   /**
    * Whether the node is closed and had no port, so that its clients will never reach a server again. They then let the
    * process exit. But they are not closed, because nobody may be there to handle the rejections: a call still fails at
@@ -109,7 +77,6 @@ export class OwnNode {
   markGone(): void {
     if (this.#isGone) return;
     this.#isGone = true;
-    this.markClosing();
     for (const listener of [...this.#goneListeners]) listener();
   }
 
