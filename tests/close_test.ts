@@ -230,6 +230,29 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
   }
 });
 
+Deno.test("close: after a server without a port, the release of an unwanted lock leaves no timer", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const clock = new CountingClock(simulation.clock);
+    const server = await startAsInMemory(simulation, clock);
+    await using clerk = server.clerk({ network: simulation.process("client").start().network });
+    const releasing = Promise.withResolvers<void>();
+    const releaseLock = clerk.releaseLock.bind(clerk);
+    using _lostRelease = stub(clerk, "releaseLock", (...args) => {
+      simulation.network.block("client", "n1");
+      releasing.resolve();
+      return releaseLock(...args);
+    });
+    const stop = new AbortController();
+    const outcome = clerk.lock("unwanted", { signal: stop.signal, leaseMs: 60_000 }).catch(({ code }) => code);
+    stop.abort();
+    await releasing.promise;
+    await server.close();
+    await simulation.sleep(5_000);
+    assertEquals([await outcome, clock.timers.size], ["aborted", 0]);
+  });
+});
+
 Deno.test("close: after a server without a port, calls end by their timeout, their signal or their Clerk", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
