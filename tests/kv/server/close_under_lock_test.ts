@@ -176,17 +176,20 @@ async function whileHolding(program: (holding: Holding) => Promise<void>): Promi
   });
 }
 
-Deno.test("close under a lock: the abort is the last step, so its listener may end the process", () =>
-  whileHolding(async ({ simulation, server, held }) => {
-    let abortedAtMs = NaN;
-    held.signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
-    const beganAtMs = simulation.nowMs;
-    await server.close();
-    assertGreater(simulation.nowMs, beganAtMs);
-    assertEquals(abortedAtMs, simulation.nowMs);
-  }));
+for (const [name, calls] of [["a close", 1], ["two closes that overlap", 2]] as const) {
+  Deno.test(`close under a lock: the abort is the last step of ${name}`, () =>
+    whileHolding(async ({ simulation, server, clerk, held }) => {
+      await clerk.put("k", "x".repeat(500_000)); // The close then takes a while, to save a spare snapshot.
+      let abortedAtMs = NaN;
+      held.signal.addEventListener("abort", () => abortedAtMs = simulation.nowMs);
+      const beganAtMs = simulation.nowMs;
+      await Promise.all(Array.from({ length: calls }, () => server.close()));
+      assertGreater(simulation.nowMs, beganAtMs);
+      assertEquals(abortedAtMs, simulation.nowMs);
+    }));
+}
 
-Deno.test("close under a lock: work that was just stopped still releases its lock", () =>
+Deno.test("close under a lock: the abort does not overtake the release by stopped work", () =>
   whileHolding(async ({ server, held }) => {
     const closing = server.close();
     // Stopped work unwinds through its callers first.
@@ -195,7 +198,7 @@ Deno.test("close under a lock: work that was just stopped still releases its loc
     assertEquals(isReleased, true);
   }));
 
-Deno.test("close under a lock: calls in flight with the lock's signal get their answers", () =>
+Deno.test("close under a lock: the abort fails no call that the node answers", () =>
   whileHolding(async ({ server, clerk, held: { signal } }) => {
     const [color, rounds, nested] = await Promise.all([
       clerk.get("color", { signal }),
