@@ -221,14 +221,14 @@ Deno.test("close: a lock that is requested in the same turn is not granted, and 
   const server = await KvServer.start(options);
   const clerk = server.clerk();
   await clerk.put("color", "blue");
-  const request = Promise.allSettled([clerk.lock("job")]);
+  const outcome = clerk.lock("job").then(() => "granted", (error) => error.code);
   await server.close();
   await clerk.close();
-  const [{ status }] = await request;
+  assertEquals(await outcome, "unknown");
 
   await using restarted = await KvServer.start(options);
   await using next = restarted.clerk();
-  assertEquals([status, (await next.lockState("job")).token], ["rejected", 0]);
+  assertEquals((await next.lockState("job")).token, 0);
 });
 
 slow.test("close under a lock: a due backup precedes the abort, which may end the process", async () => {
