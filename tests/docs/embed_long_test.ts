@@ -12,7 +12,7 @@ const [nodePort, webPort] = freePorts(2);
 const guide = readFileSync(new URL("docs/embed.md", root), "utf8")
   .replace("8000", `${webPort}`);
 const blocks = guide.match(/(?<=```sh\n)[^`]+/g).map((block) => block.trim());
-const [ship, serve, runTests, save, restore, salvage, ...untested] = blocks;
+const [ship, serve, runTests, save, restore, salvage, recover, ...untested] = blocks;
 
 function createProject(cwd) {
   writeFileSync(`${cwd}/deno.json`, JSON.stringify({ imports: { "@balsa/balsa": `${root}mod.ts` } }));
@@ -148,7 +148,7 @@ Deno.test("the guide to a single embedded node", async (test) => {
     });
     damage(`${cwd}/data/web`, "doomed");
     await withApp((app) => assert(!app.printed.includes("Listening on")), "disk recover");
-    const [preview, exportKeys, recover] = salvage.split("\n");
+    const [preview, exportKeys] = salvage.split("\n");
     await assertRejects(() => run(preview), Error, "--accept-loss");
     await run(`set +e\n${exportKeys}\ntest $? = 1`);
     assertEquals(JSON.parse(readFileSync(`${cwd}/keys.jsonl`, "utf8")), { key: "visits", value: "5" });

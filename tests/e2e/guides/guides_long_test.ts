@@ -4,8 +4,9 @@
  *
  * - The line before a program gives the program's file name in backticks. If no later block runs the program, the test
  *   runs it immediately.
- * - A line that ends with "# in another terminal" or `&` runs in the background. The next block waits until the ports
- *   on that line accept connections.
+ * - A line that ends with `&` runs in the background, and so does a block whose introduction ends with "in another
+ *   terminal:". The next block waits until the ports on that line, and those that the introduction says it serves,
+ *   accept connections.
  * - In a `console` block, a line that starts with `$` is a command, and a line that starts with `balsa>` is input to
  *   the preceding command. All other lines must appear in the output, ignoring numbers and spacing. Lines with an
  *   address, a time or "…" may differ.
@@ -18,6 +19,7 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
+import { blocksOf, needsOwnTerminal } from "../../docs/guide_blocks.ts";
 import { avoidingDefaultPort } from "../../support/default_port.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { configFlags } from "../../support/deno_config.ts";
@@ -26,23 +28,6 @@ const root = fileURLToPath(new URL("../../../", import.meta.url));
 
 /** Deno's cache. The guides get their own HOME, but share the cache, so that they download and compile nothing again. */
 const { denoDir } = JSON.parse((await run(Deno.execPath(), ["info", "--quiet", "--json"], root)).text);
-
-/** A fenced code block of a guide. */
-interface Block {
-  readonly language: string;
-  readonly file: string;
-  readonly text: string;
-}
-
-function blocksOf(guide: string): Block[] {
-  return [...guide.matchAll(/((?:.*\n){0,2})^```(\S+)(.*)\n([\s\S]*?)^```$/gm)]
-    .filter(([, , , marks]) => !marks?.includes("elsewhere"))
-    .map(([, before = "", language = "", , text = ""]) => ({
-      language,
-      file: /`([\w.]+\.(?:m?[jt]s|py))`[^`]*$/.exec(before)?.[1] ?? "",
-      text,
-    }));
-}
 
 /** A port keeps its replacement in all guides, because data directories record addresses. */
 const ports = new Map<string, number>();
@@ -62,18 +47,16 @@ function withFreePorts(guide: string): string {
 }
 
 /** Returns a bash script that runs the commands of a block and waits for the servers that they start. */
-function commandsOf(text: string): string {
-  const running = text.split("\n").filter((line) => /&(?: \w+=\$!)?\s*(?:#.*)?$|# in another terminal/.test(line)).join(
-    "\n",
-  );
+function commandsOf(text: string, introduction = ""): string {
+  // Keep standard input open. In a pipeline, `sleep` would keep the job running after the command has failed.
+  const commands = needsOwnTerminal(introduction) ? text.replace(/^(.+)\n$/m, "{ $1; } < <(sleep 600) &") : text;
+  const served = /serves? ports? .*/.exec(introduction)?.[0] ?? "";
+  const running = [served, ...commands.split("\n").filter((line) => /&(?: \w+=\$!)?$/.test(line))].join("\n");
   const waits = [...new Set(running.match(/(?<=[ :])\d{5}(?=\D|$)/g))].map((port) =>
     `until (: < /dev/tcp/127.0.0.1/${port}) 2>/dev/null; do jobs -r | grep -q . || exit; sleep 0.1; done`
   );
-  const typed = text
-    // Keep standard input open. In a pipeline, `sleep` would keep the job running after the command has failed.
-    .replace(/^(.*?) *# in another terminal.*$/gm, "{ $1; } < <(sleep 600) &")
-    // `head` kills the preceding command with SIGPIPE if that command has more output.
-    .replace(/^.*\| head .*$/gm, "{ $&; } || test $? = 141");
+  // `head` kills the preceding command with SIGPIPE if that command has more output.
+  const typed = commands.replace(/^.*\| head .*$/gm, "{ $&; } || test $? = 141");
   return [typed, ...waits].join("\n");
 }
 
@@ -132,7 +115,9 @@ const clone = await makeClone();
 addEventListener("unload", () => Deno.removeSync(clone, { recursive: true }));
 
 async function paste(name: string, checksOutput: boolean, isExact: boolean): Promise<void> {
-  const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`)));
+  const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`))).filter((block) =>
+    !block.isElsewhere
+  );
   assert(blocks.length > 0, "there is nothing to paste");
   const shown: string[] = [];
   const promised = new Map<string, string>();
@@ -145,9 +130,9 @@ async function paste(name: string, checksOutput: boolean, isExact: boolean): Pro
     // Kill all background processes when the script exits.
     "trap 'trap - TERM; kill 0' EXIT",
   ];
-  for (const [at, { language, file, text }] of blocks.entries()) {
+  for (const [at, { language, introduction, file, text }] of blocks.entries()) {
     script.push(`echo '--- block ${at + 1}'`);
-    if (language === "sh") script.push(commandsOf(text));
+    if (language === "sh") script.push(commandsOf(text, introduction));
     else if (language === "console" && isExact) {
       // A change of members reports its progress on standard error. Only the last line is the same in every run.
       const commands = consoleOf(text).commands.replace(/^balsa member (?!list).*/gm, "$& 2>&1 | tail -n 1");

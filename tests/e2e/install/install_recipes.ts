@@ -4,6 +4,7 @@
  * @module
  */
 import { assertEquals } from "@std/assert";
+import { blocksOf } from "../../docs/guide_blocks.ts";
 
 /** How each recipe begins, in the order of the page. Give a new recipe a name here, and a test. */
 const beginnings = {
@@ -24,10 +25,7 @@ const beginnings = {
 
 const page = await Deno.readTextFile(new URL("../../../docs/install.md", import.meta.url));
 
-/** Each line of a shell block is a recipe, and so is each other block. */
-const found = [...page.matchAll(/^```(\w+).*\n([^]*?)\n```$/gm)].flatMap(([, language, text = ""]) =>
-  language === "sh" ? text.split("\n").map((line) => line.replace(/ +#.*/, "")) : [text]
-);
+const found = blocksOf(page).map(({ text }) => text.trimEnd());
 const expected = Object.values(beginnings);
 assertEquals(found.map((text, at) => text.slice(0, expected[at]?.length)), expected, "The recipes have changed");
 
