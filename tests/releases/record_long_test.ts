@@ -22,7 +22,7 @@ Deno.test("deno task build:record: records a committed version once, and the tes
   assertMatch(await run(record, 2), /recorded already/);
 
   const files = await run("ls tests/releases/0.100.0 && test -s tests/ordinary/recorded/0.100.0.jsonl");
-  assertEquals(files, "api.json.gz\nbundle.js.gz\ndata.tgz\nnames.txt\nreplay.json\ntests.tgz\n");
+  assertEquals(files, "api.json.gz\nbundle.js.gz\ndata.tgz\nnames.txt\nreplay.json\n");
   const tests = ["data_test", "replay_test", "downgrade_long_test"].map((name) => `tests/releases/${name}.ts`);
   const oneOfEach = "/0.100.0(: a backup can be restored|: MapReduce, cluster version 6| does not mistake)/";
   assertMatch(await run(`deno task -q test ${tests.join(" ")} --filter '${oneOfEach}'`), /^ok \| 3 passed/m);

@@ -1,6 +1,6 @@
 /**
  * The releases that later releases must stay compatible with. Each has a folder of archives, named by its version.
- * Tests use only these files, so they need no history.
+ * A release's tests and internal modules come from Git instead (`history.ts`).
  *
  * `deno task build:record` adds a release to `releases.json`, and creates its archives. The data and names of
  * 0.1.0-late are from d314ab5, and those of 0.2.0 from 38b9880, where their storage formats began.
@@ -28,7 +28,6 @@ export type Archive =
   | "names.txt"
   | "replay.json"
   | "api.json.gz"
-  | "tests.tgz"
   | "bundle.js.gz"
   | "duplicates.tgz"
   | "replicate.js.gz";

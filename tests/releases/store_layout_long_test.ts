@@ -14,6 +14,7 @@ import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { restoredFrom } from "../kv/replica.ts";
+import { needingHistory } from "./history.ts";
 import { alike, importRelease, type Release } from "./released_machine.ts";
 
 /** Their order differs between UTF-8 and UTF-16. The prefixes U+D7FF and U+10FFFF end at a lone surrogate. */
@@ -147,7 +148,9 @@ function run(releases: readonly Release[], seed: number): string[] {
   return [...outcomes];
 }
 
-Deno.test("releases: the store behaves as that of 0.8.0 under random commands, with open views", async (test) => {
+const history = needingHistory("0.8.0");
+
+history.test("releases: the store behaves as that of 0.8.0 under random commands, with open views", async (test) => {
   const releases = [{ KvMachine, overrideThresholds }, await importRelease("0.8.0")];
   const outcomes: string[] = [];
   for (let seed = 1; seed <= 18; seed++) {

@@ -12,6 +12,7 @@ import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
 import { SeededRandom } from "../../raft/testing/seeded_random.ts";
 import { mutation, u64, v8 } from "../kv/connect/store.ts";
 import { restoredFrom } from "../kv/replica.ts";
+import { needingHistory } from "./history.ts";
 import { alike, importRelease, type Release } from "./released_machine.ts";
 
 function randomKey(random: SeededRandom): string {
@@ -85,7 +86,9 @@ function run(releases: readonly Release[], seed: number, smallKeys: number): Set
   return outcomes;
 }
 
-Deno.test("releases: Deno KV's table behaves as that of 0.9.0 under random commands, in each layout", async (test) => {
+const history = needingHistory("0.9.0");
+
+history.test("releases: Deno KV's table behaves as that of 0.9.0 under random commands, in each layout", async (test) => {
   const releases = [{ KvMachine, overrideThresholds }, await importRelease("0.9.0")];
   const layouts = Object.entries({ small: 32_768, packed: 0, mixed: 150 });
   for (const [at, [layout, smallKeys]] of layouts.entries()) {

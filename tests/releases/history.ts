@@ -1,0 +1,39 @@
+/**
+ * Reads the files of a release from Git's history.
+ *
+ * @module
+ */
+import { execFileSync, spawnSync } from "node:child_process";
+import { fileURLToPath } from "node:url";
+import { commits } from "./releases.ts";
+
+export const root: string = fileURLToPath(new URL("../..", import.meta.url));
+
+/** Runs Git in `cwd`, and returns the lines that it prints. */
+export function git(cwd: string, ...args: string[]): string[] {
+  const output = execFileSync("git", ["-c", "core.quotePath=false", ...args], { cwd, encoding: "utf8", stdio: "pipe" });
+  return output.split("\n").filter((line) => line !== "");
+}
+
+export function commitOf(release: string): string {
+  const commit = commits[release];
+  if (commit === undefined) throw new Error(`Cannot find the commit of ${release}: releases.json does not list it`);
+  return commit;
+}
+
+export function hasHistory(release: string): boolean {
+  return spawnSync("git", ["cat-file", "-e", `${commitOf(release)}^{commit}`], { cwd: root }).status === 0;
+}
+
+/** Returns a `Deno.test` that skips its test, and says why, if the history lacks the release. */
+export function needingHistory(release: string): { test(name: string, fn: Deno.TestDefinition["fn"]): void } {
+  const ignore = !hasHistory(release);
+  const reason = `needs the commit of ${release}; use a Git clone, and if it is shallow, run: git fetch --unshallow`;
+  return { test: (name, fn) => Deno.test(ignore ? `${name} (skipped: ${reason})` : name, { ignore }, fn) };
+}
+
+/** Makes the empty `directory` a clone that has only the `paths` of a commit. */
+export function checkOut(repository: string, commit: string, paths: readonly string[], directory: string): void {
+  git(directory, "clone", "--shared", "--no-checkout", "--config", "core.autocrlf=false", repository, ".");
+  git(directory, "checkout", commit, "--", ...paths);
+}

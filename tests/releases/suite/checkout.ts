@@ -1,0 +1,24 @@
+/**
+ * Combines the tests of a release with the source of the working tree.
+ *
+ * @module
+ */
+import { cpSync, existsSync } from "node:fs";
+import { join } from "node:path";
+import { checkOut, git } from "../history.ts";
+
+/** Tests run the guides and the examples, so these are also taken from the release. */
+const releasedPaths = ["tests", "docs", "examples", "README.md"];
+
+/** Fills the empty `directory`. */
+export function checkOutReleasedTests(repository: string, commit: string, directory: string): void {
+  checkOut(repository, commit, releasedPaths, directory);
+  const exclusions = releasedPaths.map((path) => `:!${path}`);
+  for (const path of git(repository, "ls-files", "--cached", "--others", "--exclude-standard", "--", ...exclusions)) {
+    if (existsSync(join(repository, path))) cpSync(join(repository, path), join(directory, path), { recursive: true });
+  }
+  // Some tests clone their repository, or list its files.
+  git(directory, "add", "--all");
+  const author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];
+  git(directory, ...author, "commit", "--quiet", "--allow-empty", "--no-verify", "--no-gpg-sign", "--message=Combine");
+}
