@@ -29,7 +29,7 @@ import { configurationToCbor } from "./config_codec.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { type TokenCommand, TokenTable } from "../../raft/rsm/service/tokens.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
-import { isSameOrSuccessor, type ServerCluster } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import { isSameOrSuccessor, type ServerCluster } from "../../raft/wire/cluster_check.ts";
 
 /** Adds groups. `clusterIds` holds the ids of their clusters, where known, and `origins` their predecessors. */
 export function join(

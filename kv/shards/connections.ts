@@ -6,7 +6,7 @@
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Network } from "../../raft/common/ports/network.ts";
-import { isSameOrSuccessor } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import { isSameOrSuccessor } from "../../raft/wire/cluster_check.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
@@ -115,6 +115,8 @@ export class Connections {
     return await RpcClient.connect(network, address, {
       clock,
       clusterName,
+      // `open` checks the shared connection for each caller.
+      cluster: null,
       token,
       nodeId,
       // A chunk of a shard may take any time, as long as its bytes keep arriving.

@@ -7,6 +7,7 @@ import { NumberedSlots } from "../common/collections/numbered_slots.ts";
 import { CborError, type CborValue } from "../common/encoding/cbor.ts";
 import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { Network } from "../common/ports/network.ts";
+import { type CheckedDial, whyForeign } from "./cluster_check.ts";
 import { type Connection, diallerTerms } from "./connection.ts";
 import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";
@@ -25,7 +26,7 @@ export type RpcOutcome<Body = CborValue> =
   | { readonly kind: "notSent"; readonly reason: string };
 
 /** How to connect to a server. */
-interface RpcClientOptions extends DialTiming {
+interface RpcClientOptions extends DialTiming, CheckedDial {
   /** The clock for timeouts and pings. */
   readonly clock: Clock;
   /** The name of the intended cluster. By default, any cluster is accepted. */
@@ -40,8 +41,6 @@ interface RpcClientOptions extends DialTiming {
    * @internal
    */
   readonly asksForRelay?: boolean | undefined;
-  /** Cancels connecting. */
-  readonly signal?: AbortSignal | undefined;
   /** Limits that differ from {@link wireLimits}. */
   readonly limits?: Partial<WireLimits>;
   /** Called once when the connection has closed, after the callbacks of all pending calls have run. */
@@ -70,6 +69,19 @@ export class RpcConnectError extends Error {
 /** Returns whether connecting has failed because the address is malformed, or belongs to an HTTP server. */
 export function isWrongAddress(error: unknown): boolean {
   return error instanceof RpcConnectError && error.isWrongAddress;
+}
+
+/** Closes a new connection, and rejects like {@link RpcClient.connect}, if its server fails the dial's check. */
+export async function checkCluster(
+  client: Pick<RpcClient, "server" | "close">,
+  address: string,
+  options: CheckedDial,
+): Promise<void> {
+  const reason = await whyForeign(client.server, address, options);
+  if (reason === null) return;
+  client.close("the server is in another cluster");
+  options.signal?.throwIfAborted();
+  throw new RpcConnectError("unreachable", reason);
 }
 
 /** The limits of {@link RpcClient.ask}. */
@@ -136,7 +148,9 @@ export class RpcClient {
     if (outcome.kind !== "connected") {
       throw new RpcConnectError(outcome.kind, outcome.reason, outcome.kind === "unreachable" && outcome.isWrongAddress);
     }
-    return new RpcClient(outcome.connection, outcome.reply, limits, onClosed);
+    const client = new RpcClient(outcome.connection, outcome.reply, limits, onClosed);
+    await checkCluster(client, address, options);
+    return client;
   }
 
   /** Whether calls can be made. */

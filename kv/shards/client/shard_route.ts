@@ -15,7 +15,7 @@ import type { Batch } from "../../../raft/rsm/service/client/calls/calls.ts";
 import { maxPauseMs, minPauseMs } from "../../../raft/rsm/service/client/channels/leader_search.ts";
 import type { Purpose } from "../../../raft/rsm/service/client/channels/purposes.ts";
 import type { Channel, ChannelUser, Link } from "../../../raft/rsm/service/client/channels/channel.ts";
-import type { ServerCluster } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import type { ServerCluster } from "../../../raft/wire/cluster_check.ts";
 import type { Route, RouteUser } from "../../../raft/rsm/service/client/channels/route.ts";
 import type { Reply } from "../../../raft/wire/reply.ts";
 
@@ -70,8 +70,9 @@ export class ShardRoute implements Route {
     } else if (isRefused) {
       if (reply.kind === "elsewhere") this.#router.refused(this.#shard, this.#group, reply);
       // A server refuses stale reads and polls without asking its leader.
-      if (kind !== "stale" && kind !== "wait") this.channel.confirm(link, this.#router.settings.clock.monotonicMs(), 0);
-      else if (this.#refusedBy === this.#group) this.channel.verify(link);
+      if (kind !== "stale" && kind !== "wait") {
+        this.channel.leaderProved(link, this.#router.settings.clock.monotonicMs(), 0);
+      } else if (this.#refusedBy === this.#group) this.channel.verify(link);
       if (this.#pause === null) this.#backOff();
     } else if (this.#isGroupFailure(reply)) {
       this.#failed(0);

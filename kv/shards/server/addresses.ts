@@ -17,7 +17,7 @@ import {
 import { next } from "../config_changes.ts";
 import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "../protocol.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
-import type { ServerCluster } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import type { ServerCluster } from "../../../raft/wire/cluster_check.ts";
 import { RpcConnectError } from "../../../raft/wire/rpc_client.ts";
 
 /** A server's answer to the query for its identity, or the reason why there is no answer. */

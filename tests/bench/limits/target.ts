@@ -65,5 +65,12 @@ export async function addToken({ layer, servers, token }: Access, name: string):
 export function statusOf({ listen }: NodeAddresses, tls?: TlsOptions): Promise<ServiceStatus> {
   const { network, clock } = realPlatform;
   const { signal } = new AbortController();
-  return askStatus(listen, { network: networkWith(tls, network), clock, clusterName: "", timeoutMs: 10_000, signal });
+  return askStatus(listen, {
+    network: networkWith(tls, network),
+    clock,
+    clusterName: "",
+    cluster: null,
+    timeoutMs: 10_000,
+    signal,
+  });
 }

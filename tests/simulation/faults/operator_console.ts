@@ -29,7 +29,7 @@ export class OperatorConsole {
     const { network, clock } = this.#platform;
     const hello = { ...anonymousHello, role: "member" } as const;
     const address = this.#cluster.addressOf(leader);
-    const node = await NodeClient.dial(address, { network, clock, hello, timeoutMs: askTimeoutMs });
+    const node = await NodeClient.dial(address, { network, clock, hello, cluster: null, timeoutMs: askTimeoutMs });
     if (!(node instanceof NodeClient)) return `${leader} does not answer: ${node.reason}`;
     using _node = node;
     try {

@@ -16,6 +16,7 @@
  *
  * @module
  */
+import type { IntendedCluster } from "../../../members/shared/intended_cluster.ts";
 import type { Shape } from "../../../common/encoding/shape.ts";
 import { expectAddresses } from "../../../common/ports/network.ts";
 import type { Protocol } from "../served_machine.ts";
@@ -103,6 +104,15 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
    */
   get servers(): readonly string[] {
     return this.#route.channel.group.members.all;
+  }
+
+  /**
+   * The cluster that the addresses passed to the constructor have chosen.
+   *
+   * @internal
+   */
+  get intendedCluster(): IntendedCluster {
+    return this.#route.channel.group.members;
   }
 
   /**

@@ -5,6 +5,15 @@
  * the next one. A connection to a server that is not the leader is *drained* instead of being closed at once: it stays
  * open until the requests sent on it have been answered.
  *
+ * The channel's users report what becomes of each request, in this order:
+ *
+ * | method           | called for                                          | shows that                    |
+ * |------------------|-----------------------------------------------------|-------------------------------|
+ * | `replyReceived`  | any reply, also a refusal                           | the connection works          |
+ * | `leaderProved`   | a reply that needed a leader, so not a stale read's | the search is over            |
+ * | `batchSucceeded` | a reply with results                                | this server serves such calls |
+ * | `requestEnded`   | every request, also one that was lost               | it is no longer in flight     |
+ *
  * @module
  */
 import { LinkedList } from "../../../../common/collections/linked_list.ts";
@@ -90,7 +99,7 @@ export class Channel {
     const jitter = random.next();
     const first = home[Math.floor(jitter * home.length)] ?? "";
     const servers = new ServerList(members, addresses.indexOf(first));
-    const connector = new Connector(settings, network, servers);
+    const connector = new Connector(settings, network, servers, members.check({ network, clock }));
     this.deferredSends = new DeferredSends(clock);
     this.silence = new SilenceDetector(this, { ...settings, network }, servers, jitter);
     this.#refresh = new MemberRefresh(members, servers, (link, connections) => {
@@ -127,7 +136,7 @@ export class Channel {
    * Records a reply that the server could only send while in contact with a leader. `tookMs` is the latency of the
    * request, or 0 if the server was not expected to answer immediately.
    */
-  confirm(link: Link, nowMs: number, tookMs: number): void {
+  leaderProved(link: Link, nowMs: number, tookMs: number): void {
     if (!link.isConfirmed) this.#refresh.acceptHandshake(link, nowMs);
     link.isConfirmed = true;
     link.lastProgressMs = nowMs;
@@ -153,7 +162,7 @@ export class Channel {
   }
 
   /** Records that a batch was answered. Moves stale reads off a stuck server, and polls back to the client's home. */
-  served(link: Link, batch: Batch, nowMs: number): void {
+  batchSucceeded(link: Link, batch: Batch, nowMs: number): void {
     this.group.channels.get("calls")?.staleReads.answered(link, batch, nowMs);
     if (!this.rules.needsLeader) return this.#polled(link, batch, nowMs);
     if (batch.kind === "commands" && link === this.#current) this.group.relays.wrote(link);
@@ -186,7 +195,7 @@ export class Channel {
   }
 
   /** Records any reply, and refreshes the member list when that is due. */
-  answered(link: Link, nowMs: number): void {
+  replyReceived(link: Link, nowMs: number): void {
     // Any further bytes belong to the next reply. If the silence check sees a higher count, it knows that the server is
     // still sending.
     link.progressBytes = link.client.progressBytes;
@@ -230,7 +239,7 @@ export class Channel {
   }
 
   /** Called when a request was answered or lost. Parks a draining connection after its last request. */
-  settled(link: Link): void {
+  requestEnded(link: Link): void {
     if (link.inFlight.oldest === null && this.#draining.delete(link)) this.search.park(link);
     if (!this.#hasDeferred) return;
     this.#hasDeferred = false;

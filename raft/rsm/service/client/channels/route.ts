@@ -7,7 +7,7 @@ import type { Reply } from "../../../../wire/reply.ts";
 import type { Batch } from "../calls/calls.ts";
 import type { Channel, ChannelGroup, ChannelUser, Link } from "./channel.ts";
 import type { Purpose } from "./purposes.ts";
-import type { ServerCluster } from "../contracts/cluster_scope.ts";
+import type { ServerCluster } from "../../../../wire/cluster_check.ts";
 import type { GroupLink } from "./group_link.ts";
 
 /** Where a client sends its requests. */

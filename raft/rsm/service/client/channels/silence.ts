@@ -149,6 +149,8 @@ export class SilenceDetector {
     const options = {
       ...this.#settings,
       signal,
+      // The ids are compared below.
+      cluster: null,
       timeoutMs: askTimeoutMs,
       barrier: this.#channel.group.wrap(emptyRead),
     };

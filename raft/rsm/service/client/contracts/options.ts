@@ -12,6 +12,7 @@ import { defineThresholds } from "../../../../common/hooks/thresholds.ts";
 import type { TlsOptions } from "../../../../common/platform/tls_files.ts";
 import { CallError } from "./call_error.ts";
 import type { ClusterScope } from "./cluster_scope.ts";
+import type { CheckedDial } from "../../../../wire/cluster_check.ts";
 import type { RpcClient } from "../../../../wire/rpc_client.ts";
 import { type Kinds, OptionsCheck, platformNames, tlsKind, tolerantBoolean } from "../../../../common/arguments.ts";
 import { withPinnedPaths } from "../../../../common/platform/paths.ts";
@@ -85,7 +86,7 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 /** A connection to a server, as a client uses it. */
 export type ServerConnection = Pick<RpcClient, "isOpen" | "server" | "version" | "progressBytes" | "call" | "close">;
 
-interface ConnectOptions {
+interface ConnectOptions extends CheckedDial {
   /** Timeout for connecting, and again for each step of the handshake, in milliseconds. */
   readonly timeoutMs: number;
   /** Called when the host has accepted the connection, before the handshake. */

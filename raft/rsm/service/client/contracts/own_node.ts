@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { isSameOrSuccessor, type ServerCluster } from "./cluster_scope.ts";
+import { isSameOrSuccessor, type ServerCluster } from "../../../../wire/cluster_check.ts";
 
 /** What an embedded client knows about its node. */
 interface NodeFacts {

@@ -69,11 +69,11 @@ export class ReplyHandler<Result, Answer> {
       else if (link.client.isOpen) batch.fail("invalid", outcome.reason);
       this.#pending.retry(batch);
     }
-    link.channel.settled(link);
+    link.channel.requestEnded(link);
   }
 
   #handleReply<Done>(link: Link, batch: Batch, reply: Reply<Done>, done: (done: Done) => void, nowMs: number): void {
-    link.channel.answered(link, nowMs);
+    link.channel.replyReceived(link, nowMs);
     if (reply.kind !== "done" && link === link.channel.staleReads.link) {
       this.#pending.retry(batch);
       return link.channel.staleReads.leave();
@@ -83,10 +83,10 @@ export class ReplyHandler<Result, Answer> {
       // Any server can answer a stale read, so such an answer does not prove that the server is in contact with a
       // leader. While a refused long poll goes from server to server, the link must keep backing off.
       if (batch.kind !== "stale" && !batch.calls[0]?.search) {
-        link.channel.confirm(link, nowMs, Math.max(0, nowMs - batch.dueMs));
+        link.channel.leaderProved(link, nowMs, Math.max(0, nowMs - batch.dueMs));
         link.isServing = true;
       }
-      link.channel.served(link, batch, nowMs);
+      link.channel.batchSucceeded(link, batch, nowMs);
       this.#pending.answered(nowMs);
       return done(reply.done);
     }
@@ -161,7 +161,7 @@ export class ReplyHandler<Result, Answer> {
   }
 
   #expired(link: Link, batch: Batch, nowMs: number): void {
-    link.channel.confirm(link, nowMs, 0);
+    link.channel.leaderProved(link, nowMs, 0);
     const mayRetry = this.#sessions.expired(batch);
     if (mayRetry) this.#pending.retry(batch);
   }

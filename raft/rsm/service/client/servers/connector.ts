@@ -5,10 +5,11 @@
  */
 import { messageOf } from "../../../../common/ports/file_system.ts";
 import type { Network } from "../../../../common/ports/network.ts";
+import { type ClusterCheck, describeForeign } from "../../../../wire/cluster_check.ts";
+import { chooseCluster } from "../../../../wire/cluster_survey.ts";
 import { roundTripTimeoutMs } from "../../../../wire/limits.ts";
 import { RpcClient } from "../../../../wire/rpc_client.ts";
 import { askStatus } from "../../../../server/status.ts";
-import { findRival } from "./cluster_survey.ts";
 import type { ClientSettings, ServerConnection } from "../contracts/options.ts";
 import type { ServerList } from "./server_choice.ts";
 
@@ -47,17 +48,20 @@ export class Connector {
   readonly #settings: ClientSettings;
   readonly #network: Network;
   readonly #servers: ServerList;
+  readonly #cluster: ClusterCheck;
 
-  constructor(settings: ClientSettings, network: Network, servers: ServerList) {
+  constructor(settings: ClientSettings, network: Network, servers: ServerList, cluster: ClusterCheck) {
     this.#settings = settings;
     this.#network = network;
     this.#servers = servers;
+    this.#cluster = cluster;
   }
 
   /** Connects to a server. Rejects if it is unreachable or in another cluster, or with a {@link NotInClusterError}. */
   async open(address: string, attempt: Attempt): Promise<ServerConnection> {
     const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
-    const options = { ...attempt, timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
+    const timing = { timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
+    const options = { ...attempt, ...timing, cluster: this.#cluster };
     const startedMs = clock.monotonicMs();
     const client: ServerConnection = connect === undefined
       ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options })
@@ -75,7 +79,7 @@ export class Connector {
     attempt.signal.throwIfAborted();
     if (!this.isInCluster(address, client)) {
       client.close("the server is in another cluster");
-      throw new Error(`${address} is in another cluster (${server.clusterId}), not the one that this client uses`);
+      throw new Error(describeForeign(server, address));
     }
     this.#servers.addMembers(server.clusterId, server.addresses, server.nonVoterCount);
     return client;
@@ -95,44 +99,24 @@ export class Connector {
   async #askWhyWaiting(address: string, client: ServerConnection, signal: AbortSignal): Promise<NotInClusterError> {
     client.close("the server is in no cluster yet");
     const { attemptTimeoutMs: timeoutMs } = this.#settings;
-    const options = { ...this.#settings, network: this.#network, signal, timeoutMs };
+    const options = { ...this.#settings, network: this.#network, signal, timeoutMs, cluster: this.#cluster };
     const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
     return new NotInClusterError(detail || "this server is in no cluster yet");
   }
 
-  /**
-   * Checks that a server belongs to the right cluster. The check counts at how many of the client's configured
-   * addresses each cluster answers. Throws if another cluster has a higher count than this server's cluster. In a tie,
-   * throws only if the client has already chosen the other cluster.
-   */
+  /** Chooses the server's cluster. Closes the connection and throws if the `others` among the given addresses outvote it. */
   async #verify(
     address: string,
     client: ServerConnection,
     others: readonly string[],
     timeoutMs: number,
-    closing: AbortSignal,
+    signal: AbortSignal,
   ): Promise<void> {
-    const { server } = client;
     const { clock, clusterName, chosen } = this.#settings;
-    if (server.clusterId === chosen.clusterId) return;
-    const rival = await findRival(server, others, async (other, decided) => {
-      const signal = AbortSignal.any([decided, closing]);
-      const asked = await RpcClient.connect(this.#network, other, { clock, clusterName, timeoutMs, signal });
-      asked.close();
-      return asked.server;
-    });
-    if (closing.aborted) return;
-    if (rival !== null) {
-      const found = `${address} is in cluster ${server.clusterId}, but cluster ${rival.clusterId} answers at ` +
-        rival.addresses.join(", ");
-      if (rival.isLarger || rival.clusterId === chosen.clusterId) {
-        client.close("the server is in another cluster");
-        throw new Error(`${found}; check the data directory of ${address}`);
-      }
-      console.warn(
-        `Balsa: ${found}. This client uses cluster ${server.clusterId}. Give the client addresses from only one cluster`,
-      );
-    }
-    chosen.clusterId = server.clusterId;
+    const survey = { others, chosen, network: this.#network, clock, clusterName, timeoutMs, signal };
+    const reason = await chooseCluster(client.server, address, survey);
+    if (reason === null) return;
+    client.close("the server is in another cluster");
+    throw new Error(reason);
   }
 }

@@ -7,7 +7,8 @@
  *
  * @module
  */
-import { isSameOrSuccessor, type ServerCluster } from "../contracts/cluster_scope.ts";
+import { IntendedCluster } from "../../../../members/shared/intended_cluster.ts";
+import { isSameOrSuccessor, type ServerCluster } from "../../../../wire/cluster_check.ts";
 
 /**
  * One in this many rounds is a *full* round, which also tries the servers that other rounds leave out. Because of the
@@ -22,18 +23,14 @@ const fullRoundInterval = 8;
 const refusalMs = 100;
 
 /** What a client knows about a cluster. All its channels to that cluster share this object. */
-export class KnownMembers {
-  /** At least one address. */
-  given: readonly string[];
+export class KnownMembers extends IntendedCluster {
   /** Whether only the given servers are dialled, because a shard configuration lists all members for clients. */
   readonly isComplete: boolean;
   /** The members that the cluster has reported. */
   reported: readonly string[] = [];
   /** The non-voters among them. They never lead, and many of them may be down in a working cluster. */
   nonVoters: readonly string[] = [];
-  /** The cluster's id; empty until it is known. */
-  clusterId = "";
-  /** Whether a server of that cluster has answered while in contact with a leader. */
+  /** Whether a server of the cluster has answered while in contact with a leader. */
   isConfirmed = false;
   /** The predecessors of each known cluster, by cluster id. */
   readonly formerIds: Map<string, readonly string[]> = new Map();
@@ -52,8 +49,8 @@ export class KnownMembers {
 
   /** `ownAddresses` are those of the node that the client lives in. */
   constructor(given: readonly string[], isComplete = false, ownAddresses: readonly string[] = []) {
+    super(given);
     this.#ownAddresses = ownAddresses;
-    this.given = given;
     this.isComplete = isComplete;
   }
 

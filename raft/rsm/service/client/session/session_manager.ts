@@ -13,7 +13,8 @@
 import { maxOutstanding } from "../../session_table.ts";
 import type { Batch } from "../calls/calls.ts";
 import { ClientSession } from "./client_session.ts";
-import { ClusterScope, replacedMessage, type ServerCluster } from "../contracts/cluster_scope.ts";
+import type { ServerCluster } from "../../../../wire/cluster_check.ts";
+import { ClusterScope, replacedMessage } from "../contracts/cluster_scope.ts";
 
 const expiredMessage =
   "its session has expired, because it was idle for too long or the cluster lacked memory for its results";

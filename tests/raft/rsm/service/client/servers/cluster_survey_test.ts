@@ -1,6 +1,6 @@
 /** Tests which cluster a new client uses when its addresses belong to different clusters. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { findRival, type RivalCluster } from "../../../../../../raft/rsm/service/client/servers/cluster_survey.ts";
+import { findRival, type RivalCluster } from "../../../../../../raft/wire/cluster_survey.ts";
 import { Clerk, KvServer } from "../../../../../../mod.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { maxRoundTripMs } from "../../../../../../raft/wire/limits.ts";

@@ -1,0 +1,103 @@
+/**
+ * Keeps a client with the cluster that its user meant.
+ *
+ * Only the *given* addresses, which the user has configured, choose that cluster. A *reported* address, which a node
+ * has named, may lead elsewhere from the client's machine. It is used only if the client's cluster answers there, or a
+ * successor (`discovery/continued.ts`) that has taken its place.
+ *
+ * A successor may also be a mere copy, such as a backup that was restored on a laptop. The client then asks the given
+ * addresses, and the first row that applies decides:
+ *
+ * | finding                                                      | the successor is |
+ * |--------------------------------------------------------------|------------------|
+ * | a given node belongs to it                                   | used             |
+ * | it has another name                                          | refused          |
+ * | a given node runs in the client's cluster, even leaderless   | refused          |
+ * | a given node of that cluster waits, as after giving way      | used             |
+ * | it was once active while the client's cluster had a leader   | refused          |
+ * | none of these                                                | used             |
+ *
+ * The last row follows a recovery that no given node has survived. It cannot tell that from a copy that is first met
+ * while a tunnel is down; `docs/backups.md` states this limit.
+ *
+ * @module
+ */
+import type { Clock } from "../../common/ports/clock.ts";
+import type { Network } from "../../common/ports/network.ts";
+import { type ClusterCheck, isSameOrSuccessor } from "../../wire/cluster_check.ts";
+import { anonymousHello, type HelloReply } from "../../wire/hello.ts";
+import { roundTripTimeoutMs } from "../../wire/limits.ts";
+import { NodeClient } from "./protocol.ts";
+
+/** How the given addresses are asked. */
+interface Ports {
+  readonly network: Network;
+  readonly clock: Clock;
+}
+
+/** The node at a given address. */
+interface GivenNode {
+  readonly clusterId: string;
+  /** "running" if the node has reported neither a leader nor a reason to wait. */
+  readonly state: "hasLeader" | "running" | "waiting";
+}
+
+/** The cluster that a client's given addresses have chosen. */
+export class IntendedCluster {
+  /** The addresses that the user gave. */
+  given: readonly string[];
+  /** The cluster's id; empty until it is known. */
+  clusterId: string;
+  /** The name of each cluster that has answered, by id. */
+  readonly #names = new Map<string, string>();
+  /** The ids of successors that were active while the client's cluster had a leader. */
+  readonly #copies = new Set<string>();
+
+  constructor(given: readonly string[], clusterId = "") {
+    this.given = given;
+    this.clusterId = clusterId;
+  }
+
+  /** Returns the check for this client's dials. It dials in turn only if a successor answers at a reported address. */
+  check(ports: Ports): ClusterCheck {
+    return (server, address, signal) => {
+      this.#names.set(server.clusterId, server.clusterName);
+      if (this.given.includes(address)) return true;
+      if (this.clusterId === "" || this.clusterId === server.clusterId) return true;
+      return isSameOrSuccessor(server, this.clusterId) && this.#hasTakenOver(server, ports, signal);
+    };
+  }
+
+  async #hasTakenOver(successor: HelloReply, ports: Ports, signal: AbortSignal | undefined): Promise<boolean> {
+    const ownId = this.clusterId;
+    const nodes = await Promise.all(this.given.map((address) => askNode(address, ports, signal)));
+    if (signal?.aborted) return false;
+    const states = nodes.flatMap((node) => node?.clusterId === ownId ? [node.state] : []);
+    if (states.includes("hasLeader") && successor.origin?.isBegun) this.#copies.add(successor.clusterId);
+
+    if (nodes.some((node) => node?.clusterId === successor.clusterId)) return true;
+    if (successor.clusterName !== this.#names.get(ownId)) return false;
+    if (states.length > 0) return states.every((state) => state === "waiting");
+    return !this.#copies.has(successor.clusterId);
+  }
+}
+
+/** Returns null if no node answers, or if `signal` is aborted. */
+async function askNode(
+  address: string,
+  { network, clock }: Ports,
+  signal: AbortSignal | undefined,
+): Promise<GivenNode | null> {
+  const hello = { ...anonymousHello, role: "member" } as const;
+  const options = { network, clock, hello, signal, timeoutMs: roundTripTimeoutMs, cluster: null };
+  const node = await NodeClient.dial(address, options).catch(() => null);
+  if (!(node instanceof NodeClient)) {
+    // A node at its connection limit still names its cluster.
+    return node?.kind === "refused" && node.reply ? { clusterId: node.reply.clusterId, state: "running" } : null;
+  }
+  using _node = node;
+  const { clusterId } = node.hello;
+  const about = await node.about().catch(() => null);
+  if (about?.leader) return { clusterId, state: "hasLeader" };
+  return { clusterId, state: about?.waiting ? "waiting" : "running" };
+}
