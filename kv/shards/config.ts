@@ -132,7 +132,7 @@ export type ShardRefusal =
   | { readonly kind: "silentGroup"; readonly group: GroupId; readonly problem: string }
   /** A server does not belong to the group, or the group belongs to another store. */
   | { readonly kind: "foreignGroup"; readonly group: GroupId; readonly problem: string }
-  /** The group cannot be given up, because a majority of its servers still answer. */
+  /** The group cannot be given up, because it has a leader, or a majority of its servers still answer. */
   | { readonly kind: "livingGroup"; readonly group: GroupId }
   /** A group that would receive shards does not answer, or has no leader that serves. */
   | { readonly kind: "silentReceiver"; readonly group: GroupId; readonly problem: string }

@@ -7,6 +7,7 @@ import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Network } from "../../raft/common/ports/network.ts";
 import { isSameOrSuccessor } from "../../raft/wire/cluster_check.ts";
+import { relayedTo } from "../../raft/wire/relay_hello.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
 import { RpcClient } from "../../raft/wire/rpc_client.ts";
 
@@ -24,16 +25,18 @@ interface ConnectionsOptions {
 }
 
 /** A server of a group. */
-interface Destination {
+export interface Destination {
   /** `HOST:PORT`. */
   readonly address: string;
   /** The group's cluster name; the server must belong to it. */
   readonly clusterName: string;
   /**
    * The id of the group's cluster. The server must belong to that cluster, or to a successor that was created from it
-   * by a restore or a recovery. The check is skipped if the id is empty or omitted.
+   * by a restore or a recovery. It is empty only if the id is unknown, or if the caller compares it.
    */
-  readonly clusterId?: string | undefined;
+  readonly clusterId: string;
+  /** Whether the server must relay the connection to its leader. */
+  readonly asksForRelay?: boolean;
 }
 
 /**
@@ -43,7 +46,7 @@ interface Destination {
 export type RequestFor = CborValue | ((version: number) => CborValue);
 
 /** Returns `client`, or throws if its server is not in the destination's cluster. */
-export function expectCluster(client: RpcClient, { address, clusterId: expected = "" }: Destination): RpcClient {
+export function expectCluster(client: RpcClient, { address, clusterId: expected }: Destination): RpcClient {
   if (isSameOrSuccessor(client.server, expected)) return client;
   const { clusterId } = client.server;
   // A connection learns the cluster id only in the handshake. A server without a cluster may join one later, so close
@@ -57,7 +60,7 @@ export function expectCluster(client: RpcClient, { address, clusterId: expected 
 export class Connections {
   readonly #options: ConnectionsOptions;
   readonly #closing = new AbortController();
-  /** The connections, keyed by cluster name and address. This includes connections that are still being opened. */
+  /** The connections, keyed by cluster name, address and path. This includes those that are still being opened. */
   readonly #connections = new Map<string, Promise<RpcClient>>();
 
   /** Creates the pool. Connections are opened on first use. */
@@ -74,7 +77,7 @@ export class Connections {
   }
 
   #shared(destination: Destination): Promise<RpcClient> {
-    const name = `${destination.clusterName} ${destination.address}`;
+    const name = `${destination.clusterName} ${destination.address} ${destination.asksForRelay ? "relayed" : "direct"}`;
     let opening = this.#connections.get(name);
     if (opening === undefined) {
       opening = this.#dial(name, destination);
@@ -109,16 +112,17 @@ export class Connections {
     }
   }
 
-  async #dial(name: string, { address, clusterName }: Destination): Promise<RpcClient> {
+  async #dial(name: string, { address, clusterName, asksForRelay }: Destination): Promise<RpcClient> {
     const { network, clock, connectTimeoutMs, reconnectMs, token, nodeId } = this.#options;
     this.#closing.signal.throwIfAborted();
-    return await RpcClient.connect(network, address, {
+    const client = await RpcClient.connect(network, address, {
       clock,
       clusterName,
       // `open` checks the shared connection for each caller.
       cluster: null,
       token,
       nodeId,
+      asksForRelay,
       // A chunk of a shard may take any time, as long as its bytes keep arriving.
       ...nodeId !== undefined && { limits: { frameTimeoutMs: Infinity } },
       timeoutMs: connectTimeoutMs,
@@ -126,5 +130,8 @@ export class Connections {
       signal: this.#closing.signal,
       onClosed: () => void this.#connections.delete(name),
     });
+    if (!asksForRelay || relayedTo(client.server) !== null) return client;
+    client.close("the server does not relay");
+    throw new Error(`${address} does not relay`);
   }
 }

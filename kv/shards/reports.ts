@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Connections } from "./connections.ts";
+import type { Connections, Destination } from "./connections.ts";
 import {
   backupGroup,
   clusterNameOf,
@@ -14,22 +14,32 @@ import {
   noGroup,
   type ShardConfiguration,
 } from "./config.ts";
-import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "./protocol.ts";
-import { CborError } from "../../raft/common/encoding/cbor.ts";
-import { ShapeError } from "../../raft/common/encoding/fields.ts";
+import { type GroupStatus, groupStatusFromReply, groupStatusRequest, isDone } from "./protocol.ts";
+import { CborError, type CborValue } from "../../raft/common/encoding/cbor.ts";
+import { arrayFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { type ServiceStatus, statusFromCbor, statusRequest } from "../../raft/server/status.ts";
 
 /** The report of a group. */
 export interface GroupReport {
   /** The group. */
   readonly group: GroupId;
-  /** The status of each server, in the order of their addresses. An entry is null if that server has not answered. */
+  /**
+   * The status of each server, in the order of their addresses. An entry is null if that server has not answered, or
+   * belongs to another cluster.
+   */
   readonly servers: readonly (GroupStatus | null)[];
   /**
-   * The status of the most up-to-date server, preferring the leader. It is null if no server has responded. A server is
-   * ignored if its cluster id differs from the one in the configuration, as happens when the group's data directories
-   * have been replaced.
+   * The status of the most up-to-date server, preferring the leader, which may have answered through a relay. It is
+   * null if no server of the group's cluster has responded.
    */
   readonly latest: GroupStatus | null;
+  /**
+   * The addresses at which another cluster answers, as happens when the group's data directories have been replaced.
+   * Absent if there are none.
+   */
+  readonly foreignAddresses?: readonly string[];
+  /** The leader's name, if a server follows a leader that this client reaches neither directly nor through a relay. */
+  readonly unreachedLeader?: string;
 }
 
 /** Describes what a group is waiting for. */
@@ -48,7 +58,12 @@ export interface GroupWait {
   readonly reason: string;
   /** The unreachable group that causes the wait, or null if the wait has another cause. */
   readonly silent: GroupId | null;
+  /** Present if no server of any group answers, so that the caller's own network is the likely cause. */
+  readonly areAllSilent?: true;
 }
+
+/** What it means if {@link areAllSilent} holds. */
+export const allSilentText = "no server of any group answers, so the likely cause is this machine's network";
 
 /**
  * Queries all servers of all groups concurrently, each with the same timeout. Also queries a group that has left if
@@ -84,13 +99,70 @@ export async function reportOf(
   timeoutMs: number,
 ): Promise<GroupReport> {
   const { servers: addresses = [], clusterId = "" } = known[group] ?? {};
-  const servers = await Promise.all(addresses.map((address) => askStatus(group, address, connections, timeoutMs)));
-  const [latest = null] = servers
-    .filter((status) => status !== null)
-    .filter((status) => status.group === group)
-    .filter((status) => clusterId === "" || status.clusterId === clusterId)
-    .sort(newestFirst);
-  return { group, servers, latest };
+  const clusterName = clusterNameOf(group);
+  // The ids are compared below: unlike a call, a report accepts a successor only once the configuration names it.
+  const answers = await Promise.all(
+    addresses.map((address) => askStatus({ address, clusterName, clusterId: "" }, connections, timeoutMs)),
+  );
+  const isOwn = (status: GroupStatus | null = null): status is GroupStatus =>
+    status?.group === group && (clusterId === "" || status.clusterId === clusterId);
+  const isForeign = (status: GroupStatus | null = null): boolean =>
+    status !== null && status.clusterId !== "" && !isOwn(status);
+  const servers = answers.map((status) => isForeign(status) ? null : status);
+  const foreignAddresses = addresses.filter((_, at) => isForeign(answers[at]));
+
+  const direct = answers.filter(isOwn);
+  const followers = direct.some(isLeader) ? [] : addresses.filter((_, at) => isOwn(answers[at]));
+  const leaders = await Promise.all(
+    followers.map((address) => leaderThrough({ address, clusterName, clusterId }, connections, timeoutMs)),
+  );
+  const relayed = leaders.map((leader) => leader?.status ?? null).filter(isOwn).filter(isLeader);
+  const unreachedLeader = relayed.length > 0 ? undefined : leaders.find((leader) => leader !== null)?.name;
+  const [latest = null] = (relayed.length > 0 ? relayed : direct).sort(newestFirst);
+  return {
+    group,
+    servers,
+    latest,
+    ...(foreignAddresses.length > 0 && { foreignAddresses }),
+    ...(unreachedLeader !== undefined && { unreachedLeader }),
+  };
+}
+
+/** Returns the leader that a server follows, if any. Its status is null if the server does not relay to it. */
+async function leaderThrough(
+  follower: Destination,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<{ readonly name: string; readonly status: GroupStatus | null } | null> {
+  const node = await askNodeStatus(follower, connections, timeoutMs);
+  if (node?.state !== "running") return null;
+  const leader = node.peers.find(({ id, connected }) => id === node.leader && connected);
+  if (leader === undefined) return null;
+  return { name: leader.id, status: await askStatus({ ...follower, asksForRelay: true }, connections, timeoutMs) };
+}
+
+function isLeader(status: GroupStatus | null): boolean {
+  return status?.role === "leader";
+}
+
+/** Returns the name of a group's leader; null if none of the servers that answer knows one. */
+export function leaderNameOf({ servers, latest, unreachedLeader }: GroupReport): string | null {
+  return [latest, ...servers].find(isLeader)?.id ?? unreachedLeader ?? null;
+}
+
+/** Returns whether a group has a leader, or enough servers to elect one. */
+export function isLiving(report: GroupReport, { known }: Pick<ShardConfiguration, "known">): boolean {
+  if (leaderNameOf(report) !== null) return true;
+  const { clusterId = "" } = known[report.group] ?? {};
+  const members = report.servers.filter((status) => status !== null)
+    .filter((status) => clusterId === "" || status.clusterId === clusterId);
+  return 2 * members.length > report.servers.length;
+}
+
+/** Returns whether no server of any group answers. A restore's own server does not count. */
+export function areAllSilent(reports: readonly GroupReport[]): boolean {
+  const servers = reports.filter(({ group }) => group !== backupGroup).flatMap(({ servers }) => servers);
+  return servers.length > 0 && servers.every((status) => status === null);
 }
 
 /**
@@ -98,12 +170,13 @@ export async function reportOf(
  * why.
  */
 export function waitsOf(reports: readonly GroupReport[], configuration: ShardConfiguration): GroupWait[] {
+  const mark = areAllSilent(reports) ? { areAllSilent: true } as const : {};
   return reports.flatMap((report): GroupWait[] => {
     const { group, latest } = report;
     if (latest === null) {
       const { groups, abandoned } = configuration;
       const isNeeded = Object.hasOwn(groups, group) || abandoned?.includes(group);
-      return isNeeded ? [{ ...waitFor(group, silenceOf(report)), silent: group }] : [];
+      return isNeeded ? [{ ...waitFor(group, silenceOf(report)), silent: group, ...mark }] : [];
     }
     const waits = [...Map.groupBy(gainingOf(latest), ({ peer }) => peer)].map(([peer, rows]): GroupWait => {
       const other = reports.find((one) => one.group === peer);
@@ -122,17 +195,23 @@ export function waitsOf(reports: readonly GroupReport[], configuration: ShardCon
         silent: reason === "" ? null : peer,
       };
     });
-    const reason = whyNotServing(latest, configuration.number);
+    const reason = whyNotServing(report, latest, configuration.number);
     return reason === "" ? waits : [waitFor(group, reason), ...waits];
   });
 }
 
 /** Returns why a group does not serve the configuration with the number `newest`; empty if it does. */
-function whyNotServing({ problem, number, isServing }: GroupStatus, newest: number): string {
+function whyNotServing(report: GroupReport, { problem, number, isServing }: GroupStatus, newest: number): string {
   if (problem !== "") return problem;
   if (number < newest) return `it is at configuration ${number}, not ${newest}`;
   if (number > newest) return `it is at configuration ${number}, but the controller is only at ${newest}`;
-  return isServing ? "" : "it has no leader that is serving requests";
+  return isServing ? "" : missingLeaderText(report);
+}
+
+/** Says why a report has no status of a serving leader. */
+export function missingLeaderText({ unreachedLeader }: GroupReport): string {
+  if (unreachedLeader === undefined) return "it has no leader that is serving requests";
+  return `its leader ${unreachedLeader} cannot be reached from here, and no server relays to it`;
 }
 
 /** Creates a {@link GroupWait} for a group that is waiting for something other than shards. */
@@ -162,22 +241,35 @@ function bytesOf(rows: GroupStatus["shards"]): number {
 /** Returns why a group's status is unknown; empty if it is known. */
 export function silenceOf(report: GroupReport | undefined): string {
   if (report === undefined || report.latest !== null) return "";
-  return report.servers.some((status) => status !== null)
+  return report.foreignAddresses !== undefined || report.servers.some((status) => status !== null)
     ? "its servers have different data directories than when it joined"
     : "none of its servers answers";
 }
 
 /** Returns the status of one server of a group, or null if it does not answer. */
 export async function askStatus(
-  group: GroupId,
-  address: string,
+  server: Destination,
   connections: Connections,
   timeoutMs: number,
 ): Promise<GroupStatus | null> {
-  const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, groupStatusRequest, timeoutMs);
+  return decodeReply(await connections.ask(server, groupStatusRequest, timeoutMs), groupStatusFromReply);
+}
+
+/** Like {@link askStatus}, for the status that every Raft node has. */
+export async function askNodeStatus(
+  server: Destination,
+  connections: Connections,
+  timeoutMs: number,
+): Promise<ServiceStatus | null> {
+  const reply = await connections.ask(server, statusRequest, timeoutMs);
+  return decodeReply(reply, (body) => isDone(body) ? statusFromCbor(arrayFrom(body, "a reply")[1]) : null);
+}
+
+/** An invalid reply counts as none. */
+function decodeReply<Status>(reply: CborValue | null, decode: (reply: CborValue) => Status): Status | null {
   if (reply === null) return null;
   try {
-    return groupStatusFromReply(reply);
+    return decode(reply);
   } catch (error) {
     if (error instanceof ShapeError || error instanceof CborError) return null;
     throw error;

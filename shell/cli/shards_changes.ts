@@ -8,9 +8,11 @@
  */
 import { ShardController, type TlsOptions } from "../../mod.ts";
 import {
+  areAllSilent,
   type FoundStore,
   type GroupReport,
   type GroupWait,
+  isLiving,
   type ShardChange,
   type ShardConfiguration,
   type ShardLoss,
@@ -18,7 +20,15 @@ import {
 } from "../../kv/internal.ts";
 import { CommandFailed, exitFailed, exitOk, exitUsage, UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
-import { counted, lossText, palette, renderBytes, renderShards, waitingText } from "../common/render.ts";
+import {
+  allSilentAdvice,
+  counted,
+  lossText,
+  palette,
+  renderBytes,
+  renderShards,
+  waitingText,
+} from "../common/render.ts";
 import { WaitingNotice } from "../common/waiting.ts";
 
 /** The controller that a command connects to, and the command's output settings. */
@@ -177,15 +187,13 @@ async function isStillNeeded(controller: ShardController, group: number): Promis
 export async function giveUpGroup(target: ControllerTarget, group: number, isLossAccepted: boolean): Promise<number> {
   const { output, asJson } = target;
   return await withController(target, async (controller, limits) => {
-    await existing(controller, limits.timeoutMs);
+    const configuration = await existing(controller, limits.timeoutMs);
     const losses = await controller.lossOf(group, limits);
     const text = lossText(group, losses);
     if (!isLossAccepted) {
       if (asJson) output.result(JSON.stringify({ ok: false, losses }));
-      output.note(
-        `Nothing has been changed. If a majority of group ${group}'s servers can still be started, start them instead.\n` +
-          `${text}\nTo accept that: balsa shards give-up ${group} --accept-loss`,
-      );
+      const reports = await controller.statuses(configuration);
+      output.note(`Nothing has been changed. ${previewText(group, configuration, reports, text)}`);
       return exitUsage;
     }
     const outcome = await controller.giveUp(group, limits);
@@ -193,6 +201,23 @@ export async function giveUpGroup(target: ControllerTarget, group: number, isLos
     await finish(target, controller, outcome, limits, { losses });
     return exitOk;
   });
+}
+
+/** Returns the advice for an operator who considers giving up a group. `loss` describes what would be lost. */
+export function previewText(
+  group: number,
+  configuration: ShardConfiguration,
+  reports: readonly GroupReport[],
+  loss: string,
+): string {
+  if (reports.some((report) => report.group === group && isLiving(report, configuration))) {
+    return refusalText({ kind: "livingGroup", group });
+  }
+  const caution = areAllSilent(reports)
+    ? `Group ${group} may be healthy: ${allSilentAdvice}.`
+    : `If a majority of group ${group}'s servers can still be started, start them instead. ` +
+      "Check on their machines that they are down, and not only out of reach.";
+  return `${caution}\n${loss}\nTo accept that: balsa shards give-up ${group} --accept-loss`;
 }
 
 /** Waits for the transfers that a change has started, and prints the outcome. */
@@ -278,10 +303,11 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
     case "foreignGroup":
       return `Cannot add group ${refusal.group}: ${refusal.problem}`;
     case "silentGroup":
-      return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses`;
+      return `Cannot add group ${refusal.group}: ${refusal.problem}. Start its servers, or correct their addresses; ` +
+        "this machine must reach a majority of them";
     case "silentReceiver":
-      return `Cannot give shards to group ${refusal.group}: ${refusal.problem}. Nothing has been changed. Start its ` +
-        "servers, or give it up. With --force, the shards may be unavailable until it is back";
+      return `Cannot give shards to group ${refusal.group}: ${refusal.problem}. Nothing has been changed. With ` +
+        `--force, the shards are unavailable while the group is down; ${seeStatus}`;
     case "fullReceiver":
       return `Cannot give shards to group ${refusal.group}: it would hold ${
         renderBytes(refusal.bytes)
@@ -300,8 +326,8 @@ function refusalText(refusal: Exclude<ShardChange, { readonly kind: "changed" | 
       return `Cannot add group ${refusal.group}: it was given up. Start a new group on its machines, with a number ` +
         "that was never used, and with new directories; the old ones may hold the only copy of its keys";
     case "livingGroup":
-      return `Cannot give up group ${refusal.group}: a majority of its servers is reachable. Remove it instead: ` +
-        `balsa shards leave ${refusal.group}`;
+      return `Cannot give up group ${refusal.group}: it has a leader, or a majority of its servers is reachable. ` +
+        `To move its shards to the other groups: balsa shards leave ${refusal.group}`;
     case "invalidToken":
       return `Cannot change the tokens: ${refusal.problem}`;
     case "unknownShard":

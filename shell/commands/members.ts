@@ -171,12 +171,24 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
   }
   if (!flags.isSet("check")) return;
   checkReports(reports);
-  const leader = (await checkMembers(context)).members.find(({ isLeader }) => isLeader);
+  const list = await checkMembers(context);
   // Only a group's leader notices that a former owner of its shards is down.
   const isGroup = reports.some((report) => report.kind === "up" && groupOfCluster(report.clusterName) !== null);
-  if (isGroup && leader !== undefined && findLeader(reports) === null) {
-    checkReports([...reports, await askServer(context.clerk, leader.address, signal, timeoutMs ?? undefined)]);
-  }
+  if (isGroup && findLeader(reports) === null) await checkLeader(context, list);
+}
+
+/** Checks the status of a leader that is not among the servers. */
+async function checkLeader(context: ShellContext, { clusterId, members }: MemberList): Promise<void> {
+  const { clerk, signal, timeoutMs } = context;
+  const leader = members.find(({ isLeader }) => isLeader);
+  if (leader === undefined) return;
+  const isFromLeader = (report: ServerReport): boolean =>
+    report.kind === "up" && report.clusterId === clusterId && report.id === leader.name;
+  const direct = await askServer(clerk, leader.address, signal, timeoutMs ?? undefined);
+  const report = isFromLeader(direct) ? direct : (await context.askThroughServers(signal)).find(isFromLeader);
+  signal.throwIfAborted();
+  if (report !== undefined) return checkReports([report]);
+  context.output.note(`The leader ${leader.name} cannot be reached from here, so shard transfers were not checked`);
 }
 
 function checkReports(reports: readonly ServerReport[]): void {

@@ -32,7 +32,10 @@ export const upgradeCommands: readonly ShellCommand[] = [
       if (flags.isSet("json")) return context.output.result(JSON.stringify(status));
       const colors = palette(context.output.colors);
       const rows = status.members.map(({ name, address, version }) => [name, address, String(version ?? "?")]);
-      context.output.result(`${renderTable(["name", "address", "supports"], rows, colors)}\n${nextStep(status)}`);
+      const table = renderTable(["name", "address", "supports"], rows, colors);
+      const notes = status.members.filter(({ isOutOfReach }) => isOutOfReach)
+        .map(({ name }) => `${name} answers the leader, but cannot be reached from here, so its version is unknown.`);
+      context.output.result([table, ...notes, nextStep(status)].join("\n"));
     },
   },
   {
@@ -48,12 +51,13 @@ export const upgradeCommands: readonly ShellCommand[] = [
 function nextStep({ clusterVersion, members, isManual, remainingMs }: UpgradeStatus): string {
   const uses = `The cluster uses version ${clusterVersion}`;
   const newest = Math.max(clusterVersion, ...members.map(({ version }) => version ?? 0));
-  const steps = members.flatMap(({ name, version, isNonVoter }) => {
+  const steps = members.filter(({ isOutOfReach }) => !isOutOfReach).flatMap(({ name, version, isNonVoter }) => {
     const who = isNonVoter ? `the non-voter ${name}` : name;
     return version === null ? `start or remove ${who}` : version < newest ? `upgrade ${who}` : [];
   });
   if (newest === clusterVersion) {
-    return steps.length === 0 ? `${uses}; no upgrade is pending.` : `${uses}. Next: ${steps.join(", ")}.`;
+    if (steps.length > 0) return `${uses}. Next: ${steps.join(", ")}.`;
+    return members.some(({ isOutOfReach }) => isOutOfReach) ? `${uses}.` : `${uses}; no upgrade is pending.`;
   }
   const canGoBack = `${uses}, so nodes can still go back.`;
   if (steps.length > 0) return `${canGoBack} For version ${newest}: ${steps.join(", ")}.`;

@@ -7,7 +7,7 @@
  */
 import type { ClientWaiting } from "../../kv/internal.ts";
 import type { Output } from "./output.ts";
-import { clip, findLeader, palette, type ServerReport } from "./render.ts";
+import { clip, findLeader, palette, type ReachableServer, type ServerReport } from "./render.ts";
 
 /** The reason why a call is waiting. */
 interface WaitCause {
@@ -32,10 +32,10 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   if (findLeader(reports) !== null) return { kind: state.reason, text: describeReason(state) };
   const [waiting] = up.map((report) => report.waiting);
   if (waiting !== undefined && up.every((report) => report.waiting !== "")) return { kind: "waiting", text: waiting };
-  // If a server follows a leader, the cluster is healthy. The problem is then that this client cannot reach the leader.
-  if (state.reason === "unreachable" && up.some((report) => report.leader !== null)) {
-    const next = "forward the leader's port as well, or run this command where all nodes can be reached";
-    return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}; ${next}` };
+  // If a server follows a leader, the cluster has a majority, however few of its nodes this client reaches.
+  if (up.some((report) => report.state === "running" && report.leader !== null)) {
+    if (state.reason !== "unreachable") return { kind: state.reason, text: describeReason(state) };
+    return { kind: "unreachable", text: `Waiting for the leader: ${state.detail}` };
   }
   // A node that is still bootstrapping reports no peers. The cluster has at least as many members as there are nodes
   // that answered.
@@ -50,8 +50,20 @@ export function describeWaiting(state: ClientWaiting, reports: readonly ServerRe
   if (voting >= majority) {
     return { kind: "election", text: `Waiting for a leader: ${answering}, none is leader yet` };
   }
+  const connected = Math.max(...up.map(connectedVoters));
+  if (connected >= majority) {
+    return {
+      kind: "election",
+      text: `Waiting for a leader: ${connected} of ${members} voters are connected, none is leader yet`,
+    };
+  }
   const missing = down.length === 0 ? "" : `; not reachable: ${down.map((report) => report.address).join(", ")}`;
   return { kind: "minority", text: `Waiting for a leader: ${answering}, ${majority} are needed${missing}` };
+}
+
+/** Counts the voters among a server and the peers that it is connected to. */
+function connectedVoters(server: ReachableServer): number {
+  return [server, ...server.peers.filter(({ connected }) => connected)].filter(({ isNonVoter }) => !isNonVoter).length;
 }
 
 /** Describes the wait using only the client's own state. The result begins with "Waiting". */

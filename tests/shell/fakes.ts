@@ -215,6 +215,7 @@ export function fakeContext(
     members: (calls) => members.open(calls),
     tokens: () => new TokensClient(["127.0.0.1:1"], realPlatform),
     askServers: () => Promise.resolve(options.reports ?? someReports),
+    askThroughServers: () => Promise.resolve([]),
     output,
     waiting: new WaitingNotice(output),
     timeoutMs: options.timeoutMs ?? null,

@@ -59,6 +59,15 @@ Deno.test("live page: the headline summarizes the cluster's health", () => {
   assertEquals(headline(up("n1", { state: "waiting", waiting: "n1 waits for n2" })), ["n1 waits for n2", "bad"]);
 });
 
+Deno.test("live page: a member that only other members reach counts as running", () => {
+  const farFollower = cluster(up("n1"), up("n2", { role: "leader", peers: peers(true) }), down("n3"));
+  assertEquals(verdictOf(farFollower).text, "n3 does not answer n1. n2 leads term 4, and is connected to n3.");
+  const farLeader = cluster(up("n1"), up("n2", { leader: "n3", peers: peers(true) }), down("n3"));
+  assertEquals(verdictOf(farLeader).text, "n3 does not answer n1. n2 reports that n3 leads term 4.");
+  assertEquals([farFollower, farLeader].map(summaryOf), ["3 of 3 running", "3 of 3 running"]);
+  assertEquals(changesBetween(healthy, farLeader), ["n3 does not answer"]);
+});
+
 Deno.test("live page: the title counts the running members", () => {
   assertEquals([healthy, cluster(up("n1"), leader, down("n3"))].map(summaryOf), ["3 of 3 running", "2 of 3 running"]);
 });

@@ -12,7 +12,7 @@ import {
   cutLinks,
   frameOf,
   keyCountOf,
-  leaderOf,
+  leaderNameOf,
   problemOf,
   statisticsOf,
   summaryOf,
@@ -113,7 +113,7 @@ function showHeadline(text: string, clusterName = shown?.clusterName): void {
 function show(cluster: ClusterStatus): void {
   showHeadline(summaryOf(cluster), cluster.clusterName);
   setText(byId("seen", HTMLElement), `Cluster ${cluster.clusterName}, as ${cluster.self} sees it`);
-  setText(byId("leader", HTMLElement), leaderOf(cluster)?.id ?? "No");
+  setText(byId("leader", HTMLElement), leaderNameOf(cluster) ?? "No");
   main.hidden = false;
   drawLoad(cluster);
   drawStage(cluster);

@@ -75,10 +75,31 @@ function listed(words: readonly string[]): string {
   return words.length < 2 ? words.join("") : `${words.slice(0, -1).join(", ")} and ${words.at(-1)}`;
 }
 
+/** Returns the status of a member that follows a leader which does not answer the reporting node. */
+function witnessOf({ members }: ClusterStatus): ServiceStatus | null {
+  const isSilent = (name: string): boolean => members.some(({ id, kind }) => id === name && kind === "down");
+  return members.map(running).find((status) =>
+    status?.peers.some(({ id, connected }) => id === status.leader && connected && isSilent(id))
+  ) ?? null;
+}
+
+/** Returns the leader's name, even if the leader does not answer the reporting node. */
+export function leaderNameOf(cluster: ClusterStatus): string | null {
+  return leaderOf(cluster)?.id ?? witnessOf(cluster)?.leader ?? null;
+}
+
+/** Returns the members that run, including those that only other members reach. */
+function runningMembers(cluster: ClusterStatus): MemberReport[] {
+  const followers = leaderOf(cluster)?.peers.filter(({ connected }) => connected) ?? [];
+  const reached = [leaderNameOf(cluster), ...followers.map(({ id }) => id)];
+  return cluster.members.filter((member) =>
+    member.kind === "up" ? running(member) !== null : reached.includes(member.id)
+  );
+}
+
 /** Returns the page title, which states how many members are running. */
-export function summaryOf({ members }: ClusterStatus): string {
-  const count = members.filter((member) => running(member) !== null).length;
-  return `${count} of ${members.length} running`;
+export function summaryOf(cluster: ClusterStatus): string {
+  return `${runningMembers(cluster).length} of ${cluster.members.length} running`;
 }
 
 /** Describes the cluster's health in a sentence or two. */
@@ -86,7 +107,7 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
   const { self, voters, nonVoters = [], members } = cluster;
   const own = members.find(({ id }) => id === self);
   if (own?.kind === "up" && own.status.state === "waiting") return { text: own.status.waiting, kind: "bad" };
-  const present = members.filter((member) => running(member) !== null);
+  const present = runningMembers(cluster);
   const votes = present.filter(({ id }) => voters.includes(id)).length;
   const majority = Math.floor(voters.length / 2) + 1;
   const label = ({ id }: MemberReport): string => nonVoters.includes(id) ? `${id} (non-voter)` : id;
@@ -96,16 +117,27 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
     ...(silent.length === 0 ? [] : [`${listed(silent)} ${silent.length === 1 ? "does" : "do"} not answer ${self}`]),
     ...(stopped.length === 0 ? [] : [`${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`]),
   ]);
+  const leader = leaderOf(cluster);
+  const witness = witnessOf(cluster);
+  if (leader === null && witness !== null) {
+    return {
+      text: `${absent}. ${witness.id} reports that ${witness.leader} leads term ${witness.term}.`,
+      kind: "warning",
+    };
+  }
   if (votes < majority) {
     const needed = `${majority} of its ${voters.length} voters are running and can reach each other`;
     return { text: `No majority: ${absent}. The cluster accepts no writes until ${needed}.`, kind: "bad" };
   }
-  const leader = leaderOf(cluster);
   if (leader === null) {
     const why = absent === "" ? "" : `${absent}. `;
     return { text: `${why}The cluster has no leader at the moment; the members are electing one.`, kind: "bad" };
   }
   const leads = `${leader.id} leads term ${leader.term}`;
+  const unreached = present.filter(({ kind }) => kind === "down").map(label);
+  if (unreached.length > 0) {
+    return { text: `${absent}. ${leads}, and is connected to ${listed(unreached)}.`, kind: "warning" };
+  }
   if (absent !== "" && votes === voters.length && nonVoters.length > 0) {
     return { text: `${absent}. All voters answer: ${leads}.`, kind: "warning" };
   }
@@ -129,7 +161,7 @@ export function changesBetween(before: ClusterStatus, now: ClusterStatus): strin
   }
   const old = leaderOf(before);
   const leader = leaderOf(now);
-  if (leader === null && old !== null) found.push("No leader");
+  if (leaderNameOf(now) === null && leaderNameOf(before) !== null) found.push("No leader");
   if (leader !== null && (leader.id !== old?.id || leader.term !== old.term)) {
     found.push(`${leader.id} leads term ${leader.term}`);
   }

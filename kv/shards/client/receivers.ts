@@ -7,12 +7,9 @@
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { clusterNameOf, copyAfter, type GroupId, type ShardConfiguration, type ShardRefusal } from "../config.ts";
 import type { Connections } from "../connections.ts";
-import { type GroupReport, reportOf, silenceOf } from "../reports.ts";
-import { isDone } from "../protocol.ts";
+import { askNodeStatus, type GroupReport, missingLeaderText, reportOf, silenceOf } from "../reports.ts";
 import { isUpgradeManual, missingVersion } from "./legacy_receivers.ts";
-import { arrayFrom } from "../../../raft/common/encoding/fields.ts";
 import type { MembersClientOptions } from "../../../raft/members/client.ts";
-import { statusFromCbor, statusRequest } from "../../../raft/server/status.ts";
 
 /** A shard's change of owner. */
 interface Move {
@@ -20,7 +17,7 @@ interface Move {
   readonly to: GroupId;
 }
 
-/** A group's report, with the address and the status of its most current server. */
+/** A group's report, with the status of its most current server, and the address through which that was reached. */
 interface DetailedReport extends GroupReport {
   readonly address: string;
   readonly status: KvStatus | null;
@@ -48,7 +45,7 @@ export async function receiverRefusal(
     if (sources.length === 0) continue;
 
     if (status === null || !canReceive(report, before)) {
-      const problem = silenceOf(report) || report.latest?.problem || "it has no leader that is serving requests";
+      const problem = silenceOf(report) || report.latest?.problem || missingLeaderText(report);
       return { kind: "silentReceiver", group, problem };
     }
 
@@ -80,9 +77,16 @@ async function detailedReportOf(
   timeoutMs: number,
 ): Promise<DetailedReport> {
   const report = await reportOf(configuration, group, connections, timeoutMs);
-  const address = configuration.known[group]?.servers[report.servers.indexOf(report.latest)] ?? "";
-  const status = report.latest === null ? null : await statusAt(group, address, connections, timeoutMs);
-  return { ...report, address, status };
+  const { servers, latest } = report;
+  const { servers: addresses = [], clusterId = "" } = configuration.known[group] ?? {};
+  const asksForRelay = !servers.includes(latest);
+  const paths = addresses.filter((_, at) => asksForRelay ? servers[at] !== null : servers[at] === latest);
+  for (const address of latest === null ? [] : paths) {
+    const server = { address, clusterName: clusterNameOf(group), clusterId, asksForRelay };
+    const status = await askNodeStatus(server, connections, timeoutMs);
+    if (status !== null) return { ...report, address, status: kvStatusOf(status) };
+  }
+  return { ...report, address: "", status: null };
 }
 
 /** Returns whether a group serves, or will once it has caught up. */
@@ -111,16 +115,4 @@ function sizesOf(reports: readonly GroupReport[]): ReadonlyMap<number, number> {
     sizes.set(shard, Math.max(bytes, sizes.get(shard) ?? 0));
   }
   return sizes;
-}
-
-/** Returns the status of a group's server, or null if it does not answer. */
-async function statusAt(
-  group: GroupId,
-  address: string,
-  connections: Connections,
-  timeoutMs: number,
-): Promise<KvStatus | null> {
-  const reply = await connections.ask({ address, clusterName: clusterNameOf(group) }, statusRequest, timeoutMs);
-  if (reply === null || !isDone(reply)) return null;
-  return kvStatusOf(statusFromCbor(arrayFrom(reply, "a reply")[1] ?? null));
 }

@@ -151,7 +151,7 @@ export class ShardRouter {
     const connect: Connect = async (address, options) => {
       if (this.#configuration?.known[group] === undefined) throw new Error("no group has the shard");
       const client = await RpcClient.connect(network, address, { clock, clusterName, token, ...options });
-      const clusterId = this.#configuration?.known[group]?.clusterId;
+      const clusterId = this.#configuration?.known[group]?.clusterId ?? "";
       try {
         return expectCluster(client, { address, clusterName, clusterId });
       } catch (error) {
@@ -233,7 +233,7 @@ export class ShardRouter {
       const isRecent = this.settings.clock.monotonicMs() < untilMs + formerHistoryMs;
       // A group that was given up may still run, with changes that the store has lost.
       if (!isRecent || group === this.#answering[shard] || isGivenUp(configuration, group)) continue;
-      const { servers = [], clusterId } = configuration.known[group] ?? {};
+      const { servers = [], clusterId = "" } = configuration.known[group] ?? {};
       for (const address of servers) {
         const destination = { address, clusterName: clusterNameOf(group), clusterId };
         const result = await this.#surveyConnections.open(destination).then(ask, () => null);
@@ -250,7 +250,9 @@ export class ShardRouter {
 
   /** Asks a server which shards its group still has, of those whose owners are failing. */
   async #survey(group: GroupId, address: string): Promise<void> {
-    const status = await askStatus(group, address, this.#surveyConnections, this.settings.attemptTimeoutMs);
+    const { clusterId = "" } = this.#configuration?.known[group] ?? {};
+    const server = { address, clusterName: clusterNameOf(group), clusterId };
+    const status = await askStatus(server, this.#surveyConnections, this.settings.attemptTimeoutMs);
     for (const { shard, state } of status?.shards ?? []) {
       const owner = this.#ownerOf(shard);
       if (state !== "gaining" && owner !== group && this.#outages.has(owner)) this.#hint(shard, group);

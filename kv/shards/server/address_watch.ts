@@ -19,7 +19,7 @@ import { relocate } from "./addresses.ts";
 import type { WatchOptions } from "./configuration_watch.ts";
 import { askStatus } from "../reports.ts";
 import { Pause } from "./pause.ts";
-import type { ShardConfiguration } from "../config.ts";
+import { clusterNameOf, type ShardConfiguration } from "../config.ts";
 import { type Configuration, nameOf } from "../../../raft/core/types.ts";
 
 /** A member of a group, as the group's leader sees it. */
@@ -187,8 +187,9 @@ export class AddressWatch {
     const { machine: { group }, leader, members, connections, askTimeoutMs } = this.#options;
     const names = new Map<string, string>();
     await Promise.all(addresses.map(async (address) => {
+      const server = { address, clusterName: clusterNameOf(group), clusterId: members.clusterId };
       for (let sent = 0; sent < count && !names.has(address) && leader.leads; sent++) {
-        const status = await askStatus(group, address, connections, askTimeoutMs);
+        const status = await askStatus(server, connections, askTimeoutMs);
         if (status?.clusterId === members.clusterId) names.set(address, status.id);
       }
     }));

@@ -44,7 +44,8 @@ export async function introductionsOf(
   timeoutMs: number,
 ): Promise<Introduction[]> {
   return await Promise.all(servers.map(async (address): Promise<Introduction> => {
-    const destination = { address, clusterName: clusterNameOf(group) };
+    // The operator has given these addresses, and their answers determine the id.
+    const destination = { address, clusterName: clusterNameOf(group), clusterId: "" };
     let version: number, origin: ServerCluster["origin"];
     try {
       ({ version, origin } = (await connections.open(destination)).server);

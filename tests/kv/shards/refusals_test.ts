@@ -115,7 +115,7 @@ Deno.test("group: refuses requests for another group's copy, or for bytes past t
     await until("the shard to be frozen", () => states()?.[0] === "lost", { clock: simulation.clock });
 
     const connections = new Connections({ ...simulation.process("operator").start(), connectTimeoutMs: 1_000 });
-    const destination = { address: world.groups(1)[1]?.[0] ?? "", clusterName: clusterNameOf(1) };
+    const destination = { address: world.groups(1)[1]?.[0] ?? "", clusterName: clusterNameOf(1), clusterId: "" };
     const assertRefused = async (request: CborValue, message: string): Promise<void> =>
       assertEquals(await connections.ask(destination, request, 1_000), [3, message]);
     const source = (group: number) => ({ group, frozenAt, since: frozenAt });

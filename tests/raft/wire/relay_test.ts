@@ -9,7 +9,7 @@ import { anonymousHello, decodeHelloReply, encodeHelloReply } from "../../../raf
 import { wireLimits } from "../../../raft/wire/limits.ts";
 import { callerOf, encodeRelayedReply, leaderTarget, relayedHello, relayedTo } from "../../../raft/wire/relay_hello.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
-import { cut, reachingOnly, relayedBy } from "../../support/relays.ts";
+import { cut, reachingOnly, relayedBy, tunnelled } from "../../support/relays.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 
@@ -64,6 +64,18 @@ Deno.test("relay: a connection ends when another node leads, or when the relayin
     assertEquals(relayedTo(second.server), cluster.address(other));
     await members.remove(follower);
     await cluster.until("the removed node's relay to end", () => !second.isOpen, 5_000);
+  }));
+
+Deno.test("relay: the status of an upgrade tells a member that is out of reach from one that is down", () =>
+  inCluster({}, async ({ cluster, simulation, leader, other, address, network, clock }) => {
+    // The tunnel to the follower begins at the other member's address.
+    const entry = cluster.address(other);
+    const members = new MembersClient([entry], { network: tunnelled(network, { [entry]: address }), clock });
+    const reported = async () => (await members.upgradeStatus()).members.find(({ name }) => name === other);
+    assertEquals(await reported(), { name: other, address: entry, version: null, isOutOfReach: true });
+    cut(simulation, other, [leader], "drop");
+    await simulation.sleep(2_000);
+    assertEquals(await reported(), { name: other, address: entry, version: null });
   }));
 
 Deno.test("relay: an idle connection stays open", () =>

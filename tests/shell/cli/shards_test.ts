@@ -1,7 +1,8 @@
 /** Tests the output of `shards status` and `shards give-up`. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertMatch } from "@std/assert";
 import type { GroupReport, GroupStatus, ShardConfiguration, ShardStatus } from "../../../kv/mod.ts";
 import { backupGroup } from "../../../kv/internal.ts";
+import { previewText } from "../../../shell/cli/shards_changes.ts";
 import { lossText, palette, renderShards } from "../../../shell/common/render.ts";
 
 const known = (servers: readonly string[]) => ({ servers, clusterId: "", givenUpAt: 0 });
@@ -104,4 +105,12 @@ Deno.test("shards give-up: reports each shard's loss as total, partial or uncert
     "shard 9: loss unknown; group 1 may still have the data, but does not answer",
   ]);
   assertEquals(lossText(3, []), "Nothing is lost: group 3 does not hold the only copy of any shard");
+});
+
+Deno.test("shards give-up: the preview tells a living group from a lost one, and from a broken network", () => {
+  const preview = (first: GroupStatus | null, second: GroupStatus | null): string =>
+    previewText(1, configuration, [report(1, [first, null]), report(2, [second])], "LOST");
+  assertMatch(preview(status(1, {}), null), /^Cannot give up group 1: it has a leader.*balsa shards leave 1$/);
+  assertMatch(preview(null, status(2, {})), /^If a majority.*\nLOST\n.*--accept-loss$/);
+  assertMatch(preview(null, null), /^Group 1 may be healthy: .*this machine's network.*\nLOST\n.*--accept-loss$/);
 });

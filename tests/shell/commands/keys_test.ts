@@ -141,6 +141,18 @@ Deno.test("sizes prints the largest prefixes: plain lines to a pipe, and a table
   });
 });
 
+Deno.test("sizes ignores another cluster at the address of a group's server", async () => {
+  const { context, output } = fakeContext();
+  const [own, foreign] = ["127.0.0.1:1", "127.0.0.1:2"];
+  const clerk = {
+    sizes: () => Promise.resolve([]),
+    configuration: () => Promise.resolve({ groups: { 1: [own, foreign] }, known: { 1: { clusterId: own } } }),
+    status: (address: string) => Promise.resolve({ clusterId: address, idempotencyBytes: address === own ? 300 : 900 }),
+  };
+  await new LineRunner(Object.assign(context, { clerk })).run("sizes");
+  assertEquals(output.notes, ["Idempotency records take 300 B"]);
+});
+
 Deno.test("sizes mentions idempotency records if there are any", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();

@@ -184,3 +184,18 @@ Deno.test("members: on a terminal, a transfer says who leads now", async () => {
   await new LineRunner(context).run("leader transfer n1");
   assertEquals(output.results.at(-1), "n1 at 127.0.0.1:7001 leads now");
 });
+
+Deno.test("status --check: ignores another cluster at the address of a group's leader, and uses a relay", async () => {
+  const leader = { ...someLeader, clusterName: "shard-group-2" };
+  const check = async (...relayed: object[]) => {
+    const { context, output, members } = fakeContext({ reports: [{ ...leader, id: "n2", role: "follower" }] });
+    const list = await members.list();
+    members.list = () => Promise.resolve({ ...list, members: list.members.filter(({ isLeader }) => isLeader) });
+    const status = () => Promise.resolve({ ...leader, clusterId: "other", degraded: "foreign" });
+    Object.assign(context, { clerk: { status }, askThroughServers: () => Promise.resolve(relayed) });
+    return `${await new LineRunner(context).run("status --check")} ${output.notes.join()}`;
+  };
+  assertEquals(await check(leader), "0 ");
+  assertStringIncludes(await check({ ...leader, degraded: "it waits" }), "n1: it waits.");
+  assertEquals(await check(), "0 The leader n1 cannot be reached from here, so shard transfers were not checked");
+});

@@ -1,5 +1,5 @@
 /** Tests the output of the `upgrade` commands, and the flags that belong to an upgrade. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertStringIncludes } from "@std/assert";
 import type { UpgradeStatus } from "../../../mod.ts";
 import { fromArguments, toArguments } from "../../../shell/process/node_settings.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
@@ -20,6 +20,14 @@ Deno.test("upgrade: status names the next step, and finish reports the version",
   assertEquals(await lastLine([8, 7, null]), `${pending} For version 8: upgrade n2, start or remove n3.`);
   assertEquals(await lastLine([8], { isManual: true }), `${pending} To switch to version 8, run: balsa upgrade finish`);
   assertEquals(await lastLine([8], { remainingMs: 3_719_000 }), `${pending} It switches to version 8 in 1 h 1 min.`);
+  const far = [{ name: "n1", address: "a:1", version: 8 }, {
+    name: "n2",
+    address: "a:2",
+    version: null,
+    isOutOfReach: true,
+  }] as const;
+  assertEquals(await lastLine([], { members: far, remainingMs: 5_000 }), `${pending} It switches to version 8 in 5 s.`);
+  assertStringIncludes(output.results.at(-1) ?? "", "n2 answers the leader, but cannot be reached from here");
   assertEquals(await runner.run("upgrade finish"), 0);
   assertEquals([members.asked, output.results.at(-1)], [["finish"], "The cluster uses version 8"]);
 });

@@ -10,8 +10,8 @@ function down(address: string): UnreachableServer {
   return { kind: "down", address, reason: "connection refused" };
 }
 
-function follower(address: string): ReachableServer {
-  const peers = ["n2", "n3"].map((id) => ({ id, address: `${id}:1`, connected: true }));
+function follower(address: string, connected = false): ReachableServer {
+  const peers = ["n2", "n3"].map((id) => ({ id, address: `${id}:1`, connected }));
   return { ...someLeader, address, role: "follower", leader: null, peers };
 }
 
@@ -101,7 +101,7 @@ Deno.test("if the nodes can reach the leader but the client cannot, the notice d
   const far: ClientWaiting = { ...state, reason: "unreachable", server: "n2.inside:1", detail };
   assertEquals(
     describeWaiting(far, [{ ...follower("a:1"), leader: "n2" }]).text,
-    `Waiting for the leader: ${detail}; forward the leader's port as well, or run this command where all nodes can be reached`,
+    `Waiting for the leader: ${detail}`,
   );
   assertEquals(describeWaiting(far, [follower("a:1")]).kind, "minority");
 });
@@ -110,4 +110,12 @@ Deno.test("in a pipe, a call without a timeout names the flag that sets one", ()
   const output = new RecordedOutput();
   new WaitingNotice(output, { waitsForever: true }).show({ kind: "silence", text: "Waiting" }, 1000);
   assertEquals(output.notes, ["Waiting; to limit the wait, use --timeout"]);
+});
+
+Deno.test("through a tunnel to one node, the notice relies on what that node knows of the others", () => {
+  assertEquals(describeWaiting(state, [{ ...follower("a:1"), leader: "n2" }]).text, "Waiting for an answer from a:1");
+  assertEquals(
+    describeWaiting(state, [follower("a:1", true)]).text,
+    "Waiting for a leader: 3 of 3 voters are connected, none is leader yet",
+  );
 });

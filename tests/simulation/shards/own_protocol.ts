@@ -35,7 +35,11 @@ export async function checkOwnProtocol(
   const { network, clock } = simulation.process("own protocol").start();
   const connections = new Connections({ network, clock, connectTimeoutMs: maxStepMs });
   const askAt = (address: string, request: CborValue): Promise<CborValue | null> =>
-    connections.ask({ address, clusterName: clusterNameOf(owner) }, [forShard, shard, request], 4 * maxStepMs);
+    connections.ask(
+      { address, clusterName: clusterNameOf(owner), clusterId: "" },
+      [forShard, shard, request],
+      4 * maxStepMs,
+    );
   const ask: Ask = (request) => askAt(leader.address, request);
 
   const keys = Array.from({ length: 100 }, (_, at) => `own ${at}`);

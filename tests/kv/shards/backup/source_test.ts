@@ -22,7 +22,7 @@ Deno.test("shards restore: a fetch is refused with the reason if the backup cann
     const source = new BackupSource({ ...backup, chunks }, backup.configuration);
     await using port = await source.serve({ listen: "127.0.0.1:9000", platform });
     const connections = new Connections({ ...simulation.process("fetcher").start(), connectTimeoutMs: 1_000 });
-    const destination = { address: port.address, clusterName: clusterNameOf(backupGroup) };
+    const destination = { address: port.address, clusterName: clusterNameOf(backupGroup), clusterId: "" };
     const request = { shard: 0, source: { group: backupGroup, frozenAt: 1, since: 1 }, offset: 0, by: 1 };
     const ask = () => connections.ask(destination, (version) => fetchToCbor(request, version), 1_000);
 
