@@ -24,7 +24,7 @@ import {
 import { httpHintFor, httpRefusal } from "./http_hint.ts";
 import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
 import { maxListedNonVoters, type WireLimits, wireLimits } from "./limits.ts";
-import { callerOf, leaderTarget } from "./relay_hello.ts";
+import { callerOf, cannotRelay, leaderTarget } from "./relay_hello.ts";
 
 /** Options of a {@link WireListener}. */
 export interface WireListenerOptions {
@@ -72,12 +72,12 @@ export interface WireListenerOptions {
   /** Takes over a client's connection. */
   readonly onClient: (connection: AcceptedConnection) => void;
   /**
-   * Takes over a connection that asks for the leader, and answers its hello or calls `serveHere`. If this option is
-   * omitted, such connections are refused.
+   * Takes over a connection that asks for the leader, and answers its hello or calls `decline`. That serves the
+   * client here, or refuses it with the given problem. If this option is omitted, such connections are refused.
    *
    * @internal
    */
-  readonly onRelay?: (connection: AcceptedConnection, hello: Hello, serveHere: () => void) => void;
+  readonly onRelay?: (connection: AcceptedConnection, hello: Hello, decline: (problem?: string) => void) => void;
   /** Emits an event when a connection is refused or a handshake fails. */
   readonly emit?: Tell | undefined;
   /** Metrics of the node. */
@@ -255,8 +255,11 @@ export class WireListener {
     if (refusal !== null) return this.#refuse(connection, refusal);
     const terms = termsFor(hello, this.#limits);
     const accepted = new AcceptedConnection(this.#slots, slot, this.#limits, terms, hello, caller);
-    if (this.#asksForRelay(hello)) this.#options.onRelay?.(accepted, hello, () => this.#serve(accepted, hello));
-    else this.#serve(accepted, hello);
+    if (!this.#asksForRelay(hello)) return this.#serve(accepted, hello);
+    this.#options.onRelay?.(accepted, hello, (problem) => {
+      if (problem === undefined) return this.#serve(accepted, hello);
+      this.#refuse(connection, { errorCode: "wrongNode", message: cannotRelay + problem, isRoutine: true });
+    });
   }
 
   #asksForRelay({ role, targetNodeId }: Hello): boolean {

@@ -65,14 +65,17 @@ export class Relay {
   }
 
   /**
-   * Connects a client to the leader, and answers its hello. If that is not possible, calls `serveHere` instead, unless
+   * Connects a client to the leader, and answers its hello. If that is not possible, calls `decline` instead, unless
    * the client has left.
    */
-  async accept(accepted: AcceptedConnection, hello: Hello, serveHere: () => void): Promise<void> {
+  async accept(accepted: AcceptedConnection, hello: Hello, decline: (problem?: string) => void): Promise<void> {
     const { network, clock, cluster } = this.#options;
     const { connection: client, limits } = accepted;
     const target = cluster.relayTarget();
-    if (target === null || !accepted.reserveRelay()) return serveHere();
+    if (target === null) return decline();
+    if (!accepted.reserveRelay()) {
+      return decline("it is at its connection limit; close clients, or raise --max-connections");
+    }
 
     const clientLeft = new AbortController();
     accepted.start({
@@ -93,7 +96,8 @@ export class Relay {
     }
     if (outcome?.kind === "connected") outcome.connection.close("the client has left");
     accepted.releaseRelay();
-    if (client.isOpen) serveHere();
+    // A leader that does not answer has probably failed, which needs no explanation.
+    if (client.isOpen) decline(outcome?.kind === "refused" ? outcome.reason : undefined);
   }
 
   #join(accepted: AcceptedConnection, { role }: Hello, leader: Connection, leaderId: NodeId): void {

@@ -10,8 +10,9 @@
  * voter to client   helloReply  message       the leader's address; all other fields are those of the leader's reply
  * ```
  *
- * A node that cannot relay accepts the connection as its own, with an empty `message`. Releases up to 0.10 refuse it
- * as `wrongNode`; the client then connects again without a target.
+ * A node that has no leader to relay to accepts the connection as its own, with an empty `message`. Releases up to 0.10
+ * refuse it as `wrongNode`; the client then connects again without a target. A node uses the same refusal if there is
+ * a cause that an operator must fix. Its `message` then begins with "it cannot relay: ".
  *
  * @module
  */
@@ -30,6 +31,9 @@ export const leaderTarget = "#leader";
 const noToken = ".";
 
 const relayMark = "relayed for ";
+
+/** Begins the message of a refusal that says why the node does not relay. */
+export const cannotRelay = "it cannot relay: ";
 
 /** The client's address goes into the audit log, so it may contain neither spaces nor control characters. */
 const plainAddress = /^[!-~]{1,128}$/;
@@ -85,4 +89,10 @@ export function encodeRelayedReply(reply: HelloReply, leaderAddress: string): Ui
 /** Returns the leader's address if an accepted connection is relayed; null if it is direct. */
 export function relayedTo({ message }: HelloReply): string | null {
   return message === "" ? null : message;
+}
+
+/** Returns why the node at `address` does not relay, if its refusal says so; otherwise null. */
+export function relayProblemOf(address: string, reply: HelloReply | undefined): string | null {
+  if (!reply?.message.startsWith(cannotRelay)) return null;
+  return `${address} cannot relay: ${reply.message.slice(cannotRelay.length)}`;
 }

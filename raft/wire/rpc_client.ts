@@ -13,7 +13,7 @@ import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";
 import { anonymousHello, type HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
-import { leaderTarget } from "./relay_hello.ts";
+import { leaderTarget, relayProblemOf } from "./relay_hello.ts";
 import { type BodyReader, type BodyWriter, decodeCall, encodeCall, readAnyBody } from "./rpc.ts";
 
 /** The outcome of a call. */
@@ -118,6 +118,7 @@ export class RpcClient {
   #lastId = 0;
   /** The total size of the complete replies below {@link largeReplyBytes}. */
   #smallReplyBytes = 0;
+  #relayProblem: string | null = null;
 
   private constructor(
     connection: Connection,
@@ -143,8 +144,12 @@ export class RpcClient {
     const limits = { ...wireLimits, ...options.limits };
     const hello = { ...anonymousHello, clusterName, token, nodeId, targetNodeId: asksForRelay ? leaderTarget : "" };
     const outcome = await dial(network, address, { ...options, hello, limits });
-    const isTooOldToRelay = asksForRelay && outcome.kind === "refused" && outcome.reply?.errorCode === "wrongNode";
-    if (isTooOldToRelay) return await RpcClient.connect(network, address, { ...options, asksForRelay: false });
+    const refusesToRelay = asksForRelay && outcome.kind === "refused" && outcome.reply?.errorCode === "wrongNode";
+    if (refusesToRelay) {
+      const direct = await RpcClient.connect(network, address, { ...options, asksForRelay: false });
+      direct.#relayProblem = relayProblemOf(address, outcome.reply);
+      return direct;
+    }
     if (outcome.kind !== "connected") {
       throw new RpcConnectError(outcome.kind, outcome.reason, outcome.kind === "unreachable" && outcome.isWrongAddress);
     }
@@ -156,6 +161,15 @@ export class RpcClient {
   /** Whether calls can be made. */
   get isOpen(): boolean {
     return this.#connection.isOpen;
+  }
+
+  /**
+   * Why the server has refused to relay this connection, if it has said so.
+   *
+   * @internal
+   */
+  get relayProblem(): string | null {
+    return this.#relayProblem;
   }
 
   /** The highest cluster version that the server supports. */

@@ -124,6 +124,28 @@ Deno.test("relay: without a second slot, the node serves the client itself", () 
     assertEquals(relayedBy(cluster.server(follower)), 1);
   }));
 
+Deno.test("relay: a call's error says that the relay is at its connection limit", () =>
+  inCluster({ maxConnections: 1 }, async ({ address, clerk }) => {
+    const put = () => clerk().put("k", "v", { timeoutMs: 5_000 });
+    await assertRejects(put, Error, `${address} cannot relay: it is at its connection limit`);
+  }));
+
+Deno.test("relay: a call's error says that its token needs TLS between the nodes", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001" };
+    const cluster = new KvCluster(simulation, { peers, insecure: true, size: 2 });
+    await Promise.all(cluster.ids.map((id) => cluster.start(id, { listen: peers[id] })));
+    const { network, clock } = cluster.platform();
+    await new MembersClient([peers.n1], { network, clock }).lead("n1");
+    const entry = "127.0.0.1:7001";
+    const options = { network: tunnelled(network, { [entry]: peers.n2 }), clock, token: "app.1", timeoutMs: 3_000 };
+    const cause = `${entry} cannot relay: Cannot send a token to ${peers.n1} without TLS`;
+    await assertRejects(() => cluster.client("client", options, [entry]).put("k", "v"), Error, cause);
+    await assertRejects(() => new MembersClient([entry], options).list(), Error, cause);
+  }, { timeoutMs: 60_000 });
+});
+
 slow.test("relay: replies that a client does not read wait at the leader", () =>
   inCluster({}, async ({ cluster, simulation, follower, network, clerk }) => {
     let socket: Socket | undefined;

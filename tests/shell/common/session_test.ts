@@ -18,7 +18,7 @@ Deno.test("askServer: the timeout is for each round trip, so a distant server is
 });
 
 slow.test("a shell gets the leader's status through a follower", async () => {
-  await using cluster = await InProcessCluster.start(2);
+  await using cluster = await InProcessCluster.start(2, { onEvent() {} });
   const target = { servers: cluster.addresses, timeoutMs: null, output: new RecordedOutput() };
   await withShell(target, ({ askThroughServers, signal }) =>
     until("both servers to answer as the leader", async () => {

@@ -357,7 +357,8 @@ export class LeaderSearch<Link extends LinkState> {
     this.#channel.waiting.set("unreachable", address, problem);
     this.#failed(address, tookMs);
     if (!isLeader) return;
-    const detail = `the leader is at ${address}, which this client cannot reach: ${problem}`;
+    const causes = [problem, this.#group.relays.problem].filter((cause) => cause !== null).join("; ");
+    const detail = `the leader is at ${address}, which this client cannot reach: ${causes}`;
     this.#channel.waiting.setLasting("unreachable", address, detail);
   }
 

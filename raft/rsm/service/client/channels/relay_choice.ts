@@ -48,10 +48,16 @@ export class RelayChoice {
   readonly #declinedUntilMs = new Map<string, number>();
   #probeAtMs = -Infinity;
   #probes = 0;
+  #problem: string | null = null;
 
   constructor(members: KnownMembers, clock: Clock) {
     this.#members = members;
     this.#clock = clock;
+  }
+
+  /** Why the last voter that was asked has not relayed the client, if it has said so. */
+  get problem(): string | null {
+    return this.#problem;
   }
 
   /** Whether a dial of `address` should ask for a relay. */
@@ -105,7 +111,8 @@ export class RelayChoice {
   }
 
   /** Records a new connection. `hasAsked` says whether its dial asked for a relay. */
-  opened({ address, relayedTo, client: { server } }: LinkState, hasAsked: boolean): void {
+  opened({ address, relayedTo, client: { server, relayProblem } }: LinkState, hasAsked: boolean): void {
+    if (hasAsked) this.#problem = relayProblem ?? null;
     const nowMs = this.#clock.monotonicMs();
     if (relayedTo !== null) {
       this.#leader = { name: nameOf(server.nodeId), address: relayedTo };
@@ -165,6 +172,7 @@ export class RelayChoice {
 
   #reset(): void {
     this.#witnesses = [];
+    this.#problem = null;
     this.#failingSinceMs = Infinity;
     this.#failedMs = -Infinity;
     this.#silence = null;

@@ -84,7 +84,14 @@ export interface ServiceWaitOptions extends Pick<ServiceCallOptions, "signal" | 
 }
 
 /** A connection to a server, as a client uses it. */
-export type ServerConnection = Pick<RpcClient, "isOpen" | "server" | "version" | "progressBytes" | "call" | "close">;
+export type ServerConnection = Pick<RpcClient, "isOpen" | "server" | "version" | "progressBytes" | "call" | "close"> & {
+  /**
+   * Why the server has refused to relay the connection.
+   *
+   * @internal
+   */
+  readonly relayProblem?: string | null;
+};
 
 interface ConnectOptions extends CheckedDial {
   /** Timeout for connecting, and again for each step of the handshake, in milliseconds. */
