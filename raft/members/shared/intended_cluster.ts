@@ -12,8 +12,8 @@
  * |--------------------------------------------------------------|------------------|
  * | a given node belongs to it                                   | used             |
  * | it has another name                                          | refused          |
- * | a given node runs in the client's cluster, even leaderless   | refused          |
- * | a given node of that cluster waits, as after giving way      | used             |
+ * | a given node has given way to it                             | used             |
+ * | a given node is in the client's cluster, even if leaderless  | refused          |
  * | it was once active while the client's cluster had a leader   | refused          |
  * | none of these                                                | used             |
  *
@@ -38,8 +38,9 @@ interface Ports {
 /** The node at a given address. */
 interface GivenNode {
   readonly clusterId: string;
-  /** "running" if the node has reported neither a leader nor a reason to wait. */
-  readonly state: "hasLeader" | "running" | "waiting";
+  readonly hasLeader?: boolean;
+  /** Why it waits. In every release, a node that has given way to a successor names that cluster's id here. */
+  readonly waiting?: string;
 }
 
 /** The cluster that a client's given addresses have chosen. */
@@ -72,12 +73,12 @@ export class IntendedCluster {
     const ownId = this.clusterId;
     const nodes = await Promise.all(this.given.map((address) => askNode(address, ports, signal)));
     if (signal?.aborted) return false;
-    const states = nodes.flatMap((node) => node?.clusterId === ownId ? [node.state] : []);
-    if (states.includes("hasLeader") && successor.origin?.isBegun) this.#copies.add(successor.clusterId);
+    const own = nodes.filter((node) => node !== null).filter(({ clusterId }) => clusterId === ownId);
+    if (own.some(({ hasLeader }) => hasLeader) && successor.origin?.isBegun) this.#copies.add(successor.clusterId);
 
     if (nodes.some((node) => node?.clusterId === successor.clusterId)) return true;
     if (successor.clusterName !== this.#names.get(ownId)) return false;
-    if (states.length > 0) return states.every((state) => state === "waiting");
+    if (own.length > 0) return own.some(({ waiting }) => waiting?.includes(successor.clusterId));
     return !this.#copies.has(successor.clusterId);
   }
 }
@@ -93,11 +94,10 @@ async function askNode(
   const node = await NodeClient.dial(address, options).catch(() => null);
   if (!(node instanceof NodeClient)) {
     // A node at its connection limit still names its cluster.
-    return node?.kind === "refused" && node.reply ? { clusterId: node.reply.clusterId, state: "running" } : null;
+    return node?.kind === "refused" && node.reply ? { clusterId: node.reply.clusterId } : null;
   }
   using _node = node;
   const { clusterId } = node.hello;
   const about = await node.about().catch(() => null);
-  if (about?.leader) return { clusterId, state: "hasLeader" };
-  return { clusterId, state: about?.waiting ? "waiting" : "running" };
+  return about === null ? { clusterId } : { clusterId, hasLeader: about.leader !== "", waiting: about.waiting };
 }
