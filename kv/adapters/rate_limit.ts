@@ -49,7 +49,9 @@ export function rateLimitStore(clerk: KeyCalls, options: AdapterOptions = {}): R
       while (true) {
         const hits = await clerk.increment(key, 1, { ttlMs });
         // A window that ends during a decrement leaves a negative count, which must not raise the next window's limit.
-        if (hits > 0) return await usage(key, hits);
+        if (hits <= 0) continue;
+        // The request is counted, so a failed read of the window's end must not fail it. No window ends later than this.
+        return await usage(key, hits).catch(() => ({ totalHits: hits, resetTime: new Date(Date.now() + ttlMs) }));
       }
     }),
     // Not update(), which the increments of a busy client would make retry until it times out.

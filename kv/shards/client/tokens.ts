@@ -5,6 +5,7 @@
  */
 import { ClerkError } from "../../client/errors.ts";
 import type { CallOptions } from "../../client/options.ts";
+import type { ShardConfiguration } from "../config.ts";
 import { ShardController } from "./controller.ts";
 import type { ShardControllerOptions } from "./controller_options.ts";
 import { newToken, type Token, type TokenCommand } from "../../../raft/rsm/service/tokens.ts";
@@ -28,23 +29,29 @@ export class ShardTokens implements AsyncDisposable {
     this.#controller = new ShardController(controllers, options);
   }
 
-  /** Adds a token and returns the secret with which clients authenticate. The secret cannot be retrieved later. */
+  /**
+   * Adds a token and returns the secret with which clients authenticate. The secret cannot be retrieved later. So once
+   * the controller has confirmed the token, a timeout, an abort or a close only ends the wait for the groups.
+   */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
     const attempt = `Cannot add the token ${quote(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);
     if ("problem" in made) throw new ClerkError("invalid", `${attempt}: ${made.problem}`);
-    await this.#change(attempt, made.command, options);
+    const { number } = await this.#change(attempt, made.command, options);
+    await this.#controller.known(number, options).catch(() => {});
     return made.text;
   }
 
   /** Revokes a token, including on connections that already use it. Returns the remaining tokens. */
   async remove(name: string, options: CallOptions = {}): Promise<readonly Token[]> {
-    const silent = await this.#change(
-      `Cannot remove the token ${quote(name)}`,
-      { kind: "remove", name },
-      options,
-    );
-    if (silent.length === 0) return await this.list(options);
+    const attempt = `Cannot remove the token ${quote(name)}`;
+    const configuration = await this.#change(attempt, { kind: "remove", name }, options);
+    const silent = await this.#controller.known(configuration.number, options).catch((error) => {
+      if (!(error instanceof ClerkError)) throw error;
+      const text = `The token ${name} is removed, but the groups have not confirmed this, and may still accept it`;
+      throw new ClerkError(error.code, `${text}. ${error.message}`, { cause: error });
+    });
+    if (silent.length === 0) return tokensOf(configuration);
     const text =
       `The token ${name} is removed, but group ${
         silent.join(", ")
@@ -55,8 +62,7 @@ export class ShardTokens implements AsyncDisposable {
 
   /** Returns all tokens, in the order in which they were added. */
   async list(options: CallOptions = {}): Promise<readonly Token[]> {
-    const configuration = await this.#controller.query(undefined, options);
-    return (configuration?.tokens ?? []).map(({ hash: _, ...token }) => token);
+    return tokensOf(await this.#controller.query(undefined, options));
   }
 
   /** Cancels all calls and closes all connections. */
@@ -64,17 +70,21 @@ export class ShardTokens implements AsyncDisposable {
     return this.#controller[Symbol.asyncDispose]();
   }
 
-  /** Changes the tokens; returns the groups that may not have the change yet. */
-  async #change(attempt: string, command: TokenCommand, options: CallOptions): Promise<readonly number[]> {
+  /** Changes the tokens; returns the configuration that has the change. */
+  async #change(attempt: string, command: TokenCommand, options: CallOptions): Promise<ShardConfiguration> {
     const change = await this.#controller.changeTokens(command, options);
     switch (change.kind) {
       case "changed":
       case "unchanged":
-        return await this.#controller.known(change.configuration.number, options);
+        return change.configuration;
       case "invalidToken":
         throw new ClerkError("invalid", `${attempt}: ${change.problem}`);
       default:
         throw new ClerkError("invalid", `${attempt}: the sharded store has no group yet; add a group first`);
     }
   }
+}
+
+function tokensOf(configuration: ShardConfiguration | null): readonly Token[] {
+  return (configuration?.tokens ?? []).map(({ hash: _, ...token }) => token);
 }

@@ -177,3 +177,13 @@ Deno.test("adapters: a promise is refused, and a session warns about a value tha
   assertEquals(await sessions.get("id"), { user: "Ada", cart: {} });
   for (const { set } of cachesOf(clerk, undefined)) await assertRejects(() => set("user", user), ClerkError);
 });
+
+Deno.test("rateLimitStore: a request that is counted succeeds, even if its window's end cannot be read", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  clerk.ttl = () => Promise.reject(new ClerkError("timeout", "no leader"));
+  const startedMs = Date.now();
+  const { totalHits, resetTime } = await rateLimitStore(clerk).increment("client");
+  assertEquals(totalHits, 1);
+  assert(resetTime.getTime() >= startedMs + 60_000);
+});
