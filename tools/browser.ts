@@ -9,6 +9,11 @@
 
 export { Buffer, isAscii } from "./browser_buffer.ts";
 
+// node:events
+
+/** A page does not limit the listeners of a signal. */
+export function setMaxListeners(): void {}
+
 // node:os
 
 /** A page cannot query the machine's memory. */
@@ -119,7 +124,7 @@ export function crc32(bytes: Uint8Array, previous = 0): number {
   return ~crc >>> 0;
 }
 
-// node:async_hooks, node:dns/promises, node:fs, node:fs/promises, node:net, node:stream
+// node:async_hooks, node:dns/promises, node:fs, node:fs/promises, node:net, node:path, node:stream
 
 function refuse(): never {
   throw new Error("a web page has no files and no sockets: pass a `platform`, for example a MemoryPlatform");
@@ -135,5 +140,5 @@ class None {
 export { refuse as connect, refuse as createServer, refuse as existsSync };
 export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readdir };
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
-export { refuse as closeSync, refuse as openSync, refuse as readdirSync };
+export { refuse as closeSync, refuse as openSync, refuse as readdirSync, refuse as resolve };
 export { None as AsyncResource, None as Duplex };

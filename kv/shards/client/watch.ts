@@ -15,12 +15,12 @@
  *
  * @module
  */
+import { setMaxListeners } from "node:events";
 import { ClerkError } from "../../client/errors.ts";
 import { anyOf } from "../../client/options.ts";
 import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "../../client/watch.ts";
 import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
-import { nodeEventsModule } from "../../../raft/common/platform/builtins.ts";
 
 /** The watch of one shard. */
 interface ShardCursor {
@@ -197,7 +197,7 @@ export class ShardsWatch implements WatchSource {
 /** Node 22.10 warns of a leak when a signal has more than ten listeners. */
 function allowManyListeners(signal: AbortSignal): void {
   try {
-    nodeEventsModule().setMaxListeners(Infinity, signal);
+    setMaxListeners(Infinity, signal);
   } catch {
     // The signals of browsers and of jsdom have no such limit.
   }

@@ -2,6 +2,9 @@
  * Built-in modules that load on first use. Many programs never need them, and a static import would slow every start.
  * `import()` does not serve here: most callers are synchronous, and Jest rejects it.
  *
+ * On Deno, the first `getBuiltinModule` of any module replaces the global `MessageChannel` and `MessagePort` with those
+ * of Node, so an ordinary start or call must not get here. Restoring the globals would break packages that load later.
+ *
  * @module
  */
 import process from "node:process";
@@ -14,11 +17,6 @@ export function nodeChildProcess(): typeof import("node:child_process") {
 /** Returns `node:crypto`. */
 export function nodeCrypto(): typeof import("node:crypto") {
   return process.getBuiltinModule("node:crypto");
-}
-
-/** Returns `node:events`. */
-export function nodeEventsModule(): typeof import("node:events") {
-  return process.getBuiltinModule("node:events");
 }
 
 /** Returns `node:http`. */

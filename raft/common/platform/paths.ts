@@ -4,13 +4,14 @@
  *
  * @module
  */
+import { resolve } from "node:path";
 import process from "node:process";
 
 /** Returns the absolute path. An invalid path is returned as it is, so that its user reports it. */
 export function absolutePath(path: string): string {
   if (typeof path !== "string" || path === "") return path;
   try {
-    if (process.platform === "win32") return process.getBuiltinModule("node:path").resolve(path);
+    if (process.platform === "win32") return resolve(path);
     if (path.startsWith("/")) return path;
     // `resolve` would drop "link/..", which the system resolves through the link's target.
     return `${process.cwd().replace(/\/$/, "")}/${path.replace(/^\.\//, "")}`;
