@@ -281,7 +281,7 @@ Deno.test("config.ts: prints nothing if JSR is unreachable but the packages are 
   const cacheDir = await Deno.makeTempDir();
   const server = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, registryResponse);
   const registry = `http://127.0.0.1:${server.addr.port}`;
-  const names = ["", "/help", "/completions"].map((path) => `import "jsr:@cliffy/command@^1.2.0${path}";`);
+  const names = ["", "/help", "/completions"].map((path) => `import "jsr:@cliffy/command@1.2.1${path}";`);
   names.push('import "jsr:@std/cli@^1.0.0/unicode-width";');
   names.push(...["base64", "hex"].map((path) => `import "jsr:@std/encoding@^1.0.0/${path}";`));
   const args = ["run", "-q", "--no-config", "--no-lock", `data:text/javascript,${names.join("")}`];

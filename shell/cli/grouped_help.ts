@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
+import type { Command as Parser } from "jsr:@cliffy/command@1.2.1";
 import { columnsOf, type HelpRow, inGroups } from "../common/help_groups.ts";
 import type { Output } from "../common/output.ts";
 import { palette, wrap } from "../common/render.ts";

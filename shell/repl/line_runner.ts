@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Command } from "jsr:@cliffy/command@^1.2.0";
+import { Command } from "jsr:@cliffy/command@1.2.1";
 import { usageOf } from "../commands/help.ts";
 import { promptCommands } from "../commands/table.ts";
 import { isForbidden, reopenAdvice } from "../commands/tokens.ts";

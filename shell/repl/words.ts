@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { Command as Parser } from "jsr:@cliffy/command@^1.2.0";
+import type { Command as Parser } from "jsr:@cliffy/command@1.2.1";
 
 /** A word of a command line, or a flag together with its value. */
 export type Word = FlagWord | PlainWord;
