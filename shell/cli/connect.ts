@@ -10,7 +10,7 @@
  * @module
  */
 import { ConnectDoor } from "../../kv/internal_node.ts";
-import { readServers, splitAddress, trimToken } from "../../raft/internal.ts";
+import { permittedVariable, readServers, splitAddress, trimToken } from "../../raft/internal.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
@@ -40,6 +40,9 @@ export const connectCommand: Command<Output> = {
 /** Grace period, in milliseconds, for calls that are in flight when the process stops. */
 export const drainMs = 1_000;
 
+/** How long a program may run without opening the database before the user is warned. */
+const openTimeoutMs = 10_000;
+
 /** Serves until Ctrl-C or SIGTERM, or until the given program exits. Returns the exit code. */
 async function run(output: Output, flags: Flags, words: readonly string[]): Promise<number> {
   const listen = flags.needed("listen");
@@ -63,6 +66,12 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     onWaiting: (state) => output.note(describeReason(state).replace(/^Waiting/, "Calls are waiting")),
   });
   const [program, ...args] = words;
+  let isOpened = false;
+  const handle: typeof gateway.handle = (request, origin) => {
+    // A browser or a health check sends no POST.
+    if (request.method === "POST") isOpened = true;
+    return gateway.handle(request, origin);
+  };
   const server = serve(listen, {
     hostname: address.host,
     port: address.port,
@@ -74,26 +83,66 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
             accessToken === "" ? "any" : "the same"
           } value in DENO_KV_ACCESS_TOKEN.`,
       );
+      if (proxyVariables.some(permittedVariable)) {
+        output.note(
+          `It also needs NO_PROXY=${noProxyFor(urlOf(listen, port))}, or Deno sends its calls to your HTTP proxy.`,
+        );
+      }
     },
-  }, gateway.handle);
+  }, handle);
   if (program !== undefined) {
+    const url = urlOf(listen, server.addr.port);
     const env = {
-      DENO_KV_DEFAULT_PATH: urlOf(listen, server.addr.port),
+      DENO_KV_DEFAULT_PATH: url,
       DENO_KV_ACCESS_TOKEN: trimToken(accessToken) || "any",
+      // curl and Python accept the wildcard only by itself, and read this spelling first.
+      ...(permittedVariable("NO_PROXY") === "*" && { no_proxy: permittedVariable("no_proxy") || "*" }),
+      NO_PROXY: noProxyFor(url),
     };
-    const { code } = await runGuarded(program, args, {
-      env,
-      stdinIsFree: true,
-      signals: [],
-      note: (text) => output.note(text),
-    }).finally(() => drain(server));
-    return code;
+    return await runClient(output, [program, ...args], env, () => isOpened).finally(() => drain(server));
   }
   const stopped = Promise.withResolvers<unknown>();
   using _listener = listenForSignals(["SIGINT", "SIGTERM"], stopped.resolve);
   await Promise.race([stopped.promise, server.finished]);
   await drain(server);
   return exitOk;
+}
+
+/** Runs the program, and returns its exit code. Warns once if it seems to use a local file instead of the cluster. */
+async function runClient(
+  output: Output,
+  [program, ...args]: readonly [string, ...string[]],
+  env: Readonly<Record<string, string>>,
+  isOpened: () => boolean,
+): Promise<number> {
+  let hasWarned = false;
+  const warnUnlessOpened = (when: string): void => {
+    if (hasWarned || isOpened()) return;
+    hasWarned = true;
+    output.note(
+      `balsa: The program has not opened the cluster's database ${when}. ` +
+        'If it calls Deno.openKv() with a path, such as "./app.db", its data stays in that file: remove the path',
+    );
+  };
+  const timer = setTimeout(() => warnUnlessOpened(`after ${openTimeoutMs / 1000} s`), openTimeoutMs);
+  const { code } = await runGuarded(program, args, {
+    env,
+    stdinIsFree: true,
+    signals: [],
+    note: (text) => output.note(text),
+  }).finally(() => clearTimeout(timer));
+  warnUnlessOpened("before its exit");
+  return code;
+}
+
+/** Deno sends even requests for loopback to the proxy in one of these, with the access token and the data. */
+const proxyVariables = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
+
+/** Returns a value for `NO_PROXY`: the user's own exceptions, and the host of `url`. Deno's `*` omits IP addresses. */
+function noProxyFor(url: string): string {
+  const exempt = permittedVariable("NO_PROXY") || permittedVariable("no_proxy");
+  const host = new URL(url).hostname.replace(/[[\]]/g, "");
+  return exempt ? `${exempt},${host}` : host;
 }
 
 /**

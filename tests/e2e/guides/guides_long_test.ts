@@ -103,6 +103,9 @@ async function makeClone(): Promise<string> {
   const flags = config.replace("=", `='${clone}/`).replace(/(?<=\/deno\.json)$/, "'");
   const script = `#!/bin/sh\nexec '${Deno.execPath()}' run -qA ${flags} '${clone}/shell/main.ts' "$@"\n`;
   await Deno.writeTextFile(`${clone}/bin/balsa`, script, { mode: 0o755 });
+  // The reader of `deno_kv.md` brings a database.
+  const fill = 'using kv = await Deno.openKv("app.db"); await kv.set(["a"], 1)';
+  assertEquals((await run(Deno.execPath(), ["eval", "--no-config", "--unstable-kv", fill], clone)).code, 0);
   return clone;
 }
 

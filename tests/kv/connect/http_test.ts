@@ -100,7 +100,7 @@ Deno.test("KV Connect over HTTP: a connection that has reached its watch limit c
   const refused = await open(1);
   assertEquals([refused.status, (await refused.text()).slice(0, 41)], [
     429,
-    "A program can have at most 150 watches: w",
+    "Each Deno.openKv() can have at most 150 w",
   ]);
   const other = await open(2);
   await watches.pop()?.body?.cancel();
