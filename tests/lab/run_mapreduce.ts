@@ -5,13 +5,12 @@
  * @module
  */
 import type { MapReduceCase } from "./scenarios/mapreduce.ts";
-
-const nameWidth = 70;
+import { row } from "./table.ts";
 
 /** Runs scenarios sequentially and prints a line for each. Returns the number of failures. */
 export async function runMapReduceCases(cases: readonly MapReduceCase[]): Promise<number> {
   let failed = 0;
-  if (cases.length > 0) console.log(`${"mapreduce".padEnd(nameWidth)} seconds   limit  attempts`);
+  if (cases.length > 0) console.log(row("mapreduce", " seconds   limit  attempts"));
   for (const { name, limitMs, run } of cases) {
     const startedAtMs = performance.now();
     let result: string;
@@ -25,7 +24,7 @@ export async function runMapReduceCases(cases: readonly MapReduceCase[]): Promis
     const seconds = ((performance.now() - startedAtMs) / 1000).toFixed(1);
     const limit = (limitMs / 1000).toFixed(0);
     console.log(
-      `${`mapreduce/${name}`.padEnd(nameWidth)}${seconds.padStart(8)}${limit.padStart(8)}${result.padStart(10)}`,
+      row(`mapreduce/${name}`, seconds.padStart(8) + limit.padStart(8) + result.padStart(10)),
     );
   }
   return failed;

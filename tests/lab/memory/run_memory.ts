@@ -4,7 +4,7 @@
  * @module
  */
 import { courseTimeLimitMs } from "../harness/lab_test_case.ts";
-import { describePublished, nameWidth } from "../table.ts";
+import { describePublished, row } from "../table.ts";
 import type { MemoryCase } from "./memory_case.ts";
 import type { MemoryReport } from "./process.ts";
 
@@ -54,7 +54,7 @@ export async function runMemoryCase(test: MemoryCase, clients: number, isReal: b
 export async function runMemoryCases(cases: readonly MemoryCase[], isReal: boolean): Promise<number> {
   let failed = 0;
   if (cases.length > 0) {
-    console.log(`${"memory".padEnd(nameWidth)}   passed seconds  growth bytes       limit    ops   2024 and 2025`);
+    console.log(row("memory", "   passed seconds  growth bytes       limit    ops", "2024 and 2025"));
   }
   for (const test of cases) {
     const { failure, growthBytes, operations, seconds } = await runMemoryCase(test, courseClients, isReal);
@@ -65,8 +65,7 @@ export async function runMemoryCases(cases: readonly MemoryCase[], isReal: boole
       String(test.limitBytes(courseClients)).padStart(12),
       String(operations).padStart(7),
     ];
-    const name = `${test.suite}/${test.name}`.padEnd(nameWidth);
-    console.log(`${name}${columns.join("")}   ${describePublished(test, [2024, 2025])}`.trimEnd());
+    console.log(row(`${test.suite}/${test.name}`, columns.join(""), describePublished(test, [2024, 2025])));
     if (failure === null) continue;
     console.log(`  ${failure}`);
     failed++;
