@@ -5,8 +5,10 @@
  * @module
  */
 import { fileURLToPath, pathToFileURL } from "node:url";
+import { ignoreUserSettings } from "./support/run_environment.ts";
 import { exitGuard, testFilesIn } from "./support/test_files.ts";
 
+ignoreUserSettings();
 Deno.env.set("SKIP_SLOW_TESTS", "1");
 Deno.env.set("QUICK_TESTS", "1");
 await import("./support/time_limit.ts");

@@ -292,3 +292,14 @@ Deno.test("config.ts: prints nothing if JSR is unreachable but the packages are 
   assertEquals(await configFor(registry, `${cacheDir}/other`), standIns);
   await Deno.remove(cacheDir, { recursive: true });
 });
+
+Deno.test("config.ts: checks only for modules that a first run caches", () => {
+  const read = (path: string): string => Deno.readTextFileSync(new URL(`../${path}`, import.meta.url));
+  const modulesIn = (text: string, pattern: RegExp): string[] =>
+    [...text.matchAll(pattern)].map(([, name = ""]) => name.replace(/(?<=\w)@[^/]+/, ""));
+  const sources = read("tests/without_jsr_test.ts") + read("tests/without_jsr_std_test.ts") +
+    read("tests/support/command_line.ts");
+  const imported = modulesIn(sources, / from "(@[^"]+)";/g);
+  const checked = modulesIn(read("without_jsr/config.ts"), /"jsr:([^"]+)"/g);
+  assertEquals(new Set(checked), new Set(imported));
+});

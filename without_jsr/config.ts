@@ -5,7 +5,7 @@
  * Usage: `deno run $(deno run -qA without_jsr/config.ts) …`, as in the tasks `run:shell` and `run:tests`.
  *
  * With the argument `shell`, the script checks only the packages that the shell needs, not the packages that the tests
- * need.
+ * need. List only modules that are imported: no run caches another, so the check would always fail offline.
  */
 const shellPackages = [
   "jsr:@cliffy/command@1.2.1",
@@ -17,8 +17,7 @@ const shellPackages = [
 ];
 const testPackages = [
   "jsr:@std/assert@^1.0.0",
-  "jsr:@std/cli@^1.0.0",
-  "jsr:@std/encoding@^1.0.0",
+  "jsr:@std/cli@^1.0.0/parse-args",
   "jsr:@std/testing@^1.0.0/mock",
 ];
 

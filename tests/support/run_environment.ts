@@ -1,9 +1,19 @@
 /**
- * Prepares the variables that all processes of a long run share. A variable that is already set keeps its value.
+ * Prepares the variables that all processes of a run share. Those that are provided keep a value that they have.
  *
  * @module
  */
 import { execFileSync } from "node:child_process";
+
+/** Keeps the user's proxy and colours away from the tests. */
+export function ignoreUserSettings(): void {
+  // It would override the NO_COLOR that tests give their subprocesses.
+  Deno.env.delete("FORCE_COLOR");
+  // Deno sends even requests for loopback to HTTP_PROXY. Not every program understands a range.
+  const exempt = Deno.env.get("NO_PROXY") || Deno.env.get("no_proxy");
+  const hosts = [exempt, "localhost,127.0.0.1,127.0.0.0/8,::1"].filter(Boolean).join();
+  for (const name of ["NO_PROXY", "no_proxy"]) Deno.env.set(name, hosts);
+}
 
 /** Sets `TEST_BUNDLES` (`bundles.ts`). Each run builds its own before any test starts, so none is stale or incomplete. */
 export function provideBundles(): void {

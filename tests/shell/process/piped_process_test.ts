@@ -2,6 +2,7 @@ import { assertEquals, assertNotEquals } from "@std/assert";
 import { pipeReadsHoldThreads } from "../../../raft/common/platform/operating_system.ts";
 import { eachLine, readText } from "../../../raft/common/encoding/text.ts";
 import { spawnDeno, spawnWithDenoApi, spawnWithNodeApi } from "../../../shell/process/piped_process.ts";
+import { slow } from "../../support/slow.ts";
 import { until } from "../../support/until.ts";
 
 const run = (code: string, ...args: string[]) => [
@@ -61,4 +62,14 @@ Deno.test("spawnDeno: quiet processes leave threads for file I/O", { ignore: !pi
     for (const child of children) child.kill("SIGKILL");
     await Promise.all([...outputs, ...children.map((child) => child.exited.then(child.closeInput))]);
   }
+});
+
+slow.test("spawnDeno: a process prints no colours, although its parent has FORCE_COLOR", async () => {
+  const parent = `import { spawnDeno } from "${import.meta.resolve("../../../shell/process/piped_process.ts")}";
+    for await (const bytes of spawnDeno(${
+    JSON.stringify(run("console.log(1)"))
+  }).stdout) Deno.stdout.writeSync(bytes);`;
+  const options = { args: ["eval", "--no-config", parent], env: { FORCE_COLOR: "1" } };
+  const { stdout } = await new Deno.Command(Deno.execPath(), options).output();
+  assertEquals(new TextDecoder().decode(stdout), "1\n");
 });
