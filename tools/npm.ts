@@ -134,7 +134,10 @@ export async function buildPackage(file: string): Promise<void> {
     const { scripts: _, ...manifest } = await readJson<Record<string, unknown>>("package.json");
     await Deno.writeTextFile(`${target}/package.json`, JSON.stringify(manifest, null, 2));
     for (const name of ["README.md", "LICENSE"]) await Deno.copyFile(new URL(name, root), `${target}/${name}`);
-    await run("tar", ["-czf", "package.tgz", "package"], work);
+    // Like `npm pack`, write no entries for folders: npm's registry may refuse them.
+    const files = fs.globSync("package/**", { cwd: work }).filter((path) => fs.statSync(`${work}/${path}`).isFile());
+    await Deno.writeTextFile(`${work}/files.txt`, `${files.sort().join("\n").replaceAll("\\", "/")}\n`);
+    await run("tar", ["-czf", "package.tgz", "-T", "files.txt"], work);
     await Deno.copyFile(`${work}/package.tgz`, file);
   } finally {
     await Deno.remove(work, { recursive: true });

@@ -8,6 +8,7 @@
 import * as fs from "node:fs";
 import { dirname, posix } from "node:path";
 import { indexAddress } from "../web/search_index.ts";
+import { licenceComment } from "./licence.ts";
 import { readPage } from "./pages.ts";
 import { run } from "./run.ts";
 import { apiReference } from "./site_api.ts";
@@ -60,7 +61,7 @@ class Site {
   async writePlayground(): Promise<void> {
     const script = await scriptFor("web/playground/playground.ts");
     for (const [, file] of script.matchAll(/file:"([\w/]+\.ts)"/g)) this.#sources.add(file ?? "");
-    this.#write("docs/playground/playground.js", script);
+    this.#write("docs/playground/playground.js", script + licenceComment());
     this.#write("docs/playground/index.html", await readPage("../docs/playground/index.html"));
     this.#write("docs/playground/stage.css", await readPage("common/stage.css"));
   }
@@ -83,7 +84,8 @@ class Site {
   /** Writes the script of every page. Deno bundles it, because esbuild cannot resolve its `npm:` import. */
   async writeScript(): Promise<void> {
     const args = ["bundle", "--quiet", "--platform=browser", "--format=iife", "--minify", "web/guide.ts"];
-    this.#write("docs/guide.js", await run(Deno.execPath(), args, rootPath));
+    const script = await run(Deno.execPath(), args, rootPath);
+    this.#write("docs/guide.js", script + licenceComment("minisearch: Copyright 2022 Luca Ongaro"));
   }
 
   #render(path: string): Content {
@@ -141,5 +143,5 @@ if (import.meta.main) {
     Deno.exit(2);
   }
   await buildSite(directory);
-  console.log(`The site is in ${directory}. The playground must be served over HTTP; any file server will do`);
+  console.log(`The site is in ${directory}. The playground needs a file server; deno task serve serves site/`);
 }

@@ -12,14 +12,8 @@ import { rootPath } from "../../tools/targets.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
 import { replaySeed } from "../simulation/reports/trace_replay.ts";
+import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
-
-const contentTypes: Readonly<Record<string, string>> = {
-  html: "text/html",
-  js: "text/javascript",
-  css: "text/css",
-  svg: "image/svg+xml",
-};
 
 /** A guide that the test adds to `docs/`. The site's builder must pick it up without any configuration. */
 const newGuide = `# Tips & \`<tricks>\`
@@ -57,13 +51,16 @@ async function buildInCopy(directory: string): Promise<string> {
   return `${copy}/site`;
 }
 
-function serveFiles(directory: string): Deno.HttpServer<Deno.NetAddr> {
-  return Deno.serve({ hostname: "127.0.0.1", port: 0, onListen: () => {} }, async ({ url }) => {
-    const { pathname } = new URL(url);
-    const body = await Deno.readFile(directory + pathname).catch(() => null);
-    const type = contentTypes[pathname.split(".").at(-1) ?? ""] ?? "application/octet-stream";
-    return new Response(body, { status: body === null ? 404 : 200, headers: { "content-type": type } });
-  });
+/** Runs `deno task serve` in the copy, and returns the site's URL. */
+async function serveSite(directory: string, cleanup: AsyncDisposableStack): Promise<string> {
+  const server = cleanup.use(new Subprocess([Deno.execPath(), "task", "serve", "0"], { cwd: `${directory}/..` }));
+  // The task forwards SIGTERM to the server, which a SIGKILL would leave running.
+  cleanup.defer(() => server.stop("SIGTERM"));
+  await server.prints("playground/\n");
+  const url = new URL(/http:\S+playground\//.exec(server.output)[0]);
+  assertStringIncludes(await Deno.readTextFile(`${rootPath}docs/playground.md`), `:4507${url.pathname}>`);
+  assertStringIncludes(await (await fetch(url)).text(), "playground.js");
+  return `${url.origin}/site`;
 }
 
 /** Opens one of the playground's scenes (scripted demos), and lets it run at full speed. */
@@ -233,6 +230,12 @@ async function sendCommands(page: BrowserPage, site: string): Promise<void> {
     await page.untilText("#notes li", new RegExp(RegExp.escape(`${command}: ${outcome}`)));
     await page.untilText("#logs td .cell", new RegExp(`^${RegExp.escape(cell)}$`));
   }
+  await page.evaluate(sending(`put 'my key' "two words"`));
+  await page.untilText("#notes li", /put my key two words: done/);
+  await page.evaluate(sending("put color two words"));
+  await page.untilText("#hint", /Put quotes around/);
+  await page.evaluate(sending('put color "open'));
+  await page.untilText("#hint", /never closed/);
   await page.evaluate(sending("append color"));
   await page.untilText("#hint", /append KEY VALUE/);
   await page.untilText("#log-legend li", /not known to be committed/);
@@ -269,7 +272,7 @@ Deno.test({
     const work = await Deno.makeTempDir({ prefix: "balsa-site-" });
     cleanup.defer(() => Deno.remove(work, { recursive: true }));
     const directory = await buildInCopy(work);
-    const site = `http://127.0.0.1:${cleanup.use(serveFiles(directory)).addr.port}`;
+    const site = await serveSite(directory, cleanup);
     const page = cleanup.use(await BrowserPage.start());
     const step = (name: string, body: () => Promise<unknown>): Promise<boolean> =>
       test.step(name, async () => {

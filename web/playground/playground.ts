@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { tokenize } from "../../shell/repl/tokenize.ts";
 import { byId, html, setAttributes, setText } from "../common/elements.ts";
 import { Player, type Source } from "./player.ts";
 import { type Scene, scenes } from "./scenes.ts";
@@ -160,11 +161,18 @@ function act(change: (world: World) => unknown): void {
 
 /** Runs a command of the client. */
 function command(text: string): void {
-  const [, name = "", key = "", value = ""] = /^\s*(\S+)\s+(\S+)\s*(.*?)\s*$/.exec(text) ?? [];
+  const hint = byId("hint", HTMLParagraphElement);
+  const tokens = tokenize(text, true);
+  if (tokens.kind === "unreadable") return setText(hint, tokens.message);
+  const [name = "", ...args] = tokens.kind === "words" ? tokens.words : [];
+  const [key = "", value = ""] = args;
   const verb = name.toLowerCase().replace(/^del$/, "delete");
-  if ((verb === "put" || verb === "append") && value !== "") return act((world) => world[verb](key, value));
-  if ((verb === "get" || verb === "delete") && value === "") return act((world) => world[verb](key));
-  setText(byId("hint", HTMLParagraphElement), "Enter put KEY VALUE, append KEY VALUE, get KEY or delete KEY");
+  const takesValue = verb === "put" || verb === "append";
+  const takesOnlyKey = verb === "get" || verb === "delete";
+  if (takesValue && args.length === 2) return act((world) => world[verb](key, value));
+  if (takesOnlyKey && args.length === 1) return act((world) => world[verb](key));
+  if (takesValue && args.length > 2) return setText(hint, "Put quotes around a value that contains spaces");
+  setText(hint, "Enter put KEY VALUE, append KEY VALUE, get KEY or delete KEY");
 }
 
 byId("scenes", HTMLElement).append(...[live, ...scenes].map(({ id, title }) => {
