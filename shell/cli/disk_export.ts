@@ -15,7 +15,7 @@ import { prefixOption, printKeys } from "./snapshot.ts";
 /** The `disk export` command. */
 export const diskExportCommand: Command<Output> = {
   name: "disk export",
-  arguments: "<directory:string>",
+  arguments: "<directory:file>",
   description: "Print the keys as they were at an earlier point, for use with balsa import; say how far back it can.",
   details: [
     "`disk export` says how far back the directory reaches: to the older of its",

@@ -42,7 +42,7 @@ function groupedPage(parser: Parser, { colors, columns }: Output): string {
   ].join("\n\n");
 }
 
-/** Appends a definition without the parser's types: `<file:string>` becomes `<file>`. */
+/** Appends a definition without the parser's types: `<name:string>` becomes `<name>`. */
 function withArguments(name: string, definition = ""): string {
   return `${name} ${definition.replace(/:[^\]>]*/g, "")}`.trimEnd();
 }

@@ -41,7 +41,7 @@ export const replicateCommands: readonly Command<Output>[] = [
       "  pairs, and a `Set` is an array. A `Date` (ISO 8601), a `Uint8Array` (hex),",
       "  a `bigint`, NaN and Infinity are strings.",
     ],
-    options: [...targetOptions, ["--backup <file:string>", "Read this backup instead of a running cluster"]],
+    options: [...targetOptions, ["--backup <file:file>", "Read this backup instead of a running cluster"]],
     examples: [
       ["One account", "balsa state accounts.ann"],
       ["An order in a backup", "balsa state --backup backup-monday 'orders[7]'"],

@@ -31,7 +31,7 @@ export const startCommand: Command<Output> = {
   name: "start",
   description: "Run three local nodes and open a shell; without a terminal, commands come from standard input.",
   options: [
-    ["--data <directory:string>", "Where the nodes keep their data and logs", { default: "./balsa-data" }],
+    ["--data <directory:file>", "Where the nodes keep their data and logs", { default: "./balsa-data" }],
     ["--port <port:integer>", "Port of the first node; busy ports are skipped", { default: 7001 }],
     timeoutOption,
   ],

@@ -8,11 +8,12 @@ import { UsageError } from "../common/failure.ts";
 import type { Output } from "../common/output.ts";
 import type { ShellCommand, ShellContext } from "../common/session.ts";
 import type { LocalNodes } from "../common/target.ts";
+import { currentLeader } from "./members.ts";
 
 const onNode = {
   arguments: "<node:string:node>",
   usage: "<node>",
-  choices: { node: ["n1", "n2", "n3"] },
+  choices: { node: ["leader", "n1", "n2", "n3"] },
   needsLocalNodes: true,
 } as const;
 
@@ -21,10 +22,10 @@ export const localNodeCommands: readonly ShellCommand[] = [
   {
     ...onNode,
     name: "stop",
-    description: "Stop a node, for example the leader to see a failover",
+    description: "Stop a node; stop leader shows a failover",
     options: [["--kill", "Send SIGKILL, which is like a crash"]],
-    async run(context, flags, [id = ""]) {
-      const nodes = nodesWith(context, "stop", id);
+    async run(context, flags, [name = ""]) {
+      const { nodes, id } = await findNode(context, "stop", name);
       const servedPages = nodes.pages?.id === id;
       await nodes.stopNode(id, { kill: flags.isSet("kill") });
       if (servedPages && context.output.isTerminal) printPages(context.output, nodes);
@@ -35,8 +36,8 @@ export const localNodeCommands: readonly ShellCommand[] = [
     ...onNode,
     name: "restart",
     description: "Start a node again with its data; a running node is stopped first",
-    async run(context, _flags, [id = ""]) {
-      const nodes = nodesWith(context, "restart", id);
+    async run(context, _flags, [name = ""]) {
+      const { nodes, id } = await findNode(context, "restart", name);
       await nodes.restartNode(id);
       report(context, nodes, `${id} is running`);
     },
@@ -52,12 +53,14 @@ export function printPages(output: Output, { pages }: LocalNodes): void {
   output.note(`HTTP API: curl -X PUT -d blue http://${pages.api}/v1/kv/color`);
 }
 
-/** Returns the nodes that this shell has started. Throws unless `id` is one of them. */
-function nodesWith({ localNodes }: ShellContext, verb: string, id: string): LocalNodes {
+/** Returns the nodes that this shell has started, and the one that `name` stands for: an id, or "leader". */
+async function findNode(context: ShellContext, verb: string, name: string): Promise<{ nodes: LocalNodes; id: string }> {
+  const { localNodes } = context;
   if (localNodes === undefined) {
-    throw new UsageError(`Cannot ${verb} ${id}: only the shell of balsa start controls its nodes`);
+    throw new UsageError(`Cannot ${verb} ${name}: only the shell of balsa start controls its nodes`);
   }
-  if (localNodes.ids.includes(id)) return localNodes;
+  const id = name === "leader" ? (await currentLeader(context)).name : name;
+  if (localNodes.ids.includes(id)) return { nodes: localNodes, id };
   throw new UsageError(`Cannot ${verb} ${JSON.stringify(id)}: the nodes are ${localNodes.ids.join(", ")}`);
 }
 

@@ -232,10 +232,16 @@ async function printLeader(context: ShellContext): Promise<void> {
 }
 
 async function describeLeader(context: ShellContext): Promise<string> {
+  const { name, address } = await currentLeader(context);
+  return `${name} at ${address}`;
+}
+
+/** Returns the member that leads. */
+export async function currentLeader(context: ShellContext): Promise<MemberList["members"][number]> {
   const { members } = await listMembers(context);
   const leader = members.find(({ isLeader }) => isLeader);
   if (leader === undefined) throw new CommandFailed("There is no leader; see: status");
-  return `${leader.name} at ${leader.address}`;
+  return leader;
 }
 
 function listMembers(context: ShellContext): Promise<MemberList> {

@@ -36,7 +36,7 @@ export type Option = readonly [
 export interface Command<Context> {
   /** The command's name, such as `put` or `member add`. A subcommand must be listed after its parent command. */
   readonly name: string;
-  /** The arguments, in the parser's syntax. By default, the command takes no arguments. */
+  /** The arguments, in the parser's syntax; none by default. Tab completes paths for the type `file`. */
   readonly arguments?: string;
   /** The arguments as the prompt's help shows them. Defaults to `arguments`. */
   readonly usage?: string;

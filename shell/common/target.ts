@@ -63,9 +63,9 @@ export interface LocalNodes {
 
 /** The authentication options that every command accepts: certificates and an access token. */
 export const identityOptions: readonly Option[] = [
-  ["--tls-cert <file:string>", "Use TLS with this certificate (PEM); see: balsa tls init"],
-  ["--tls-key <file:string>", "The certificate's private key"],
-  ["--tls-ca <file:string>", "The certificate of the cluster's certificate authority"],
+  ["--tls-cert <file:file>", "Use TLS with this certificate (PEM); see: balsa tls init"],
+  ["--tls-key <file:file>", "The certificate's private key"],
+  ["--tls-ca <file:file>", "The certificate of the cluster's certificate authority"],
   ["--token <token:string>", "Token from balsa token add; use BALSA_TOKEN to hide it from other users"],
 ];
 
@@ -108,7 +108,7 @@ export const targetOptions: readonly Option[] = [
 
 /** The `--data` option of the commands that can open a store themselves; see `cli/open_target.ts`. */
 export const dataOption: Option = [
-  "--data <directory:string>",
+  "--data <directory:file>",
   "Instead of --servers: open the directory of a stopped single node",
 ];
 

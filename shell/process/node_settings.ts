@@ -98,7 +98,7 @@ export const nodeOptionRows: readonly Option[] = [
   ["--listen <address:string>", `HOST:PORT to listen on; required with --id, otherwise ${defaultAddress} by default`],
   ["--peers <list:string>", "All nodes of a new cluster, including this one: n1=HOST:PORT,n2=HOST:PORT,…"],
   ["--join <addresses:string>", "Instead of --peers: nodes of a running cluster, HOST:PORT,HOST:PORT,…"],
-  ["--data <directory:string>", "Data directory; created if missing", { required: true }],
+  ["--data <directory:file>", "Data directory; created if missing", { required: true }],
   ["--cluster <name:string>", "The cluster's name", { default: defaultClusterName }],
   ...serverOptionRows,
   ...apiOptionRows,
@@ -117,7 +117,8 @@ export const serverChoices: Readonly<Record<string, readonly string[]>> = Object
 
 function optionOf({ name, placeholder, help, choices }: SettingFlag<never>): Option {
   const completion = choices === undefined ? "" : `:${dashed(name)}`;
-  const value = placeholder === null ? "" : ` <${placeholder}:string${completion}>`;
+  const type = placeholder === "directory" ? "file" : "string";
+  const value = placeholder === null ? "" : ` <${placeholder}:${type}${completion}>`;
   return [`--${dashed(name)}${value}`, help];
 }
 

@@ -18,7 +18,7 @@ import { Interrupted, type ShellContext } from "../common/session.ts";
 import { LineJoiner } from "./line_joiner.ts";
 import { ScriptLines } from "./script_lines.ts";
 import { openAfter, refusalOf, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
-import { quoted, tokenize, unreadJsonEscape } from "./tokenize.ts";
+import { quoted, tokenize, unreadJsonEscape, wordsOf } from "./tokenize.ts";
 
 const known: ReadonlySet<string> = new Set(promptCommands.map(({ name }) => name));
 
@@ -70,7 +70,7 @@ export class LineRunner {
       const failure = this.#context.signal.aborted && !(error instanceof Interrupted)
         ? { message: "Interrupted", exitCode: 1 }
         : explain(error);
-      const hint = failure.exitCode === exitUsage ? usageHint(words) : "";
+      const hint = failure.exitCode === exitUsage ? usageHint(words, line) : "";
       this.#reportError(
         place + failure.message + (hint === "" ? "" : /[?!]$/.test(failure.message) ? ` (${hint})` : `; ${hint}`),
       );
@@ -145,7 +145,7 @@ function quotedIfNeeded(word: string): string {
 }
 
 /** Returns a usage hint for a rejected command. */
-function usageHint(words: readonly string[]): string {
+function usageHint(words: readonly string[], typed: string): string {
   const line = `${words.join(" ")} `;
   const command = promptCommands.findLast(({ name }) => line.startsWith(`${name} `));
   if (command === undefined) return suggestionFor(words[0] ?? "") === "" ? "type help for the list of commands" : "";
@@ -156,7 +156,9 @@ function usageHint(words: readonly string[]): string {
     return `the prompt cannot read files, so use your system's shell: balsa ${redirected}`;
   }
   const usage = usageOf(command);
-  const value = words.slice(2).join(" ");
+  const written = Array.from(wordsOf(typed), (word) => word.written).slice(2).join(" ");
+  // The quotes in `{ name: "Ada" }` belong to the value.
+  const value = /^[[{]/.test(written) ? written : words.slice(2).join(" ");
   const quoting = usage.includes("<value>") && words.length > 3 && !words.some((word) => word.startsWith("--"))
     ? `; quote a value that contains spaces: ${command.name} ${quotedIfNeeded(words[1] ?? "")} ${quoted(value)}`
     : "";

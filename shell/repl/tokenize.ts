@@ -137,6 +137,8 @@ class WordReader {
   readonly #line: string;
   #at: number;
   #searchesLeft = maxFailedSearches;
+  /** The offset of the first word that leaves a bracket open, but starts no JSON. */
+  #bracketAt: number | undefined;
 
   constructor(line: string) {
     this.#line = line;
@@ -154,11 +156,30 @@ class WordReader {
 
   read(): WrittenWord {
     const json = this.#searchesLeft > 0 ? readJson(this.#line, this.#at) : null;
-    const { text, end } = json ?? readWord(this.#line, this.#at);
+    const { text, end } = json ?? this.#readWord();
     const written = this.#line.slice(this.#at, end);
-    if (json === null && /^[[{]/.test(written) && bracketBalance(written) > 0) this.#searchesLeft--;
+    if (json === null && /^[[{]/.test(written) && bracketBalance(written) > 0) {
+      this.#searchesLeft--;
+      this.#bracketAt ??= this.#at;
+    }
     this.#at = skipBlanks(this.#line, end);
     return { text, written };
+  }
+
+  /** Within brackets, as in `{name: "Ada"}`, advice on a single word would mislead. */
+  #readWord(): Word {
+    try {
+      return readWord(this.#line, this.#at);
+    } catch (error) {
+      if (!(error instanceof Unreadable) || this.#bracketAt === undefined) throw error;
+      const end = endOfBrackets(this.#line, this.#bracketAt);
+      if (end === null || end <= this.#at) throw error;
+      const value = this.#line.slice(this.#bracketAt, end);
+      throw new Unreadable(
+        `the value is not valid JSON; correct it, or quote the whole value: ${quoted(value)}`,
+        error.openQuote,
+      );
+    }
   }
 }
 

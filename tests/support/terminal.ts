@@ -53,7 +53,7 @@ export class Terminal implements AsyncDisposable {
   }
 
   /** Types `keys`, and waits until the new output matches `expected`. */
-  async type(keys: string, expected: RegExp): Promise<RegExpExecArray | null> {
+  async type(keys: string, expected: RegExp, timeoutMs?: number): Promise<RegExpExecArray | null> {
     const start = keys === "" ? 0 : this.#raw.length;
     await this.#input.write(new TextEncoder().encode(keys));
     let checkedLength = -1;
@@ -62,7 +62,10 @@ export class Terminal implements AsyncDisposable {
       checkedLength = this.#raw.length;
       return expected.test(this.#shownSince(start));
     };
-    await until(`${expected}`, hasAppeared, { details: () => this.shown.slice(-10_000) });
+    await until(`${expected}`, hasAppeared, {
+      ...timeoutMs && { timeoutMs },
+      details: () => this.shown.slice(-10_000),
+    });
     return expected.exec(this.#shownSince(start));
   }
 

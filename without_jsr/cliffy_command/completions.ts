@@ -85,7 +85,9 @@ function zshScript(name: string, command: Command): string {
 ${functions(id, command)}
 _${id}() {
 ${search(id, "${(@)words[2,CURRENT-1]}")}
-  compadd -- \${=candidates}
+  local -a matches=(\${=candidates})
+  [[ $PREFIX == -* ]] || matches=(\${matches:#-*})
+  compadd -a matches || _files
 }
 compdef _${id} ${name}`;
 }
@@ -103,7 +105,7 @@ function fishScript(name: string, command: Command): string {
   return [`# fish completion for ${name}`, ...lines].join("\n");
 }
 
-/** `completions bash|fish|zsh`: prints a script that completes the names of commands and options. */
+/** `completions bash|fish|zsh`: prints a script that completes the commands, options and paths. */
 export class CompletionsCommand extends Command {
   constructor() {
     super();

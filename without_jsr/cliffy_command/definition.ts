@@ -1,7 +1,7 @@
 /** A command's argument or an option's value, as defined by `<key:string>` or `[count:integer]`. */
 export interface ArgumentDefinition {
   name: string;
-  type: "string" | "integer";
+  type: "string" | "file" | "integer";
   /**
    * The name of the function that supplies completion values, as registered with `globalComplete`. In
    * `<level:string:consistency>`, it is `consistency`. It defaults to the name of the type.
@@ -44,9 +44,9 @@ export interface OptionDefinition extends OptionSettings {
 export function parseArgument(raw: string): ArgumentDefinition {
   const [, bracket, inner = ""] = /^([<[])(.+)[>\]]$/.exec(raw) ?? [];
   const [name = "", type = "string", action = type] = inner.split(":");
-  if (bracket === undefined || (type !== "string" && type !== "integer")) {
+  if (bracket === undefined || (type !== "string" && type !== "file" && type !== "integer")) {
     throw new Error(
-      `Cannot define "${raw}": the stand-in supports <name:type> and [name:type], with string or integer.`,
+      `Cannot define "${raw}": the stand-in supports <name:type> and [name:type], with string, file or integer.`,
     );
   }
   const bare = name.replace(/^\.\.\.|\.\.\.$/g, "");

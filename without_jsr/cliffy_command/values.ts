@@ -4,7 +4,7 @@ import type { Occurrence } from "./tokenize.ts";
 
 /** Converts `text` to the defined type. `subject` names the option or argument in the error message. */
 function parseValue(text: string, { type }: ArgumentDefinition, subject: string): string | number {
-  if (type === "string") return text;
+  if (type !== "integer") return text;
   if (Number.isInteger(Number(text))) return Number(text);
   throw new ValidationError(`${subject} must be of type "${type}", but got "${text}".`);
 }

@@ -39,7 +39,7 @@ Deno.test({
 
     const [, leader] = await terminal.type("leader\r", /(n\d) at .*\nbalsa> $/) ?? [];
     const other = leader === "n1" ? "n2" : "n1";
-    await terminal.type(`stop ${leader} --kill\r`, /2 of 3 nodes are up\nbalsa> $/);
+    await terminal.type("stop leader --kill\r", new RegExp(`${leader} is stopped; 2 of 3 nodes are up\nbalsa> $`));
     await terminal.type("append color -green\r", /ok\nbalsa> $/);
     await terminal.type(`stop ${other}\r`, /1 of 3 nodes is up, so calls wait.*\nbalsa> $/);
     await terminal.type(`restart ${leader}\r`, /2 of 3 nodes are up\nbalsa> $/);

@@ -15,7 +15,7 @@ const beginnings = {
   buildPackage: "npx ",
   npmTarball: "npm install ../",
   bunTarball: "bun add ",
-  npmGit: "npm install git+",
+  npmGit: "npm install --allow-git=root git+",
   program: "import ",
   commandFromClone: "deno task build:bundle",
   commandFromUrl: "deno install ",

@@ -12,6 +12,7 @@ import { oldest } from "../../../tools/targets.ts";
 import { avoidingDefaultPort } from "../../support/default_port.ts";
 import { nodeFlags } from "../../../shell/process/node_settings.ts";
 import { freePorts } from "../../support/free_ports.ts";
+import { pathWithNpm12 } from "../../support/npm.ts";
 import { recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
 
@@ -225,11 +226,12 @@ Deno.test("installation: a checkout works as a member of a workspace", async () 
   await assertWorks(folder);
 });
 
-Deno.test("installation: npm install works with the git repository", async () => {
+Deno.test("installation: npm 12 installs from the git repository", async () => {
   await using folder = await Folder.create();
   await folder.write("app/package.json", "{}");
   const repository = `'${root.href.replace(/\/$/, "")}'`;
-  await folder.do(`cd app && ${recipes.npmGit.replace("https://example.com/balsa.git", repository)}`);
+  const recipe = recipes.npmGit.replace("https://example.com/balsa.git", repository);
+  await folder.do(`set -e; cd app; PATH='${pathWithNpm12()}'; ${recipe}; test "$(npm config get allow-git)" = root`);
   await assertWorks(folder);
   await assertCommandWorks(folder, `cd app && ${ownCache} npx --no balsa`);
 });
@@ -305,6 +307,28 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   });
 
   await checkNpmPackage(test, folder);
+
+  await test.step("the documented command would publish balsa.tgz, which has no entries for folders", async () => {
+    const [publish] = /npm publish [^`]+/.exec(await Deno.readTextFile(new URL("CONTRIBUTING.md", root))) ?? [];
+    assertMatch(await folder.do(`${publish} --dry-run --offline --git=false --registry=${host}`), /public access/);
+    assertEquals((await folder.do("tar -tzf release/balsa.tgz")).match(/.*\/$/gm), null);
+  });
+
+  await test.step("each bundle has the licence, and the notices of its packages", async () => {
+    const parser = ["Cliffy", "Deno's standard library", "commander", "fastest-levenshtein"];
+    const bundles = {
+      "release/mod.js": [],
+      "release/balsa.js": parser,
+      "npm/node_modules/@balsa/balsa/bin/command.js": parser,
+      "release/site/docs/guide.js": ["minisearch"],
+      "release/site/docs/playground/playground.js": [],
+    };
+    for (const [file, packages] of Object.entries(bundles)) {
+      const text = await Deno.readTextFile(`${folder.path}/${file}`);
+      const notices = ["Permission is hereby granted", ...packages.map((name) => `${name}: Copyright`)];
+      assertEquals(notices.filter((notice) => !text.includes(notice)), [], file);
+    }
+  });
 
   await test.step("the release includes the site", async () => {
     assertMatch(await Deno.readTextFile(`${release}/site/index.html`), /<h1 id="balsa">Balsa/);

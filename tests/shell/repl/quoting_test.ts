@@ -165,3 +165,12 @@ Deno.test("the advice for a value that resembles a Windows path gives both meani
   const [, path, text] = /write (.*) if this is a path, or else (.*)/.exec(notes.join()) ?? [];
   assertEquals((await run(`put a ${path}\nput b ${text}`)).values, [["a", "x:\\n  y: 1"], ["b", "x:\n  y: 1"]]);
 });
+
+Deno.test("the advice for an object that is not JSON stores it as it was typed", async () => {
+  for (const value of ['{name: "Ada"}', '{ name: "Ada" }', "{name: 'Ada', tags: ['a b']}", '[a, "b"]', "{age: 36}"]) {
+    const { values, notes } = await run(`put j ${value}`);
+    assertEquals(values, []);
+    const advised = /(?:the whole value:|spaces: put j) (.*)/.exec(notes.join())?.[1];
+    assertEquals((await run(`put j ${advised}`)).values, [["j", value]], notes.join());
+  }
+});

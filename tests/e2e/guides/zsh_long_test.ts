@@ -1,0 +1,132 @@
+/**
+ * Pastes the README and Getting started into an interactive zsh with default options, where npm 12 installs Deno.
+ * Only the ports differ from the pages, and `task test` gets a single file.
+ *
+ * @module
+ */
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
+import { execFileSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import { homedir } from "node:os";
+import { blocksOf, needsOwnTerminal } from "../../docs/guide_blocks.ts";
+import { freePorts } from "../../support/free_ports.ts";
+import { pathWithNpm12 } from "../../support/npm.ts";
+import { testNeeding } from "../../support/requirements.ts";
+import { shellCommand, Terminal } from "../../support/terminal.ts";
+
+const root = new URL("../../../", import.meta.url);
+const outputOf = (program, ...args) => execFileSync(program, args, { cwd: root, encoding: "utf8" }).trim();
+
+/** zsh's prompt, with the last exit code, or Balsa's. */
+const prompt = /(?:exit (\d+)|balsa)> $/;
+/** Some commands download or build. */
+const timeoutMs = 300_000;
+
+/** A new user's home directory, with a clone. It shares this machine's caches and settings for the registries. */
+function createUser(stack) {
+  const home = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
+  const clone = `${home}/balsa`;
+  outputOf("sh", "-c", 'mkdir "$0" && git ls-files -z | xargs -0 cp --parents -t "$0"', clone);
+  if (existsSync(`${homedir()}/.npmrc`)) Deno.symlinkSync(`${homedir()}/.npmrc`, `${home}/.npmrc`);
+  const variables = [
+    `HOME=${home}`,
+    `PATH=${home}/npm/bin:${pathWithNpm12()}`,
+    `DENO_DIR=${JSON.parse(outputOf(Deno.execPath(), "info", "--json")).denoDir}`,
+    `npm_config_cache=${outputOf("npm", "config", "get", "cache")}`,
+    `npm_config_prefix=${home}/npm`,
+    "FORCE_COLOR=1",
+    "PS1=exit %?> ",
+  ];
+  Deno.mkdirSync(`${home}/npm/lib`, { recursive: true });
+  const command = shellCommand(["env", "-C", clone, "-u", "DENO_INSTALL_ROOT", ...variables, "zsh", "-f"]);
+  return {
+    clone,
+    async openTerminal(firstLine) {
+      const terminal = stack.use(new Terminal(`stty cols 200 rows 50; exec ${command}`, home));
+      await terminal.type("", prompt);
+      await run(terminal, firstLine);
+      return terminal;
+    },
+  };
+}
+
+/** Pastes as a terminal does, and presses Enter. */
+function paste(terminal, text, expected) {
+  return terminal.type(`\x1b[200~${text.trim()}\x1b[201~\r`, expected, timeoutMs);
+}
+
+/** Pastes commands, and checks that they succeed. If they open Balsa's prompt, types `input` there, and leaves it. */
+async function run(terminal, commands, input = []) {
+  const start = terminal.shown.length;
+  let [, exitCode] = await paste(terminal, commands, prompt);
+  if (exitCode === undefined) {
+    for (const line of input) await terminal.type(`${line}\r`, /\nbalsa> $/);
+    [, exitCode] = await terminal.type("\x04", /exit (\d+)> $/);
+  }
+  const shown = terminal.shown.slice(start);
+  assertEquals(exitCode, "0", shown);
+  return shown;
+}
+
+/** Runs the commands of a `console` block, and checks their output. */
+async function runConsole(terminal, text) {
+  for (const part of text.split(/^\$ /m).slice(1)) {
+    const [command, ...lines] = part.trimEnd().split("\n");
+    const shown = await run(terminal, command, part.match(/(?<=^balsa> ).*/gm) ?? []);
+    for (const line of lines.filter((line) => !/^balsa> |…/.test(line))) assertStringIncludes(shown, line);
+  }
+}
+
+/** Returns a page with free ports, and the command that makes clients use the first. */
+function readWithFreePorts(name) {
+  const ports = freePorts(4);
+  const page = Deno.readTextFileSync(new URL(name, root))
+    .replace(/task start$/gm, "$& --port 7001")
+    .replace(/(?<=node(?:\.ts)?) --data/g, " --listen 127.0.0.1:7001$&")
+    .replace(/task serve$/gm, "$& 4507")
+    .replace(/\b(?:700[1-3]|4507)\b/g, (port) => ports[port === "4507" ? 3 : port - 7001]);
+  return { page, setup: `export BALSA_SERVERS=127.0.0.1:${ports[0]}` };
+}
+
+testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { clone, openTerminal } = createUser(stack);
+  const { page, setup } = readWithFreePorts("README.md");
+  const [alias] = /alias deno=[^`]+/.exec(page);
+  const terminal = await openTerminal(`${setup}; ${alias}`);
+  const servers = [];
+  for (const { language, introduction, file, text } of blocksOf(page)) {
+    if (language === "console") {
+      await runConsole(terminal, `${text}balsa> ${/Type `(.*?)`/.exec(page)[1]}\n2 of 3 nodes are up`);
+    } else if (language === "ts") {
+      Deno.writeTextFileSync(`${clone}/${file}`, text);
+      const command = /`([^`]*deno run [^`]*)`/.exec(introduction)?.[1] ?? `deno run -A ${file}`;
+      assertStringIncludes(await run(terminal, command), `${/console\.log.* \/\/ (.*)/.exec(text)[1]}\n`);
+    } else if (needsOwnTerminal(introduction)) {
+      servers.push(await openTerminal(alias));
+      await paste(servers.at(-1), text, /listening|Serving/);
+    } else {
+      await run(terminal, text.replace("task test", "$& tests/docs/tasks_test.ts"), ["put reader ada"]);
+    }
+  }
+  for (const server of servers) await server.type("\x03", prompt);
+});
+
+testNeeding("zsh", "Linux")("Getting started works when pasted into zsh, and its kill changes the leader", async () => {
+  await using stack = new AsyncDisposableStack();
+  const { clone, openTerminal } = createUser(stack);
+  const { page, setup } = readWithFreePorts("docs/start.md");
+  const terminal = await openTerminal(setup);
+  assertMatch(await run(terminal, "npm --version"), /^12\./m);
+  await run(terminal, /npm install [^`]+/.exec(page)[0]);
+  const blocks = blocksOf(page);
+  const stop = blocks.pop();
+  assert(stop.text.startsWith("kill "), stop.text);
+  for (const { language, file, text } of blocks) {
+    if (language === "console") await runConsole(terminal, text);
+    else if (language === "ts") Deno.writeTextFileSync(`${clone}/${file}`, text);
+    else await run(terminal, text);
+  }
+  assertMatch(await run(terminal, "balsa leader"), /^n[23] at /m);
+  await run(terminal, `${stop.text}wait`);
+});
