@@ -66,6 +66,17 @@ export {
   type LeadOptions,
 } from "./client/election.ts";
 export { Mirror, type MirrorOptions } from "./client/mirror.ts";
+export type { Queue } from "./client/queue/queue.ts";
+export type { QueueWorker } from "./client/queue/worker.ts";
+export type {
+  AddJobOptions,
+  FailedJob,
+  JobHandler,
+  JobWrites,
+  QueueCounts,
+  QueueJob,
+  WorkOptions,
+} from "./client/queue/options.ts";
 export { Barrier } from "./client/barrier.ts";
 export { ClerkError, type ClerkErrorCode, CompactedError } from "./client/errors.ts";
 export { Watch, type WatchEvent, type WatchOptions, type WatchTarget } from "./client/watch.ts";

@@ -15,7 +15,11 @@ import { quote } from "../../raft/common/encoding/truncate.ts";
  * represent the value.
  */
 export function toJson(key: string, value: unknown): string {
-  const attempt = `Cannot put ${typeof key === "string" ? `${quote(key)} ` : ""}as JSON`;
+  return serialize(value, `Cannot put ${typeof key === "string" ? `${quote(key)} ` : ""}as JSON`);
+}
+
+/** Like {@link toJson}. Its errors begin with `attempt`. */
+export function serialize(value: unknown, attempt: string): string {
   // A replacer for JSON.stringify: `this` is the object or array that contains `part`.
   function checked(this: object, name: string, part: unknown): unknown {
     const problem = problemOf(part, Array.isArray(this));

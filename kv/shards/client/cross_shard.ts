@@ -7,6 +7,8 @@ import { ClerkError } from "../../client/errors.ts";
 import { type Operation, operationText, stepsOf } from "../../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../../operations/queries.ts";
 import { type ShardConfiguration, shardIn, shardsWithPrefix } from "../config.ts";
+import { tagOf } from "../hash_tags.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /** Returns the error for an operation or query that needs more than one shard; null if it needs only one. */
 export function crossShardError(
@@ -20,11 +22,19 @@ export function crossShardError(
   return new ClerkError("crossShard", `Cannot ${text}: ${problem}`);
 }
 
+/** Returns the error for a queue whose name has no hash tag. */
+export function untaggedQueueError(name: string): ClerkError {
+  const advice = 'give the name a hash tag, as in "{mails}", in a store that was created with hash tags';
+  return new ClerkError("crossShard", `Cannot open the queue ${quote(name)}: its keys must be in one shard; ${advice}`);
+}
+
 function rangeProblem(item: Operation | KvQuery, configuration: ShardConfiguration): string | null {
   if (item.kind !== "txn" && item.kind !== "idempotent") return null;
   for (const step of stepsOf(item)) {
     if (step.kind === "range" && shardsWithPrefix(configuration, step.prefix).length > 1) {
-      return 'a range covers all shards; in a store with hash tags, give a prefix with a tag, as in "{ada}/"';
+      const problem = 'a range covers all shards; in a store with hash tags, give a prefix with a tag, as in "{ada}/"';
+      if (tagOf(step.prefix) === null) return problem;
+      return `${problem}. This store was created without hash tags, which queues need too; create one with them`;
     }
   }
   return null;

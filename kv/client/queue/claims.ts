@@ -1,0 +1,137 @@
+/**
+ * The transactions with which a worker takes a job, and ends its claim.
+ *
+ * @module
+ */
+import {
+  decodeRecord,
+  decodeTries,
+  encodeRecord,
+  encodeTries,
+  type Marker,
+  type QueueKeys,
+  type Tries,
+} from "./layout.ts";
+import type { JobWrites, QueueClerk, WorkSettings } from "./options.ts";
+import { Stamps } from "./stamps.ts";
+import { ClerkError } from "../errors.ts";
+import type { HeldLock } from "../lock.ts";
+import type { CallOptions, TransactionWrite } from "../options.ts";
+import { step } from "../step.ts";
+import type { Value } from "../../values.ts";
+import { truncate } from "../../../raft/common/encoding/truncate.ts";
+
+/** The backoff stops doubling at this many milliseconds. */
+const maxBackoffMs = 60 * 60_000;
+
+/** Jitter adds up to this share of a backoff. */
+const jitterShare = 0.5;
+
+/** This many ASCII characters of an error fit into a full store, because the key of a failed job is that much shorter. */
+const fullStoreErrorLength = 22;
+
+/** A running job. */
+export interface Claim {
+  readonly marker: Marker;
+  /** The job's record as it is stored. It cannot change while the claim exists. */
+  readonly record: Value;
+}
+
+/** Each method rejects like a transaction, and may be repeated. */
+export class Claims {
+  readonly #clerk: QueueClerk;
+  readonly #keys: QueueKeys;
+  readonly #settings: WorkSettings;
+  readonly #limits: CallOptions;
+
+  constructor(clerk: QueueClerk, keys: QueueKeys, settings: WorkSettings) {
+    this.#clerk = clerk;
+    this.#keys = keys;
+    this.#settings = settings;
+    // A longer outage costs the worker its lock anyway.
+    this.#limits = { timeoutMs: settings.leaseMs };
+  }
+
+  /** Moves a queued job to the claim `key`. Returns null if the job is no longer queued, or the lock is lost. */
+  async take(queued: Marker, key: string, lock: HeldLock): Promise<Claim | null> {
+    const { attempts, crashes } = decodeTries(queued.value);
+    const value = encodeTries({ attempts: attempts + 1, crashes });
+    const { results: [record] } = await this.#clerk.txn({
+      compare: [{ key: queued.key, value: queued.value }, { lock: lock.name, token: lock.token }],
+      then: [step.get(this.#recordKey(queued)), step.delete(queued.key), step.put(key, value)],
+    }, this.#limits);
+    return record?.kind === "get" ? { marker: { key, value }, record: record.value } : null;
+  }
+
+  /** Reads the rest of a claim that a scan has found. */
+  async read({ key, value }: Marker): Promise<Claim> {
+    const marker = { key, value };
+    const [record] = await this.#clerk.getMany([this.#recordKey(marker)], this.#limits);
+    return { marker, record: record.value };
+  }
+
+  /** Deletes the job, and commits the caller's writes. The deletions come first, to free space for those. */
+  async complete({ marker }: Claim, { compare, then }: JobWrites): Promise<"completed" | "refused" | "lost"> {
+    const steps = [step.delete(this.#recordKey(marker)), ...then ?? []];
+    if (!compare?.length) return await this.#end(marker, steps) ? "completed" : "lost";
+    const { succeeded, results: [found] } = await this.#clerk.txn({
+      compare: [...compare, marker],
+      then: [step.delete(marker.key), ...steps],
+      else: [step.get(marker.key)],
+    }, this.#limits);
+    if (succeeded) return "completed";
+    return found?.kind === "get" && found.version > 0 ? "refused" : "lost";
+  }
+
+  /** Queues the job for its next attempt, or keeps it as failed. Returns false if the claim has already ended. */
+  async fail(claim: Claim, message: string, cause: "error" | "crash"): Promise<boolean> {
+    const { marker } = claim;
+    const { attempts, crashes } = decodeTries(marker.value);
+    const tries = { attempts, crashes: cause === "crash" ? crashes + 1 : crashes };
+    const record = decodeRecord(claim.record);
+    if (record === null || attempts >= this.#settings.attempts) return await this.#giveUp(marker, tries, message);
+    const place = Stamps.of(this.#clerk).nextPlace(this.#backoffMs(attempts));
+    return await this.#end(marker, [
+      step.put(this.#recordKey(marker), encodeRecord(place, JSON.stringify(record.data))),
+      this.#queue(marker, place, tries),
+    ]);
+  }
+
+  /** Undoes a claim whose job was not started. */
+  async release({ marker, record }: Claim): Promise<void> {
+    const { attempts, crashes } = decodeTries(marker.value);
+    const place = decodeRecord(record)?.at ?? Stamps.of(this.#clerk).nextPlace(0);
+    await this.#end(marker, [this.#queue(marker, place, { attempts: Math.max(0, attempts - 1), crashes })]);
+  }
+
+  async #giveUp(marker: Marker, tries: Tries, message: string): Promise<boolean> {
+    const key = this.#keys.failed + this.#keys.idOf(marker.key);
+    const keep = (text: string): Promise<boolean> =>
+      this.#end(marker, [step.put(key, `${encodeTries(tries)} ${text}`)]);
+    try {
+      return await keep(message);
+    } catch (error) {
+      if (!(error instanceof ClerkError && error.code === "storeFull")) throw error;
+      return await keep(truncate(message, fullStoreErrorLength).replace(/[^ -~]/g, "?"));
+    }
+  }
+
+  #end(marker: Marker, steps: readonly TransactionWrite[]): Promise<boolean> {
+    return this.#clerk.transaction({ compare: [marker], then: [step.delete(marker.key), ...steps] }, this.#limits);
+  }
+
+  #queue(marker: Marker, place: string, tries: Tries): TransactionWrite {
+    return step.put(this.#keys.queuedAt(place, this.#keys.idOf(marker.key)), encodeTries(tries));
+  }
+
+  #recordKey({ key }: Marker): string {
+    return this.#keys.record(this.#keys.idOf(key));
+  }
+
+  #backoffMs(attempts: number): number {
+    const { backoffMs } = this.#settings;
+    if (backoffMs === 0) return 0;
+    const doubledMs = Math.min(backoffMs * 2 ** (attempts - 1), maxBackoffMs);
+    return Math.max(backoffMs, doubledMs) * (1 + jitterShare * this.#clerk.random.next());
+  }
+}

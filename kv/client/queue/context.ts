@@ -1,0 +1,53 @@
+/**
+ * What the parts of a worker share.
+ *
+ * @module
+ */
+import type { Claims } from "./claims.ts";
+import type { QueueKeys } from "./layout.ts";
+import type { JobHandler, QueueClerk, QueueJob, WorkSettings } from "./options.ts";
+import { Backoff, type Clock, sleep } from "../../../raft/common/ports/clock.ts";
+
+/** The range of the pause after a failed call, in milliseconds. */
+const minPauseMs = 100;
+const maxPauseMs = 5_000;
+
+export interface WorkerContext {
+  readonly clerk: QueueClerk;
+  readonly keys: QueueKeys;
+  readonly claims: Claims;
+  readonly settings: WorkSettings;
+  readonly handler: JobHandler;
+  /** Passes an error to `onError`. Never throws. */
+  readonly report: (error: unknown, job?: QueueJob) => void;
+}
+
+/** Returns the pauses between failed calls. */
+export function retryPauses({ random }: QueueClerk): Backoff {
+  return new Backoff(minPauseMs, maxPauseMs, random);
+}
+
+/** Resolves after `delayMs`, or as soon as `signal` is aborted. */
+export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
+  return sleep(clock, delayMs, signal).catch(() => {});
+}
+
+/** Repeats `call` until it succeeds, and reports its errors. Returns undefined once `signal` is aborted. */
+export async function persist<Result>(
+  { clerk, report }: WorkerContext,
+  signal: AbortSignal,
+  call: () => Promise<Result>,
+): Promise<Result | undefined> {
+  const pauses = retryPauses(clerk);
+  while (!signal.aborted) {
+    try {
+      return await call();
+    } catch (error) {
+      if (signal.aborted) break;
+      report(error);
+      // Node warns about a signal with many listeners.
+      await pause(clerk.clock, pauses.next(), AbortSignal.any([signal]));
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,192 @@
+/**
+ * Fills a worker's slots with jobs, for as long as the worker holds one lock.
+ *
+ * A slot is taken from the claim until the handler ends. The outcome is recorded afterwards, so that it shares a log
+ * entry with the next claim. A worker therefore has at most twice as many claims as slots.
+ *
+ * A job that kills its process takes its neighbours with it. So a worker runs only one *suspect* at a time: a job that
+ * has seen two workers die, or one if only its last attempt is left.
+ *
+ * @module
+ */
+import { Attempt } from "./attempt.ts";
+import { Backlog } from "./backlog.ts";
+import type { Claim } from "./claims.ts";
+import { pause, persist, retryPauses, type WorkerContext } from "./context.ts";
+import { decodeTries, type Marker, untried } from "./layout.ts";
+import { Peers } from "./peers.ts";
+import type { Slots } from "./slots.ts";
+import { sweepDeadWorkers, sweepOwnClaims } from "./sweep.ts";
+import type { HeldLock } from "../lock.ts";
+import type { Backoff } from "../../../raft/common/ports/clock.ts";
+
+/** A worker leaves its share to the others once all its slots have been taken for this many milliseconds. */
+const busyMs = 250;
+
+/** A worker sweeps twice in each lease, and at least at this interval in milliseconds. */
+const maxSweepIntervalMs = 5_000;
+
+export class Dispatcher {
+  readonly #context: WorkerContext;
+  readonly #slots: Slots;
+  readonly #lock: HeldLock;
+  /** The worker's name in its keys. */
+  readonly #name: string;
+  /** Aborted when the worker is closed or the lock is lost. */
+  readonly #stop: AbortSignal;
+  readonly #peers: Peers;
+  readonly #backlog: Backlog;
+  /** The claims by key, from before they are sent until their outcomes are recorded; null until they succeed. */
+  readonly #active = new Map<string, Attempt | null>();
+  /** The keys of the queued jobs whose claims are in flight. */
+  readonly #claiming = new Set<string>();
+  readonly #claimPauses: Backoff;
+  /** The error of a claim that has failed since the last pause. */
+  #claimError: unknown = null;
+  #serial = 0;
+  #runsSuspect = false;
+  /** Whether the last read found nothing, and nothing has happened since it began. */
+  #isIdle = false;
+
+  constructor(context: WorkerContext, slots: Slots, lock: HeldLock, closing: AbortSignal) {
+    this.#context = context;
+    this.#slots = slots;
+    this.#lock = lock;
+    this.#name = lock.name.slice(context.keys.workers.length);
+    this.#stop = AbortSignal.any([closing, lock.signal]);
+    this.#peers = new Peers(context, lock);
+    this.#backlog = new Backlog(context, this.#peers, this.#stop, () => this.#wake());
+    this.#claimPauses = retryPauses(context.clerk);
+    this.#stop.addEventListener("abort", () => slots.notify());
+    lock.signal.addEventListener("abort", () => {
+      for (const attempt of this.#active.values()) attempt?.abort(lock.signal.reason);
+      slots.notify();
+    });
+  }
+
+  /** Resolves when the lock is lost, or after a close when all claims have ended. Never rejects. */
+  async run(): Promise<void> {
+    const { signal: lockLost } = this.#lock;
+    const background = [this.#peers.follow(this.#stop), this.#sweep()];
+    while (!this.#stop.aborted) await persist(this.#context, this.#stop, () => this.#step());
+    await Promise.all([...background, this.#peers.leave()]);
+    while (this.#active.size > 0 && !lockLost.aborted) await this.#slots.changed();
+    // If this fails, the other workers sweep once the lock is free.
+    await sweepOwnClaims(this.#context, this.#name, this.#active, lockLost).catch(() => {});
+  }
+
+  /** Starts jobs, or does what must happen first. */
+  async #step(): Promise<void> {
+    if (this.#claimError !== null) return await this.#backOff();
+    if (!this.#hasCapacity) return await this.#awaitCapacity();
+    if (this.#isIdle) return await this.#slots.changed();
+    while (this.#hasCapacity) {
+      const job = this.#backlog.next();
+      if (job === undefined) return await this.#read();
+      if (!this.#mustWait(job)) void this.#runJob(job);
+    }
+  }
+
+  get #hasCapacity(): boolean {
+    return this.#slots.hasFree && this.#active.size < 2 * this.#context.settings.concurrency;
+  }
+
+  async #awaitCapacity(): Promise<void> {
+    const timer = this.#context.clerk.clock.after(busyMs, () => void this.#peers.leave());
+    while (!this.#hasCapacity && !this.#stop.aborted) await this.#slots.changed();
+    timer.cancel();
+  }
+
+  async #backOff(): Promise<void> {
+    const { clerk, report } = this.#context;
+    report(this.#claimError);
+    await pause(clerk.clock, this.#claimPauses.next(), this.#stop);
+    this.#claimError = null;
+  }
+
+  async #read(): Promise<void> {
+    // The page may be older than the claims that end during the read.
+    const claiming = new Set(this.#claiming);
+    this.#isIdle = true;
+    try {
+      if (await this.#backlog.read((job) => claiming.has(job.key) || this.#mustWait(job))) return this.#wake();
+      this.#peers.join();
+      await this.#backlog.listen();
+    } catch (error) {
+      this.#wake();
+      throw error;
+    }
+  }
+
+  #wake(): void {
+    this.#isIdle = false;
+    this.#slots.notify();
+  }
+
+  #mustWait(job: Marker): boolean {
+    return this.#runsSuspect && this.#isSuspect(job);
+  }
+
+  #isSuspect({ value }: Marker): boolean {
+    if (value === untried) return false;
+    const { attempts, crashes } = decodeTries(value);
+    const isLastAttempt = attempts + 1 >= this.#context.settings.attempts;
+    return crashes >= (isLastAttempt ? 1 : 2);
+  }
+
+  async #runJob(job: Marker): Promise<void> {
+    const { keys } = this.#context;
+    const key = keys.claim(this.#name, this.#serial++, keys.idOf(job.key));
+    const isSuspect = this.#isSuspect(job);
+    if (isSuspect) this.#runsSuspect = true;
+    this.#active.set(key, null);
+    this.#slots.take();
+
+    const claim = await this.#claim(job, key);
+    const attempt = claim === null ? null : new Attempt(this.#context, claim, this.#lock.signal);
+    this.#active.set(key, attempt);
+    await attempt?.run();
+    this.#slots.release();
+
+    await attempt?.record();
+    this.#active.delete(key);
+    this.#slots.notify();
+    if (!isSuspect) return;
+    this.#runsSuspect = false;
+    this.#wake();
+  }
+
+  /** Returns null if the job must not be started. A sweep ends a claim that was made nevertheless. */
+  async #claim(job: Marker, key: string): Promise<Claim | null> {
+    const { claims, clerk: { clock } } = this.#context;
+    const startedMs = clock.monotonicMs();
+    this.#claiming.add(job.key);
+    const claim = await claims.take(job, key, this.#lock).catch((error) => {
+      this.#claimError = error;
+      return null;
+    });
+    this.#claiming.delete(job.key);
+    if (claim === null) {
+      // Another worker may have taken the job only because it does not know of this one.
+      if (!this.#stop.aborted) this.#peers.join();
+      this.#backlog.discard();
+      this.#wake();
+      return null;
+    }
+    this.#claimPauses.reset();
+    this.#backlog.claimed(clock.monotonicMs() - startedMs);
+    return this.#lock.isHeld ? claim : null;
+  }
+
+  async #sweep(): Promise<void> {
+    const context = this.#context;
+    const intervalMs = Math.min(context.settings.leaseMs / 2, maxSweepIntervalMs);
+    while (!this.#stop.aborted) {
+      await persist(context, this.#stop, async () => {
+        await sweepOwnClaims(context, this.#name, this.#active, this.#stop);
+        await sweepDeadWorkers(context, this.#stop);
+      });
+      await pause(context.clerk.clock, intervalMs, this.#stop);
+    }
+  }
+}

@@ -1,0 +1,217 @@
+/**
+ * A job queue, built from a Clerk's transactions, locks and watches. `layout.ts` describes its keys.
+ *
+ * ```text
+ *             claim             complete
+ * add ─► queued ───► running ─────────────► (gone)        remove() deletes a queued or failed job
+ *         ▲  ▲        │   │
+ *         │  └────────┘   │ the last attempt fails
+ *         │  an attempt   ▼
+ *         │  fails      failed
+ *         └───────────────┘ retry()
+ * ```
+ *
+ * Invariants:
+ * 1. **A job has one record and one marker**, the key that gives its state. Each arrow is one transaction, which compares
+ *    the marker that it replaces. So any of them can be repeated after an unknown outcome.
+ * 2. **The key of a claim is never used again.** A late attempt can therefore end neither a later one nor a new job with
+ *    the same id, and a job's writes commit at most once. Safety depends on no clock and no lock.
+ * 3. **Every claim ends.** A worker claims only under its lock, whose name is never used again. Any worker ends the
+ *    claims of a free lock, and its own that it is not running (`sweep.ts`).
+ * 4. **A worker needs no free space in the store.**
+ * 5. **A worker's memory and its cost for each job do not depend on the length of the queue** (`backlog.ts`).
+ *
+ * @module
+ */
+import {
+  decodeError,
+  decodeRecord,
+  decodeTries,
+  encodeRecord,
+  QueueKeys,
+  randomName,
+  unreadableError,
+  untried,
+} from "./layout.ts";
+import {
+  addCheck,
+  type AddJobOptions,
+  dataProblem,
+  delayProblem,
+  type FailedJob,
+  idProblem,
+  type JobHandler,
+  nameProblem,
+  type QueueClerk,
+  type QueueCounts,
+  refuse,
+  type WorkOptions,
+  writesProblem,
+} from "./options.ts";
+import { Stamps } from "./stamps.ts";
+import { QueueWorker } from "./worker.ts";
+import { checks } from "../checks.ts";
+import { serialize } from "../json.ts";
+import { closedError } from "../lifetime.ts";
+import type { CallOptions, KeyAndVersion, Page } from "../options.ts";
+import { step } from "../step.ts";
+
+/** How many failed jobs are read at a time. Each can have 1 MiB. */
+const failedPageJobs = 32;
+
+/**
+ * A durable queue of jobs. Each job runs at least once, and the writes with which it ends commit exactly once.
+ *
+ * @example
+ * ```ts
+ * import { KvServer, step } from "@balsa/balsa";
+ *
+ * await using server = await KvServer.inMemory();
+ * await using clerk = server.clerk();
+ *
+ * const mails = clerk.queue<{ to: string }>("mails");
+ * await mails.add({ to: "ada" });
+ *
+ * const done = Promise.withResolvers<boolean>();
+ * await using worker = mails.work(async (job) => {
+ *   done.resolve(await job.complete({ then: [step.increment(`sent/${job.data.to}`)] }));
+ * });
+ * console.log(await done.promise, await clerk.get("sent/ada")); // true 1
+ * ```
+ */
+export class Queue<Data = unknown> {
+  /** The queue's name, with which all its keys and locks begin. */
+  readonly name: string;
+  readonly #clerk: QueueClerk;
+  readonly #keys: QueueKeys;
+  readonly #stamps: Stamps;
+
+  /**
+   * Created by `Clerk.queue`.
+   *
+   * @internal
+   */
+  constructor(clerk: QueueClerk, name: string) {
+    refuse("open the queue", nameProblem(name));
+    this.name = name;
+    this.#clerk = clerk;
+    this.#keys = new QueueKeys(name);
+    this.#stamps = Stamps.of(clerk);
+  }
+
+  /**
+   * Adds a job with `data` as JSON, and returns its id. Returns null, and changes nothing, if a comparison fails or a job
+   * with that id exists. Jobs start roughly in the order in which they are due; with one Clerk that adds and one slot
+   * that works, exactly.
+   */
+  async add(data: Data, options: AddJobOptions = {}): Promise<string | null> {
+    addCheck.assert("add()", options);
+    const { id = this.#newId(), delayMs = 0, compare, then, ...limits } = options;
+    refuse("add the job", data === undefined ? "the data is undefined; give null for none" : null);
+    const json = serialize(data, "Cannot add the job");
+    refuse("add the job", idProblem(id), dataProblem(json), delayProblem("delayMs", delayMs), writesProblem(options));
+    const keys = this.#keys;
+    const place = this.#stamps.nextPlace(delayMs);
+    // The caller's steps come first, so that errors give their positions.
+    const { succeeded, results } = await this.#clerk.txn({
+      compare: [...compare ?? [], { key: keys.record(id), absent: true }],
+      then: [
+        ...then ?? [],
+        step.put(keys.record(id), encodeRecord(place, json)),
+        step.put(keys.queuedAt(place, id), untried),
+        step.range({ prefix: keys.lane("ready"), reverse: true, limit: 1, keysOnly: true }),
+      ],
+    }, limits);
+    const last = results.at(-1);
+    if (last?.kind === "range") last.entries.forEach(({ key }) => this.#stamps.observe(keys.stampOf(key)));
+    return succeeded ? id : null;
+  }
+
+  /** Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. */
+  work(handler: JobHandler<Data>, options: WorkOptions<Data> = {}): QueueWorker {
+    const { lifetime } = this.#clerk;
+    if (lifetime.hasEnded || lifetime.server?.isGone) throw closedError("start the worker");
+    return new QueueWorker(this.#clerk, this.#keys, handler as JobHandler, options as WorkOptions);
+  }
+
+  /** Returns the number of jobs in each state. A job that changes its state meanwhile may be missed, or count twice. */
+  async counts(options: CallOptions = {}): Promise<QueueCounts> {
+    checks.call.assert("counts()", options);
+    const clerk = this.#clerk;
+    const keys = this.#keys;
+    const bound = keys.dueBound(clerk.clock.wallMs());
+    const [ready, due, delayed, running, failed] = await Promise.all([
+      clerk.count({ ...options, prefix: keys.lane("ready") }),
+      clerk.count({ ...options, prefix: keys.lane("later"), to: bound }),
+      clerk.count({ ...options, prefix: keys.lane("later"), from: bound }),
+      clerk.count({ ...options, prefix: keys.running }),
+      clerk.count({ ...options, prefix: keys.failed }),
+    ]);
+    return { waiting: ready + due, delayed, running, failed };
+  }
+
+  /** Yields the jobs that are out of attempts, ordered by id. They stay until {@link retry} or {@link remove}. */
+  async *failed(options: CallOptions = {}): AsyncIterableIterator<FailedJob<Data>> {
+    checks.call.assert("failed()", options);
+    const prefix = this.#keys.failed;
+    let cursor: string | null = null;
+    do {
+      const page: Page<KeyAndVersion> = await this.#clerk.keys({ ...options, prefix, cursor, limit: failedPageJobs });
+      const jobs = await Promise.all(page.entries.map(({ key }) => this.#failedJob(key.slice(prefix.length), options)));
+      yield* jobs.filter((job) => job !== null);
+      cursor = page.cursor;
+    } while (cursor !== null);
+  }
+
+  /** Queues a failed job again, with all its attempts. Returns false if no failed job has this id. */
+  async retry(id: string, options: CallOptions = {}): Promise<boolean> {
+    checks.call.assert("retry()", options);
+    refuse("retry the job", idProblem(id));
+    const keys = this.#keys;
+    const [marker, stored] = await this.#clerk.getMany([keys.failed + id, keys.record(id)], options);
+    if (marker.version === 0) return false;
+    const record = decodeRecord(stored.value);
+    if (record === null) throw unreadableError();
+    const place = this.#stamps.nextPlace(0);
+    return await this.#clerk.transaction({
+      compare: [{ key: keys.failed + id, version: marker.version }],
+      then: [
+        step.delete(keys.failed + id),
+        step.put(keys.record(id), encodeRecord(place, JSON.stringify(record.data))),
+        step.put(keys.queuedAt(place, id), untried),
+      ],
+    }, options);
+  }
+
+  /** Deletes a waiting, delayed or failed job. Returns false if the job is running, or if there is none with this id. */
+  async remove(id: string, options: CallOptions = {}): Promise<boolean> {
+    checks.call.assert("remove()", options);
+    refuse("remove the job", idProblem(id));
+    const keys = this.#keys;
+    const recordKey = keys.record(id);
+    const failedKey = keys.failed + id;
+    // Each further round means that the job has changed its state meanwhile.
+    for (;;) {
+      const [failed, stored] = await this.#clerk.getMany([failedKey, recordKey], options);
+      const place = decodeRecord(stored.value)?.at;
+      const key = failed.version > 0 || place === undefined ? failedKey : keys.queuedAt(place, id);
+      const [marker, current] = await this.#clerk.getMany([key, recordKey], options);
+      if (current.version !== stored.version) continue;
+      if (marker.version === 0) return false;
+      const removal = { compare: [{ key, version: marker.version }], then: [step.delete(key), step.delete(recordKey)] };
+      if (await this.#clerk.transaction(removal, options)) return true;
+    }
+  }
+
+  async #failedJob(id: string, options: CallOptions): Promise<FailedJob<Data> | null> {
+    const [marker, stored] = await this.#clerk.getMany([this.#keys.failed + id, this.#keys.record(id)], options);
+    if (marker.version === 0) return null;
+    const data = decodeRecord(stored.value)?.data as Data | undefined;
+    return { id, data, attempts: decodeTries(marker.value).attempts, error: decodeError(marker.value) };
+  }
+
+  #newId(): string {
+    const { clock, random } = this.#clerk;
+    return Math.floor(clock.wallMs()).toString(36) + randomName(random);
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * The life of a queue's worker. It holds a lock, which proves it alive, and takes one under a new name whenever that is
+ * lost. A lease would not do: a full store refuses its key, and a prefix token cannot take one.
+ *
+ * @module
+ */
+import { Claims } from "./claims.ts";
+import { persist, type WorkerContext } from "./context.ts";
+import { Dispatcher } from "./dispatcher.ts";
+import { type QueueKeys, randomName } from "./layout.ts";
+import { type JobHandler, type QueueClerk, type QueueJob, settingsOf, type WorkOptions } from "./options.ts";
+import { Slots } from "./slots.ts";
+import { type HeldLock, lock } from "../lock.ts";
+import { defaultTimeoutMs } from "../options.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
+
+/** Runs the jobs of a queue; see `Queue.work`. */
+export class QueueWorker implements AsyncDisposable {
+  readonly #context: WorkerContext;
+  readonly #closing = new AbortController();
+  readonly #ended: Promise<void>;
+
+  /**
+   * Created by `Queue.work`.
+   *
+   * @internal
+   */
+  constructor(clerk: QueueClerk, keys: QueueKeys, handler: JobHandler, options: WorkOptions) {
+    const settings = settingsOf(handler, options);
+    const claims = new Claims(clerk, keys, settings);
+    this.#context = { clerk, keys, claims, settings, handler, report: reporterOf(keys.name, options.onError) };
+    this.#ended = this.#run();
+  }
+
+  /**
+   * Claims no further job, and resolves when the running ones have ended. They keep their claims meanwhile. Close the
+   * worker before its Clerk or server, which would abort them. A handler must not await this call.
+   */
+  close(): Promise<void> {
+    this.#closing.abort();
+    return this.#ended;
+  }
+
+  /** Same as {@link close}. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #run(): Promise<void> {
+    const context = this.#context;
+    const { lifetime } = context.clerk;
+    const { signal } = this.#closing;
+    const stop = (): void => this.#closing.abort();
+    const listeners = [lifetime.onEnd(stop), lifetime.server?.onGone(stop)];
+    const slots = new Slots(context.settings.concurrency);
+    while (!signal.aborted) {
+      const held = await persist(context, signal, () => this.#acquireLock());
+      if (held === undefined) break;
+      await new Dispatcher(context, slots, held, signal).run();
+      if (!signal.aborted) context.report(held.signal.reason);
+      await held[Symbol.asyncDispose]();
+    }
+    for (const remove of listeners) remove?.();
+    await slots.drained();
+  }
+
+  /** It has a timeout, so that an outage is reported. */
+  #acquireLock(): Promise<HeldLock> {
+    const { clerk, keys, settings: { leaseMs } } = this.#context;
+    const { signal } = this.#closing;
+    return lock(clerk, keys.workers + randomName(clerk.random), { leaseMs, signal, timeoutMs: defaultTimeoutMs });
+  }
+}
+
+function reporterOf(queue: string, onError: WorkOptions["onError"]): WorkerContext["report"] {
+  // The name and the id must not act as a format string.
+  const log = (what: string, error: unknown): void =>
+    console.error("%s", `Balsa: queue ${quote(queue)}: ${what}:`, error);
+  const logFailure = (error: unknown, job?: QueueJob): void => {
+    if (job === undefined) log("the worker continues after an error", error instanceof Error ? error.message : error);
+    else log(`attempt ${job.attempt} at job ${quote(job.id)} has failed`, error);
+  };
+  const notify = onError ?? logFailure;
+  return (error, job) => {
+    new Promise((resolve) => resolve(notify(error, job))).catch((thrown) => log("onError has thrown", thrown));
+  };
+}
