@@ -110,6 +110,7 @@ const guides = [
   "docs/start.md",
   "docs/store.md",
   "docs/locks.md",
+  "docs/queues.md",
   "docs/state_machine.md",
   "docs/raft.md",
   "docs/labs.md",

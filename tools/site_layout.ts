@@ -12,7 +12,7 @@ import type { Content, Link } from "./site_markdown.ts";
 /** The order of the pages, by their path in `docs/`. A page that is not named here is listed under "Project". */
 const groups: Readonly<Record<string, readonly string[]>> = {
   "Start": ["start", "install", "shell", "playground", "labs", "faq"],
-  "Keys and values": ["store", "modelling", "locks", "frameworks", "http", "deno_kv"],
+  "Keys and values": ["store", "modelling", "locks", "queues", "frameworks", "http", "deno_kv"],
   "Your own state": ["replicate", "timers", "migrations", "state_machine", "raft", "mapreduce"],
   "Operations": [
     "cluster",

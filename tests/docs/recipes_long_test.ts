@@ -55,16 +55,6 @@ Deno.test("recipe: the rate limit is exact in each minute, and a session lasts h
   });
 });
 
-Deno.test("recipe: each job of a queue is claimed once", async () => {
-  const program = await programOf("store", "claim.ts");
-  await withInstances(async (inAll, cluster) => {
-    const [clerk, jobs, done] = [cluster.client(), [..."abcdefghij"], [] as string[]];
-    for (const job of jobs) await clerk.put(`queue/${job}`, job);
-    await inAll((clerk) => program(clerk, { log: (job: string) => done.push(job) }));
-    assertEquals(done.sort(), [...jobs, "resize"]);
-  });
-});
-
 for (const [file, line] of [["lock.ts", "true"], ["election.ts", "10.0.0.1:3000 false"]] as const) {
   Deno.test(`recipe: each instance of ${file} gets its turn`, async () => {
     const program = await programOf("locks", file);

@@ -171,7 +171,7 @@ async function paste(name: string, checksOutput: boolean, isExact: boolean): Pro
   }
 }
 
-const guidesWithOutput = ["store", "locks", "timers", "migrations", "labs"];
+const guidesWithOutput = ["store", "locks", "queues", "timers", "migrations", "labs"];
 const exactGuides = ["start", "cluster"];
 const guides = [
   "start",
@@ -179,6 +179,7 @@ const guides = [
   "shell",
   "store",
   "locks",
+  "queues",
   "http",
   "deno_kv",
   "replicate",
