@@ -72,7 +72,8 @@ function httpCalls(sharded: boolean): Call[] {
     assert(response.ok, `${method} ${path}: ${response.status}`);
     return await response.text();
   };
-  const open = (...[addresses, options]: Access) => new HttpApi(addresses, { ...options, sharded });
+  const open = (...[addresses, { fileSystem: _disk, heapLimitBytes: _heap, ...options }]: Access) =>
+    new HttpApi(addresses, { ...options, sharded });
   return callsOf("HttpApi", open, (api) => request(api, "PUT", "kv/warm"), {
     GET: async (api) => assertRemote(await request(api, "GET", "kv/owner")),
     async PUT(api, direct) {
