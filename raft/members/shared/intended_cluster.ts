@@ -8,14 +8,15 @@
  * A successor may also be a mere copy, such as a backup that was restored on a laptop. The client then asks the given
  * addresses, and the first row that applies decides:
  *
- * | finding                                                      | the successor is |
- * |--------------------------------------------------------------|------------------|
- * | a given node belongs to it                                   | used             |
- * | it has another name                                          | refused          |
- * | a given node has given way to it                             | used             |
- * | a given node is in the client's cluster, even if leaderless  | refused          |
- * | it was once active while the client's cluster had a leader   | refused          |
- * | none of these                                                | used             |
+ * | finding                                                          | the successor is |
+ * |------------------------------------------------------------------|------------------|
+ * | a given node belongs to it                                       | used             |
+ * | it has another name                                              | refused          |
+ * | a given node has given way to it                                 | used             |
+ * | it was found active while the client's cluster had a leader      | refused          |
+ * | it runs on the directory of a member, and so was recovered       | used             |
+ * | a given node is in the client's cluster, as during an election   | refused          |
+ * | none of these                                                    | used             |
  *
  * The last row follows a recovery that no given node has survived. It cannot tell that from a copy that is first met
  * while a tunnel is down; `docs/backups.md` states this limit.
@@ -27,7 +28,7 @@ import type { Network } from "../../common/ports/network.ts";
 import { type ClusterCheck, isSameOrSuccessor } from "../../wire/cluster_check.ts";
 import { anonymousHello, type HelloReply } from "../../wire/hello.ts";
 import { roundTripTimeoutMs } from "../../wire/limits.ts";
-import { NodeClient } from "./protocol.ts";
+import { type About, NodeClient } from "./protocol.ts";
 
 /** How the given addresses are asked. */
 interface Ports {
@@ -38,9 +39,8 @@ interface Ports {
 /** The node at a given address. */
 interface GivenNode {
   readonly clusterId: string;
-  readonly hasLeader?: boolean;
-  /** Why it waits. In every release, a node that has given way to a successor names that cluster's id here. */
-  readonly waiting?: string;
+  /** Null if it has only answered the hello. */
+  readonly about: About | null;
 }
 
 /** The cluster that a client's given addresses have chosen. */
@@ -73,13 +73,17 @@ export class IntendedCluster {
     const ownId = this.clusterId;
     const nodes = await Promise.all(this.given.map((address) => askNode(address, ports, signal)));
     if (signal?.aborted) return false;
-    const own = nodes.filter((node) => node !== null).filter(({ clusterId }) => clusterId === ownId);
-    if (own.some(({ hasLeader }) => hasLeader) && successor.origin?.isBegun) this.#copies.add(successor.clusterId);
+    const own = nodes.flatMap((node) => node?.clusterId === ownId ? [node.about] : []);
+    const hasLeader = own.some((about) => about?.leader);
+    if (hasLeader && successor.origin?.isBegun) this.#copies.add(successor.clusterId);
 
     if (nodes.some((node) => node?.clusterId === successor.clusterId)) return true;
     if (successor.clusterName !== this.#names.get(ownId)) return false;
-    if (own.length > 0) return own.some(({ waiting }) => waiting?.includes(successor.clusterId));
-    return !this.#copies.has(successor.clusterId);
+    // No field reports the successor, but a node that has given way names its id as the reason for waiting.
+    if (own.some((about) => about?.waiting.includes(successor.clusterId))) return true;
+    if (hasLeader || this.#copies.has(successor.clusterId)) return false;
+    if (own.some((about) => about?.configuration?.addresses.has(successor.nodeId))) return true;
+    return own.length === 0;
   }
 }
 
@@ -94,10 +98,8 @@ async function askNode(
   const node = await NodeClient.dial(address, options).catch(() => null);
   if (!(node instanceof NodeClient)) {
     // A node at its connection limit still names its cluster.
-    return node?.kind === "refused" && node.reply ? { clusterId: node.reply.clusterId } : null;
+    return node?.kind === "refused" && node.reply ? { clusterId: node.reply.clusterId, about: null } : null;
   }
   using _node = node;
-  const { clusterId } = node.hello;
-  const about = await node.about().catch(() => null);
-  return about === null ? { clusterId } : { clusterId, hasLeader: about.leader !== "", waiting: about.waiting };
+  return { clusterId: node.hello.clusterId, about: await node.about().catch(() => null) };
 }

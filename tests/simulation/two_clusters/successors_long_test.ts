@@ -86,8 +86,8 @@ const events: Record<string, (site: Site, replacement: Site, simulation: Simulat
   },
 };
 
-/** A client that was given only n2 cannot tell these successors from a copy, and refuses them. 0.11.0 followed them. */
-const looksLikeCopy = ["restored at n1 alone under another name", "recovered while n2 is cut off from n1"];
+/** A client that was given only n2 refuses this successor, which is what the guide calls a test copy. */
+const looksLikeCopy = ["restored at n1 alone under another name"];
 
 /** Opens and uses a client for each call. A call resolves to whether it has reached the successor. */
 async function openCalls(...access: Access): Promise<Record<string, () => Promise<boolean>>> {
