@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { CommitNotices } from "./commit_notices.ts";
 import type { RaftConfig } from "./config.ts";
 import { StoreTime } from "./store_time.ts";
 import { type EntryId, isSameEntry, type LogIndex, type NodeId, type SnapshotMeta } from "./types.ts";
@@ -68,6 +69,8 @@ export class Progress {
   isLoading = false;
   /** How long the follower takes to store entries. */
   readonly storeTime: StoreTime = new StoreTime();
+  /** What the follower has been sent of the commit index. */
+  readonly commitNotices: CommitNotices = new CommitNotices();
   /**
    * Last index and size of each unacknowledged non-empty AppendEntries, ascending; used only in the replicate state.
    */
@@ -98,6 +101,11 @@ export class Progress {
       case "snapshot":
         return false;
     }
+  }
+
+  /** Whether a heartbeat would let the follower commit more of the entries that it has been sent. */
+  missesCommit(commitIndex: LogIndex): boolean {
+    return this.state === "replicate" && this.commitNotices.sentIndex < Math.min(commitIndex, this.nextIndex - 1);
   }
 
   /** Records that the leader has sent an AppendEntries. `last` is the index of its last entry, `bytes` their size. */

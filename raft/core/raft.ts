@@ -104,7 +104,7 @@ export class Raft {
   }
 
   /**
-   * Sends a follower the commit index now, instead of with the next heartbeat. Does nothing unless this node leads.
+   * Sends a follower the commit index now, outside the budget for commit notices. Does nothing unless this node leads.
    *
    * @internal
    */
@@ -182,10 +182,9 @@ export class Raft {
     return state.role === "leader" ? leader.quorumSilentTicks(state) : state.ticksSinceLeader;
   }
 
-  /** Ticks until this node sends its next heartbeat; null unless this node is the leader. */
-  get ticksToHeartbeat(): number | null {
-    const { leadership, config } = this.#state;
-    return leadership === null ? null : config.heartbeatTicks - leadership.heartbeatElapsedTicks;
+  /** Ticks until this node sends its next heartbeat or commit notice; null unless this node is the leader. */
+  get ticksToNextSend(): number | null {
+    return this.#state.role === "leader" ? leader.ticksToNextSend(this.#state) : null;
   }
 
   /** Index of the no-op that this leader appended at the start of its term; null unless this node is the leader. */

@@ -136,7 +136,7 @@ export class ForwardReceiver {
     channel.send({ type: "ForwardReply", from, to, term, run, stream: number, settledBelow, answers });
   }
 
-  /** A follower normally learns of a commit with the next heartbeat, but this one has callers waiting for it. */
+  /** Callers on this follower wait for each commit. The core's commit notices would limit them to one call a tick. */
   #announceCommit(stream: Stream): void {
     const { commitIndex } = this.#node.raft.log;
     if (stream.announcedIndex >= Math.min(commitIndex, stream.lastIndex)) return;

@@ -27,6 +27,10 @@ function leaderInTransfer(): TestNode {
   return node;
 }
 
+function hasEntries(message: Message): boolean {
+  return message.type === "AppendEntries" && message.entries.length > 0;
+}
+
 function pinOfC({ raft }: TestNode): readonly (number | undefined)[] | undefined {
   const pin = raft.pins().find(({ id }) => id === "c");
   return pin && [pin.index, pin.snapshot?.index, pin.storedBytes];
@@ -96,7 +100,8 @@ Deno.test("at most half of maxUncommittedBytes is in flight to a follower", () =
   const node = startNode({ currentTerm: 1, config });
   makeLeader(node);
   for (const from of ["b", "c"]) acknowledge(node, from, 1);
-  const countToC = (messages: readonly Message[]): number => messages.filter(({ to }) => to === "c").length;
+  const countToC = (messages: readonly Message[]): number =>
+    messages.filter(hasEntries).filter(({ to }) => to === "c").length;
   assertEquals(countToC([...commit(node, 3), ...commit(node, 3)]), 3);
   assertEquals(countToC(acknowledge(node, "c", 3)), 2);
 });
@@ -124,5 +129,5 @@ Deno.test("loaded entries are dropped if the follower has advanced meanwhile", (
   reach(node, 6);
   node.raft.step({ type: "entriesLoaded", to: "c", from: 5, entries: [5, 6, 7].map((index) => entryOf(index, 2)) });
   const { messages, entryLoads } = node.raft.takeReady();
-  assertEquals([messages, entryLoads], [[], [{ to: "c", from: 7, last: { index: 7, term: 2 } }]]);
+  assertEquals([messages.filter(hasEntries), entryLoads], [[], [{ to: "c", from: 7, last: { index: 7, term: 2 } }]]);
 });
