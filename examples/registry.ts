@@ -41,7 +41,8 @@ async function register(): Promise<void> {
 /** The leader's work: assigns the partitions again whenever an instance appears or disappears. */
 async function assign({ signal, token }: Lead): Promise<void> {
   console.log(`${id} leads`);
-  for await (const _change of clerk.watch({ prefix: "instances/" }, { snapshot: "first", signal })) {
+  for await (const event of clerk.watch({ prefix: "instances/" }, { snapshot: "first", reportsExpiry: true, signal })) {
+    if (event.kind === "delete") console.log(`${event.key} has ${event.isExpired ? "timed out" : "left"}`);
     const ids = Object.keys(await instances());
     const owners = Array.from({ length: 6 }, (_, partition) => ids[partition % ids.length] ?? null);
     // The fencing token keeps a deposed leader from overwriting its successor's assignment.

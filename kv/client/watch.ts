@@ -14,6 +14,7 @@ import { checkOf } from "./checks.ts";
 import { ClerkError, CompactedError } from "./errors.ts";
 import { anyOf } from "./options.ts";
 import { clerkWatchWaitMs } from "../limits.ts";
+import { isExpiryMark } from "../values.ts";
 import { TolerantKind } from "../../raft/common/arguments.ts";
 import type { KeyChange, WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import type { RangeEntry } from "../operations/answers.ts";
@@ -41,6 +42,11 @@ export interface WatchOptions {
    * The whole snapshot is held in memory.
    */
   readonly snapshot?: "never" | "ifCompacted" | "first";
+  /**
+   * Whether a deletion gets `isExpired: true` if the key's TTL or lease had run out; false by default. A node before
+   * 0.12 reports such a deletion without it.
+   */
+  readonly reportsExpiry?: boolean;
   /** Cancels the watch when aborted; the iteration rejects with "aborted". */
   readonly signal?: AbortSignal;
 }
@@ -53,12 +59,17 @@ const secondArgument = "give it in the second argument";
 const isRangeOption = (name: string, value: unknown): boolean =>
   (name === "prefix" || name === "from") && typeof value === "string";
 const targetCheck = checkOf<WatchTarget>({ key: "unchecked", prefix: "unchecked" }, {
-  rejected: { fromIndex: secondArgument, snapshot: secondArgument },
+  rejected: { fromIndex: secondArgument, snapshot: secondArgument, reportsExpiry: secondArgument },
   tolerates: isRangeOption,
 });
 const watchCheck = checkOf<WatchOptions>(
   // An unknown value of `snapshot` causes a warning, and is treated as "ifCompacted".
-  { fromIndex: "unchecked", snapshot: new TolerantKind(["never", "ifCompacted", "first"]), signal: "signal" },
+  {
+    fromIndex: "unchecked",
+    snapshot: new TolerantKind(["never", "ifCompacted", "first"]),
+    reportsExpiry: "boolean",
+    signal: "signal",
+  },
   { rejected: { prefix: "give it in the first argument, as in watch({ prefix })" }, tolerates: isRangeOption },
 );
 
@@ -87,6 +98,11 @@ export type WatchEvent =
     readonly kind: "delete";
     /** The key. */
     readonly key: string;
+    /**
+     * Present if the watch has `reportsExpiry`, and the key's TTL or lease had run out, whichever command then removed
+     * the key. Releasing or revoking a lease is no expiry.
+     */
+    readonly isExpired?: true;
     /** The index (sequence number) of the command that deleted the key. */
     readonly index: number;
     /** Whether this is the last change of its command. If so, a new watch from `index + 1` misses nothing. */
@@ -146,6 +162,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   readonly started: Promise<number>;
   readonly #source: WatchSource;
   readonly #snapshot: "never" | "ifCompacted" | "first";
+  readonly #reportsExpiry: boolean;
   readonly #closing = new AbortController();
   readonly #signal: AbortSignal;
   #position: WatchPosition = fromNow;
@@ -171,8 +188,9 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     // A caller may pass one object as both `target` and `options`. Skip the checks then, because each check would
     // report the other argument's fields as unknown.
     if (options !== target) watchCheck.assert("watch()", options, { target: [target, targetCheck] });
-    const { fromIndex, snapshot = "never", signal } = options;
+    const { fromIndex, snapshot = "never", reportsExpiry = false, signal } = options;
     this.#snapshot = snapshot;
+    this.#reportsExpiry = reportsExpiry;
     const problem = problemOf(selection, fromIndex);
     if (problem !== null) throw new ClerkError("invalid", `Cannot watch: ${problem}`);
     this.#source = sourceOf(selection);
@@ -263,7 +281,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     const all = this.#partial.length === 0 ? changes : [...this.#partial, ...changes];
     const whole = offset === 0 ? all : all.filter(({ index }) => index < nextIndex);
     this.#partial = whole.length === all.length ? [] : all.slice(whole.length);
-    this.#events = whole.map((change, at) => eventOf(change, whole[at + 1]?.index !== change.index));
+    this.#events = whole.map((change, at) => this.#eventOf(change, whole[at + 1]?.index !== change.index));
     this.#at = 0;
   }
 
@@ -274,10 +292,12 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     this.#events = [{ kind: "snapshot", entries, index }];
     this.#at = 0;
   }
-}
 
-function eventOf({ key, value, version, index }: KeyChange, isLast: boolean): WatchEvent {
-  return version === 0 ? { kind: "delete", key, index, isLast } : { kind: "put", key, value, version, index, isLast };
+  #eventOf({ key, value, version, index }: KeyChange, isLast: boolean): WatchEvent {
+    if (version !== 0) return { kind: "put", key, value, version, index, isLast };
+    if (this.#reportsExpiry && isExpiryMark(value)) return { kind: "delete", key, isExpired: true, index, isLast };
+    return { kind: "delete", key, index, isLast };
+  }
 }
 
 function selectionOf(target: WatchTarget): WatchSelection {

@@ -97,6 +97,7 @@ export const parameterTypes = {
   values: boolean,
   ttl: duration,
   keepTtl: boolean,
+  reportsExpiry: boolean,
   wait: duration,
   consistency,
 } as const;

@@ -220,6 +220,7 @@ export const routes: readonly Route[] = [{
     key: "The key to watch",
     prefix: "The prefix to watch, instead of one key",
     after: "Start after this event id, or after the index of a page",
+    reportsExpiry: "Whether a delete event has isExpired: true if the key's TTL or lease had run out",
   },
   headers: ["Last-Event-ID"],
   result: "Events",

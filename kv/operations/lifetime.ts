@@ -36,6 +36,12 @@ export function lifetimeOf({ leases, expiries }: KvState, key: string): Lifetime
   return { lease: leases.leaseOf(key), expiresAtMs: expiries.expiryOf(key) };
 }
 
+/** Returns whether a lifetime has ended by this cluster time. Watches then see the key's deletion as an expiry. */
+export function hasRunOut({ leases }: KvState, { lease, expiresAtMs }: Lifetime, nowMs: number): boolean {
+  if (lease !== 0) return leases.alive(lease, nowMs) === null;
+  return expiresAtMs !== 0 && expiresAtMs <= nowMs;
+}
+
 /** Replaces the lifetime of a key. */
 export function setLifetime({ leases, expiries }: KvState, key: string, { lease, expiresAtMs }: Lifetime): void {
   if (lease !== 0 || leases.keyCount > 0) leases.attach(key, lease);

@@ -6,7 +6,7 @@
 import { maxTransactionOperations } from "../limits.ts";
 import type { NumericOutcome, Outcome, UndoRecord } from "../state/store.ts";
 import { lockQueuesSince, txnSince } from "../version.ts";
-import { keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
+import { hasRunOut, keysAt, type Lifetime, lifetimeOf, setLifetime } from "./lifetime.ts";
 import { key, type KvState, lockName, type OperationDefinition, token, value, version } from "./operation.ts";
 import { isRead, readSteps, type Step, StepResults, type WriteStep, writeSteps } from "./steps.ts";
 import { type Value, valuesEqual } from "../values.ts";
@@ -158,11 +158,13 @@ function transact(state: KvState, it: Branches<Step>, context: CommandContext, r
     } else {
       const entry = store.entry(step.key);
       const lifetime = lifetimeOf(state, step.key);
+      const isExpired = hasRunOut(state, lifetime, context.clusterTimeMs);
       const { changeCount } = store;
       const outcome = byKind.get(step.kind)?.apply(state, step, context) ?? 0;
       if (typeof outcome === "number") results?.wrote(store, step, outcome);
       else if (outcome.kind === "failed") failure = { kind: "operationFailed", position, reason: outcome.reason };
-      if (failure === null) undo.push({ key: step.key, entry, lifetime, isChange: store.changeCount > changeCount });
+      const isChange = store.changeCount > changeCount;
+      if (failure === null) undo.push({ key: step.key, entry, lifetime, isChange, isExpired });
     }
     if (failure !== null) {
       store.rollBack(savepoint, undo);

@@ -3,7 +3,8 @@
  *
  * If the output is not a terminal, each change is printed as one line: `put TAB key TAB value`, `delete TAB key`, or
  * JSON. With `--snapshot`, the current values of all watched keys are printed too: a `snapshot TAB index` line is
- * followed by an `is TAB key TAB value` line for each key.
+ * followed by an `is TAB key TAB value` line for each key. With `--reports-expiry`, an expired key is printed as
+ * `delete TAB key TAB expired`.
  *
  * @module
  */
@@ -24,6 +25,7 @@ export const watchCommand: ShellCommand = {
     ["--prefix <prefix>", "Watch the keys with this prefix"],
     ["--from <index:integer>", "Start at this log index; by default, start with the next change"],
     ["--snapshot", "Print the current keys first, and again if the servers have discarded the next change"],
+    ["--reports-expiry", "Mark the deletion of a key whose TTL or lease has run out as expired"],
     ["--limit <count:integer>", "Stop after this many changes"],
     ["--json", "Print JSON Lines"],
   ],
@@ -68,6 +70,7 @@ function optionsOf(context: ShellContext, flags: Flags): WatchOptions {
   const wantsSnapshot = flags.isSet("snapshot");
   return {
     signal: context.signal,
+    reportsExpiry: flags.isSet("reportsExpiry"),
     ...(fromIndex === null ? {} : { fromIndex }),
     ...(wantsSnapshot ? { snapshot: fromIndex === null ? "first" : "ifCompacted" } : {}),
   };
@@ -80,7 +83,7 @@ function jsonOf(event: WatchEvent): string[] {
       return [JSON.stringify({ kind, index, key, version, ...valueMember(value) })];
     }
     case "delete":
-      return [JSON.stringify({ kind: event.kind, index: event.index, key: event.key })];
+      return [JSON.stringify({ kind: event.kind, index: event.index, key: event.key, isExpired: event.isExpired })];
     case "snapshot": {
       const entries = event.entries.map(({ key, version, value }) => ({ key, version, ...valueMember(value) }));
       return [JSON.stringify({ kind: event.kind, index: event.index, entries })];
@@ -97,7 +100,7 @@ function textOf(event: WatchEvent): string[] {
     case "put":
       return [`put\t${renderPair(event.key, event.value)}`];
     case "delete":
-      return [`delete\t${renderField(event.key, /[\n\t]/)}`];
+      return [`delete\t${renderField(event.key, /[\n\t]/)}${event.isExpired ? "\texpired" : ""}`];
     case "snapshot":
       return [
         `snapshot\t${event.index}`,
@@ -115,8 +118,10 @@ function textForTerminal(context: ShellContext): (event: WatchEvent) => string[]
     switch (event.kind) {
       case "put":
         return [`${colors.faint(`${event.index}`)} ${entry(event)}`];
-      case "delete":
-        return [`${colors.faint(`${event.index}`)} ${colors.strong(line(event.key))} ${colors.bad("deleted")}`];
+      case "delete": {
+        const cause = colors.bad(event.isExpired ? "expired" : "deleted");
+        return [`${colors.faint(`${event.index}`)} ${colors.strong(line(event.key))} ${cause}`];
+      }
       case "snapshot": {
         const count = `${event.entries.length} ${event.entries.length === 1 ? "key" : "keys"}`;
         return [colors.faint(`${event.index} ${count}:`), ...event.entries.map((one) => `  ${entry(one)}`)];
