@@ -29,6 +29,7 @@ import { overload } from "./sections/overload.ts";
 import { paste } from "./sections/paste.ts";
 import { leaderStall } from "./sections/leader_stall.ts";
 import { reconnects } from "./sections/reconnects.ts";
+import { reactions } from "./sections/reactions.ts";
 import { reads } from "./sections/reads.ts";
 import { relay } from "./sections/relay.ts";
 import { releases } from "./sections/releases.ts";
@@ -52,6 +53,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "steady-map": steadyMap,
   "tls": tls,
   "relay": relay,
+  "reactions": reactions,
   "watches": watches,
   "idle-watches": idleWatches,
   "locks": locks,
