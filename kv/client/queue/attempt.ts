@@ -59,21 +59,26 @@ export class Attempt {
     if (this.#failure !== null) report(this.#failure.error, job);
   }
 
-  /** Ends the claim, after {@link run}. If the lock is lost first, that is left to a sweep. Never rejects. */
-  async record(): Promise<void> {
+  /**
+   * Ends the claim, after {@link run}. Never rejects. Once `stop` is aborted, it tries at most once more and then
+   * leaves the claim to a sweep, so that a close ends.
+   */
+  async record(stop: AbortSignal): Promise<void> {
     if (this.#isCompleted) return;
-    const { claims } = this.#context;
-    const failure = this.#failure;
-    await persist<unknown>(this.#context, this.#lockLost, () => {
-      if (failure === null) return claims.complete(this.#claim, {});
-      const message = truncatedMessageOf(failure.error, maxErrorLength) ?? "an error without a message";
-      return claims.fail(this.#claim, message, "error");
-    });
+    const outcome = await persist(this.#context, stop, () => this.#endClaim());
+    if (outcome === undefined && !this.#lockLost.aborted) await this.#endClaim().catch(this.#context.report);
   }
 
   /** Aborts the job's signal. */
   abort(reason: unknown): void {
     this.#abort.abort(reason);
+  }
+
+  #endClaim(): Promise<string | boolean> {
+    const { claims } = this.#context;
+    if (this.#failure === null) return claims.complete(this.#claim, {});
+    const message = truncatedMessageOf(this.#failure.error, maxErrorLength) ?? "an error without a message";
+    return claims.fail(this.#claim, message, "error");
   }
 
   #runHandler(job: QueueJob): Promise<Failure | null> {

@@ -30,6 +30,9 @@ const maxIdleMs = 5_000;
 /** It polls at this interval, in milliseconds, if it cannot watch. */
 const pollMs = 250;
 
+/** A stamp may be ahead of the worker's clock by this many milliseconds, and still decide the job's order. */
+const toleratedSkewMs = 10;
+
 export class Backlog {
   readonly #context: WorkerContext;
   readonly #peers: Peers;
@@ -38,7 +41,7 @@ export class Backlog {
   readonly #wake: () => void;
   /** The jobs to try, the first one last. */
   #candidates: Marker[] = [];
-  /** When each job of the page that is in another share was first seen, by key. Times are in monotonic milliseconds. */
+  /** When each job of the page was first seen, by key. Times are in monotonic milliseconds. */
   #seenMs = new Map<string, number>();
   #readMs = 0;
   #stealAtMs = Infinity;
@@ -86,7 +89,8 @@ export class Backlog {
     this.#index = Math.min(ready.index, due.index);
     this.#readMs = clerk.clock.monotonicMs();
     const jobs = [...ready.entries, ...due.entries].filter((job) => !isExcluded(job));
-    if (due.entries.length > 0) jobs.sort((a, b) => keys.stampOf(a.key) - keys.stampOf(b.key));
+    this.#seenMs = new Map(jobs.map(({ key }) => [key, this.#firstSeenMs(key)]));
+    if (due.entries.length > 0) this.#sortByDueTime(jobs);
     this.#candidates = this.#choose(jobs.slice(0, limit)).reverse();
     return this.#candidates.length > 0;
   }
@@ -105,12 +109,22 @@ export class Backlog {
     if (!this.#signal.aborted) this.#timer = clock.after(Math.max(1, delayMs), this.#wake);
   }
 
+  #firstSeenMs(key: string): number {
+    return this.#seenMs.get(key) ?? this.#readMs;
+  }
+
+  /** A job from a clock that is far ahead is due since it was first seen, or delayed jobs could overtake it for ever. */
+  #sortByDueTime(jobs: Marker[]): void {
+    const { clerk: { clock }, keys } = this.#context;
+    const toWallMs = clock.wallMs() - this.#readMs + toleratedSkewMs;
+    const dueUs = ({ key }: Marker): number => Math.min(keys.stampOf(key), 1000 * (this.#firstSeenMs(key) + toWallMs));
+    jobs.sort((a, b) => dueUs(a) - dueUs(b));
+  }
+
   /** Returns this worker's share of a page, or if that is empty, the jobs that it may steal. */
   #choose(page: readonly Marker[]): Marker[] {
     const own: Marker[] = [];
     const overdue: Marker[] = [];
-    const earlier = this.#seenMs;
-    this.#seenMs = new Map();
     this.#stealAtMs = Infinity;
     for (const job of page) {
       const rank = this.#peers.rankFor(this.#context.keys.idOf(job.key));
@@ -118,9 +132,7 @@ export class Backlog {
         own.push(job);
         continue;
       }
-      const seenMs = earlier.get(job.key) ?? this.#readMs;
-      const stealAtMs = seenMs + rank * this.#turnMs;
-      this.#seenMs.set(job.key, seenMs);
+      const stealAtMs = this.#firstSeenMs(job.key) + rank * this.#turnMs;
       this.#stealAtMs = Math.min(this.#stealAtMs, stealAtMs);
       if (stealAtMs <= this.#readMs) overdue.push(job);
     }

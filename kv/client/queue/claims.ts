@@ -15,6 +15,7 @@ import {
 import type { JobWrites, QueueClerk, WorkSettings } from "./options.ts";
 import { Stamps } from "./stamps.ts";
 import { ClerkError } from "../errors.ts";
+import { whenGone } from "../lifetime.ts";
 import type { HeldLock } from "../lock.ts";
 import type { CallOptions, TransactionWrite } from "../options.ts";
 import { step } from "../step.ts";
@@ -42,31 +43,30 @@ export class Claims {
   readonly #clerk: QueueClerk;
   readonly #keys: QueueKeys;
   readonly #settings: WorkSettings;
-  readonly #limits: CallOptions;
 
   constructor(clerk: QueueClerk, keys: QueueKeys, settings: WorkSettings) {
     this.#clerk = clerk;
     this.#keys = keys;
     this.#settings = settings;
-    // A longer outage costs the worker its lock anyway.
-    this.#limits = { timeoutMs: settings.leaseMs };
   }
 
   /** Moves a queued job to the claim `key`. Returns null if the job is no longer queued, or the lock is lost. */
   async take(queued: Marker, key: string, lock: HeldLock): Promise<Claim | null> {
     const { attempts, crashes } = decodeTries(queued.value);
     const value = encodeTries({ attempts: attempts + 1, crashes });
+    using limits = this.#limits();
     const { results: [record] } = await this.#clerk.txn({
       compare: [{ key: queued.key, value: queued.value }, { lock: lock.name, token: lock.token }],
       then: [step.get(this.#recordKey(queued)), step.delete(queued.key), step.put(key, value)],
-    }, this.#limits);
+    }, limits);
     return record?.kind === "get" ? { marker: { key, value }, record: record.value } : null;
   }
 
   /** Reads the rest of a claim that a scan has found. */
   async read({ key, value }: Marker): Promise<Claim> {
     const marker = { key, value };
-    const [record] = await this.#clerk.getMany([this.#recordKey(marker)], this.#limits);
+    using limits = this.#limits();
+    const [record] = await this.#clerk.getMany([this.#recordKey(marker)], limits);
     return { marker, record: record.value };
   }
 
@@ -74,11 +74,12 @@ export class Claims {
   async complete({ marker }: Claim, { compare, then }: JobWrites): Promise<"completed" | "refused" | "lost"> {
     const steps = [step.delete(this.#recordKey(marker)), ...then ?? []];
     if (!compare?.length) return await this.#end(marker, steps) ? "completed" : "lost";
+    using limits = this.#limits();
     const { succeeded, results: [found] } = await this.#clerk.txn({
       compare: [...compare, marker],
       then: [step.delete(marker.key), ...steps],
       else: [step.get(marker.key)],
-    }, this.#limits);
+    }, limits);
     if (succeeded) return "completed";
     return found?.kind === "get" && found.version > 0 ? "refused" : "lost";
   }
@@ -116,8 +117,16 @@ export class Claims {
     }
   }
 
-  #end(marker: Marker, steps: readonly TransactionWrite[]): Promise<boolean> {
-    return this.#clerk.transaction({ compare: [marker], then: [step.delete(marker.key), ...steps] }, this.#limits);
+  async #end(marker: Marker, steps: readonly TransactionWrite[]): Promise<boolean> {
+    using limits = this.#limits();
+    return await this.#clerk.transaction({ compare: [marker], then: [step.delete(marker.key), ...steps] }, limits);
+  }
+
+  /** A call ends when the lock is lost anyway: after an outage of one lease, or when a server without a port closes. */
+  #limits(): CallOptions & Disposable {
+    const { server } = this.#clerk.lifetime;
+    const timeoutMs = this.#settings.leaseMs;
+    return server === undefined ? { timeoutMs, [Symbol.dispose]() {} } : { timeoutMs, ...whenGone(server) };
   }
 
   #queue(marker: Marker, place: string, tries: Tries): TransactionWrite {

@@ -148,7 +148,7 @@ export class Dispatcher {
     await attempt?.run();
     this.#slots.release();
 
-    await attempt?.record();
+    await attempt?.record(this.#stop);
     this.#active.delete(key);
     this.#slots.notify();
     if (!isSuspect) return;

@@ -18,6 +18,8 @@ export class Peers {
   /** The workers' keys, sorted. This worker's is always among them. */
   #all: readonly string[];
   #isAnnounced = false;
+  /** Whether a write has failed since the last "new", so that the workers may not know of each other. */
+  #hasFailed = false;
 
   /** The worker's key is the name of its `lock`. */
   constructor(context: WorkerContext, lock: HeldLock) {
@@ -44,7 +46,8 @@ export class Peers {
 
   /** Takes a share of the jobs again. */
   join(): void {
-    if (!this.#isAnnounced) void this.#write("");
+    if (this.#hasFailed) void this.#write("new");
+    else if (!this.#isAnnounced) void this.#write("");
   }
 
   /** Leaves this worker's share to the others. Never rejects. */
@@ -73,15 +76,18 @@ export class Peers {
     void this.#write("new");
   }
 
-  /** Puts this worker's key, or deletes it if `value` is null. A failure is harmless, so it is ignored. */
+  /** Puts this worker's key, or deletes it if `value` is null. Never rejects. */
   async #write(value: string | null): Promise<void> {
     const { clerk, settings } = this.#context;
     const { name, token, signal } = this.#lock;
     this.#isAnnounced = value !== null;
+    if (value === "new") this.#hasFailed = false;
     if (signal.aborted) return;
     const write = value === null ? step.delete(name) : step.put(name, value);
     const limits = { timeoutMs: settings.leaseMs, signal: AbortSignal.any([signal]) };
-    await clerk.transaction({ compare: [{ lock: name, token }], then: [write] }, limits).catch(() => {});
+    await clerk.transaction({ compare: [{ lock: name, token }], then: [write] }, limits).catch(() => {
+      this.#hasFailed = true;
+    });
   }
 }
 

@@ -18,7 +18,8 @@
  *    the same id, and a job's writes commit at most once. Safety depends on no clock and no lock.
  * 3. **Every claim ends.** A worker claims only under its lock, whose name is never used again. Any worker ends the
  *    claims of a free lock, and its own that it is not running (`sweep.ts`).
- * 4. **A worker needs no free space in the store.**
+ * 4. **A worker needs no free space in the store.** A store *above* its quota, as after a forced move, refuses even a
+ *    claim. The workers report this until keys are deleted; `remove()` still works.
  * 5. **A worker's memory and its cost for each job do not depend on the length of the queue** (`backlog.ts`).
  *
  * @module
@@ -188,19 +189,18 @@ export class Queue<Data = unknown> {
     checks.call.assert("remove()", options);
     refuse("remove the job", idProblem(id));
     const keys = this.#keys;
-    const recordKey = keys.record(id);
-    const failedKey = keys.failed + id;
-    // Each further round means that the job has changed its state meanwhile.
-    for (;;) {
-      const [failed, stored] = await this.#clerk.getMany([failedKey, recordKey], options);
-      const place = decodeRecord(stored.value)?.at;
-      const key = failed.version > 0 || place === undefined ? failedKey : keys.queuedAt(place, id);
-      const [marker, current] = await this.#clerk.getMany([key, recordKey], options);
-      if (current.version !== stored.version) continue;
-      if (marker.version === 0) return false;
-      const removal = { compare: [{ key, version: marker.version }], then: [step.delete(key), step.delete(recordKey)] };
-      if (await this.#clerk.transaction(removal, options)) return true;
-    }
+    const [failed, stored] = await this.#clerk.getMany([keys.failed + id, keys.record(id)], options);
+    const hasFailed = failed.version > 0;
+    const place = decodeRecord(stored.value)?.at;
+    const key = hasFailed ? keys.failed + id : place && keys.queuedAt(place, id);
+    if (key === undefined) return false;
+    const isMissing = await this.#clerk.transaction({
+      compare: [{ key, absent: true }],
+      else: [step.delete(key), step.delete(keys.record(id))],
+    }, options);
+    if (!isMissing) return true;
+    // A queued job has been claimed or removed meanwhile, but a failed one may have been queued again.
+    return hasFailed && await this.remove(id, options);
   }
 
   async #failedJob(id: string, options: CallOptions): Promise<FailedJob<Data> | null> {
