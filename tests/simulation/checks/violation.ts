@@ -15,6 +15,7 @@ export type EndCheckName =
   | "acknowledged-writes"
   | "mutual-exclusion"
   | "lock-queue"
+  | "jobs"
   | "watch"
   | "lease"
   | "access"

@@ -9,6 +9,7 @@
 import { coreMutants } from "./core.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
+import { queueMutants } from "./queue.ts";
 import { replicateMutants } from "./replicate.ts";
 import { shardMutants } from "./shards.ts";
 import { storeMutants } from "./store.ts";
@@ -17,6 +18,7 @@ export const catalogue: readonly Mutant[] = [
   ...coreMutants,
   ...nodeMutants,
   ...storeMutants,
+  ...queueMutants,
   ...replicateMutants,
   ...shardMutants,
 ];

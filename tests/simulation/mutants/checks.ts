@@ -19,6 +19,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "acknowledged-writes": null,
   "mutual-exclusion": null,
   "lock-queue": null,
+  "jobs": null,
   "watch": null,
   "lease": null,
   "access": null,

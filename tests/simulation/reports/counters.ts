@@ -138,6 +138,7 @@ export const rareNames = [
   "lock passed on after its holder expired",
   "expired lock waiter skipped",
   "lock waiter left the queue",
+  "job taken from a dead worker",
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",
