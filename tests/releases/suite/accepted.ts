@@ -11,6 +11,10 @@ const commitNotice = "It expects the exact messages, and a leader now announces 
 
 /** The reason for each failure: `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }`. */
 export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  "tests/kv/connect/http_test.ts": {
+    "KV Connect over HTTP: a connection that has reached its watch limit cannot open a new watch until it closes one":
+      "The message wrongly gave the limit to the program, instead of each Deno.openKv().",
+  },
   "tests/raft/core/pinned_log_test.ts": {
     "at most half of maxUncommittedBytes is in flight to a follower": commitNotice,
     "loaded entries are dropped if the follower has advanced meanwhile": commitNotice,
