@@ -11,6 +11,7 @@ import { localNodeCommands } from "./local_nodes.ts";
 import { lockCommand } from "./lock.ts";
 import { locksCommand } from "./locks.ts";
 import { memberCommands } from "./members.ts";
+import { queueCommand } from "./queue.ts";
 import { rangeCommands } from "./ranges.ts";
 import { tokenCommands } from "./tokens.ts";
 import { transactionCommand } from "./transaction.ts";
@@ -30,6 +31,7 @@ export const keyCommands: readonly ShellCommand[] = [
   leaseCommand,
   lockCommand,
   locksCommand,
+  queueCommand,
   ...transferCommands,
 ];
 

@@ -9,7 +9,7 @@ import { width, wrap } from "./render.ts";
 const groups: Readonly<Record<string, readonly string[]>> = {
   "First steps": ["put", "append", "get", "start", "shell", "demo", "help", "exit"],
   "Keys": ["del", "cas", "incr", "ttl", "expire", "mget", "scan", "ls", "sizes", "txn"],
-  "Coordination": ["watch", "lease", "lock", "locks"],
+  "Coordination": ["watch", "lease", "lock", "locks", "queue"],
   "Cluster": ["node", "status", "leader", "member", "stop", "restart", "shards", "join", "leave", "move", "rebalance"],
   "Security": ["token", "tls"],
   "Maintenance": ["export", "import", "snapshot", "upgrade", "disk", "recover", "give-up"],

@@ -262,6 +262,8 @@ const readVerbs = [
   "get the lease's TTL",
   "list the leases",
   "show the lock",
+  "count the jobs",
+  "list the failed jobs",
 ] as const;
 
 /** The action of a call, as error messages name it: "put" in "Cannot put …". */
@@ -276,6 +278,8 @@ type Verb =
   | "txn"
   | "lock"
   | "release"
+  | "retry"
+  | "remove"
   | "import"
   | "lease";
 

@@ -1,8 +1,11 @@
-/** Runs the worker of `docs/queues.md` as a process. */
+/** Runs the worker and the commands of `docs/queues.md` as processes. */
 import { assertEquals } from "@std/assert";
+import { bundled } from "../support/bundles.ts";
+import { configFlags } from "../support/deno_config.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { Subprocess } from "../support/subprocess.ts";
-import { blockOf } from "./guide_blocks.ts";
+import { until } from "../support/until.ts";
+import { blockOf, blocksOf } from "./guide_blocks.ts";
 
 Deno.test("webhooks.ts retries a refused delivery, and finishes the running one after SIGTERM", async () => {
   await using nodes = ProcessCluster.start({ count: 1 });
@@ -33,4 +36,26 @@ Deno.test("webhooks.ts retries a refused delivery, and finishes the running one 
   assertEquals(await worker.exit(), 0, worker.printed);
   assertEquals(received, ["7 paid", "7 paid"]);
   assertEquals(await clerk.count(), 0);
+});
+
+Deno.test("the guide's commands list, retry and remove failed jobs", async () => {
+  await using nodes = ProcessCluster.start({ count: 1 });
+  await using clerk = nodes.client();
+  const webhooks = clerk.queue("webhooks");
+  for (const order of [7, 8]) await webhooks.add(order, { id: `order-${order}` });
+  const worker = webhooks.work(() => Promise.reject(new Error("busy")), { attempts: 1, onError() {} });
+  await until(async () => (await webhooks.counts()).failed === 2);
+  await worker.close();
+
+  const guide = await Deno.readTextFile(new URL("../../docs/queues.md", import.meta.url));
+  const script = blocksOf(guide).find(({ language }) => language === "sh")!.text.replace(/^balsa/gm, '"$0" "$@"');
+  const args = bundled(["run", "-qA", ...await configFlags("shell"), import.meta.resolve("../../shell/main.ts")]);
+  const env = { BALSA_SERVERS: nodes.addresses.join() };
+  await using shell = new Subprocess(["sh", "-ec", script, Deno.execPath(), ...args], { env });
+  assertEquals(await shell.exit(), 0, shell.printed);
+  assertEquals(
+    shell.output,
+    "waiting\t0\ndelayed\t0\nrunning\t0\nfailed\t2\norder-7\t1\t7\tbusy\norder-8\t1\t8\tbusy\n",
+  );
+  assertEquals(await webhooks.counts(), { waiting: 1, delayed: 0, running: 0, failed: 0 });
 });

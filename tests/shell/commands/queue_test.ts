@@ -1,0 +1,77 @@
+import { assertEquals, assertLessOrEqual, assertMatch, assertStringIncludes } from "@std/assert";
+import { Clerk, KvServer, MemoryPlatform } from "../../../mod.ts";
+import { complete } from "../../../shell/repl/completion.ts";
+import { LineRunner } from "../../../shell/repl/line_runner.ts";
+import { until } from "../../support/until.ts";
+import { fakeContext } from "../fakes.ts";
+
+/** Returns a function that runs a line, checks its exit code, and returns what it prints. */
+function promptOf(clerk: Clerk, { isTerminal = false, timeoutMs = null as number | null } = {}) {
+  const { context, output } = fakeContext({ isTerminal, clerk });
+  const runner = new LineRunner({ ...context, timeoutMs });
+  return async (line: string, exitCode = 0): Promise<string> => {
+    output.results.length = output.notes.length = 0;
+    assertEquals(await runner.run(line), exitCode, line);
+    return [...output.results, ...output.notes].join("\n");
+  };
+}
+
+/** Adds failed jobs to the queue "mails". A job's data is also its error. */
+async function addFailed(clerk: Clerk, jobs: Record<string, string>): Promise<void> {
+  const mails = clerk.queue<string>("mails");
+  const ids = await Promise.all(Object.entries(jobs).map(([id, data]) => mails.add(data, { id })));
+  await using _worker = mails.work(({ data }) => Promise.reject(new Error(data)), { attempts: 1, onError() {} });
+  await until(async () => (await mails.counts()).failed === ids.length);
+}
+
+Deno.test("queue counts, lists, retries and removes jobs", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const run = promptOf(clerk);
+  await addFailed(clerk, { a: "full", b: "gone" });
+  await clerk.queue("mails").add(null, { id: "c", delayMs: 3_600_000 });
+
+  assertEquals(await run("queue counts mails"), "waiting\t0\ndelayed\t1\nrunning\t0\nfailed\t2");
+  assertEquals(await run("queue failed mails"), 'a\t1\t"full"\tfull\nb\t1\t"gone"\tgone');
+  assertEquals(await run("queue retry mails a"), "");
+  assertEquals(await run("queue failed mails --json"), '{"id":"b","data":"gone","attempts":1,"error":"gone"}');
+  assertMatch(await run("queue retry mails a", 1), /^Cannot retry job "a" of "mails": no failed job/);
+  assertEquals(await run("queue remove --json mails b"), '{"queue":"mails","id":"b","ok":true}');
+  assertMatch(await run("queue remove --json mails b", 1), /"ok":false}\nCannot remove job "b"/);
+  await run("queue remove mails c");
+  const counts = { queue: "mails", waiting: 1, delayed: 0, running: 0, failed: 0 };
+  assertEquals(JSON.parse(await run("queue counts mails --json")), counts);
+  assertEquals(await run("queue failed mails"), "");
+});
+
+Deno.test("queue failed prints one line for each job, whatever the job contains", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const inTerminal = promptOf(clerk, { isTerminal: true });
+  assertEquals(await inTerminal("queue failed mails"), "No failed jobs");
+  const long = "x".repeat(300);
+  await addFailed(clerk, { "a\tb": "\x1b[2J\nc", long, unreadable: "gone" });
+  await clerk.put("mails/@jobs/unreadable", "{");
+
+  const lines = (await promptOf(clerk)("queue failed mails")).split("\n");
+  assertEquals(lines.map((line) => line.split("\t").length), [4, 4, 4]);
+  const [, escaped = "", shortened = "", unreadable = ""] = (await inTerminal("queue failed mails")).split("\n");
+  assertMatch(escaped, /^"a\\tb" +1 +"\\u001b\[2J\\nc" +\\x1b\[2J c$/);
+  assertLessOrEqual(shortened.length, 100);
+  assertMatch(unreadable, /^unreadable +1 +gone$/);
+  assertStringIncludes(await inTerminal("queue failed mails --wide"), `"${long}"  ${long}`);
+  assertMatch(await inTerminal("queue counts mails"), /^failed +3$/m);
+  assertEquals(await inTerminal('queue retry mails "a\\tb"'), "ok");
+});
+
+Deno.test("queue explains wrong usage, and times out without a server", async () => {
+  await using clerk = new Clerk(["127.0.0.1:1"], { network: new MemoryPlatform().network, timeoutMs: Infinity });
+  const run = promptOf(clerk, { timeoutMs: 5 });
+  assertMatch(await run("queue mails", 2), /use counts, failed, retry, remove/);
+  assertMatch(await run("queue retry mails", 2), /queue retry <name> <id>/);
+  assertMatch(await run("queue counts mails a", 2), /queue counts <name>/);
+  assertMatch(await run("queue counts a/@b", 1), /^Cannot open the queue/);
+  assertMatch(await run("queue failed mails", 1), /^Cannot list the failed jobs: no answer within 5 ms/);
+  assertMatch(await run("queue retry mails a", 1), /the retry was not carried out/);
+  assertEquals(complete("queue re", [])[0], ["remove ", "retry "]);
+});
