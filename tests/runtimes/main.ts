@@ -95,7 +95,12 @@ async function install(): Promise<void> {
   await bundleSuites(["contracts.ts", "seeds.ts"], work);
   await build({
     ...forNode,
-    entryPoints: ["tests/runtimes/node.ts", "tests/runtimes/speed.ts", "tests/runtimes/unclosed_handles.ts"],
+    entryPoints: [
+      "tests/runtimes/node.ts",
+      "tests/runtimes/queue.ts",
+      "tests/runtimes/speed.ts",
+      "tests/runtimes/unclosed_handles.ts",
+    ],
     outdir: work,
     plugins: [asUsers],
   });
@@ -125,7 +130,7 @@ function normalize(text: string): string {
 }
 
 async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
-  for (const page of ["docs/install.md", ...(supportsUsing ? ["README.md"] : [])]) {
+  for (const page of ["docs/install.md", ...(supportsUsing ? ["README.md", "docs/queues.md"] : [])]) {
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {
@@ -138,6 +143,8 @@ async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<vo
   const contracts = await run(program, "contracts.js", certificates.directory, ...freePorts(3).map(String));
   await Deno.remove(`${work}/cluster`, { recursive: true }).catch(() => {});
   record(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
+  const queue = await run(program, "queue.js");
+  record(name, queue.text === "done", `a queue with retries, a timeout and a restart: ${queue.text}`);
   await tryLock({ name, program, supportsUsing });
   await tryDirectoryOfDeno({ name, program, supportsUsing });
   await tryUnclosedHandles({ name, program, supportsUsing });
