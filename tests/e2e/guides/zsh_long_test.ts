@@ -52,7 +52,9 @@ function createUser(stack) {
 
 /** Pastes as a terminal does, and presses Enter. */
 function paste(terminal, text, expected) {
-  return terminal.type(`\x1b[200~${text.trim()}\x1b[201~\r`, expected, timeoutMs);
+  // zsh repeats its prompt when a background job ends, so only what follows the echo counts.
+  const afterEcho = new RegExp(`${RegExp.escape(text.slice(0, 8))}[^]*(?:${expected.source})`);
+  return terminal.type(`\x1b[200~${text.trim()}\x1b[201~\r`, afterEcho, timeoutMs);
 }
 
 /** Pastes commands, and checks that they succeed. If they open Balsa's prompt, types `input` there, and leaves it. */
@@ -109,7 +111,8 @@ testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () =>
       await run(terminal, text.replace("task test", "$& tests/docs/tasks_test.ts"), ["put reader ada"]);
     }
   }
-  for (const server of servers) await server.type("\x03", prompt);
+  // npx exits before its server does, whose last lines may follow the prompt.
+  for (const server of servers) await server.type("\x03", /exit \d+> /);
 });
 
 testNeeding("zsh", "Linux")("Getting started works when pasted into zsh, and its kill changes the leader", async () => {
