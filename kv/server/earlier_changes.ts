@@ -46,7 +46,7 @@ export class EarlierChanges {
   }
 
   /** Takes over a poll that must wait for the rebuild, and returns whether it has. */
-  defers(history: WatchHistory | undefined, poll: Poll): boolean {
+  tryDefer(history: WatchHistory | undefined, poll: Poll): boolean {
     const { query, access, respond, hold, retry } = poll;
     if (this.#skipped === null || query.kind !== "watch" || !history?.needsEarlier(query.index)) return false;
     if (access.authorize("read", [query]) !== null) return false;

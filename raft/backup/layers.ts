@@ -12,13 +12,9 @@
 import { CborError } from "../common/encoding/cbor.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { endFrame } from "../common/encoding/snapshot_frames.ts";
-import { encodeSnapshotHeader, openSnapshot } from "../common/encoding/snapshot_header.ts";
+import { openSnapshot } from "../common/encoding/snapshot_header.ts";
 import { StorageError } from "../common/ports/file_system.ts";
-import type { EntryId } from "../core/types.ts";
-import type { Position } from "../node/apply/position.ts";
-import { chunksToSave } from "../node/snapshots/snapshot_chunks.ts";
 import type { FileStorage } from "../storage/file_storage.ts";
-import type { TakenView } from "../wire/views.ts";
 
 /** The layer that can use a backup. */
 export type BackupLayer = "log" | "machine" | "service";
@@ -56,48 +52,4 @@ export async function refuseServiceBackup(storage: FileStorage, directory: strin
     `Cannot open data directory ${directory} for a custom state machine: it holds the state of a key/value store, a ` +
       "replicate() program or another service. Start the owner, or use another directory.",
   );
-}
-
-/** Yields the newest snapshot of a `RaftServer`, with the header of a backup. */
-export async function* newestSnapshot(storage: FileStorage): AsyncGenerator<Uint8Array> {
-  const applied = storage.newestSnapshot;
-  if (applied === null) {
-    throw new Error("a RaftServer's backup is its newest snapshot, and it has none; call snapshot() in its program");
-  }
-  const chunks = storage.readSnapshot();
-  try {
-    // The first read selects the file, so it must begin before a newer one can appear.
-    const first = await chunks.next();
-    yield encodeSnapshotHeader({ applied, clusterTimeMs: 0, replicaDigest: null, machineDigest: null, isOfLog: true });
-    if (!first.done) yield first.value;
-    yield* chunks;
-  } finally {
-    await chunks.return(null);
-  }
-}
-
-/** Returns the entry after which a new cluster continues a state. The state may contain indexes, so they go on. */
-export function lastEntryOf(position: Position | null): EntryId {
-  return { index: position?.index ?? 1, term: position?.term ?? 1 };
-}
-
-/** Calls a machine's `snapshot`. */
-export type TakeSource = () => TakenView["source"];
-
-/** Yields the snapshot of a machine that no node drives. */
-export async function* idleMachineSnapshot(
-  take: TakeSource,
-  position: Position | null,
-  signal: AbortSignal = new AbortController().signal,
-): AsyncGenerator<Uint8Array> {
-  const applied = lastEntryOf(position);
-  const clusterTimeMs = position?.progress[0] ?? 0;
-  // All replicas of the new cluster continue from this digest, so any value will do.
-  yield encodeSnapshotHeader({ applied, clusterTimeMs, replicaDigest: 0, machineDigest: null });
-  const source = take();
-  try {
-    yield* chunksToSave(applied.index, source.chunks(), signal);
-  } finally {
-    source.release();
-  }
 }

@@ -6,7 +6,7 @@
  * @module
  */
 import { type SavedState, writeDurably } from "../backup/file.ts";
-import { idleMachineSnapshot, type TakeSource } from "../backup/layers.ts";
+import { idleMachineSnapshot, type TakeSource } from "../backup/sources.ts";
 import { crc32 } from "../common/encoding/checksums.ts";
 import { openSnapshot } from "../common/encoding/snapshot_header.ts";
 import { shellWord } from "../common/ports/advice.ts";

@@ -320,7 +320,7 @@ function joinQuotedParts(line: string, start: number): Word {
   let at = start;
   while (at < line.length && !isBlank(line.charAt(at))) {
     const quote = line.charAt(at);
-    if (quote === "\\" && /["'\\]/.test(line.charAt(at + 1))) {
+    if (quote === "\\" && isQuoteOrBackslash(line.charAt(at + 1))) {
       text += line.charAt(at + 1);
       at += 2;
       continue;
@@ -332,14 +332,14 @@ function joinQuotedParts(line: string, start: number): Word {
         `${rest} directly follows a closing quote; put a space between them, or quote the whole word: ${quoted(word)}`,
       );
     }
-    const [all, content = ""] = (quote === '"' ? doubleQuoted : singleQuoted).exec(line.slice(at)) ?? [];
-    if (all === undefined) {
+    const [part, content = ""] = (quote === '"' ? doubleQuoted : singleQuoted).exec(line.slice(at)) ?? [];
+    if (part === undefined) {
       throw new Unreadable(
         `the quote opened at ${describePosition(line, at)} is never closed; close it, or escape it as \\${quote}`,
       );
     }
     text += quote === '"' ? unescaped(content) : content;
-    at += all.length;
+    at += part.length;
   }
   return { text, end: at };
 }
@@ -354,21 +354,39 @@ function unescaped(content: string): string {
   );
 }
 
+/** A backslash and the character after it. */
+const backslashPair = /\\(.)/gs;
+
+function isSpace(character: string): boolean {
+  return /\s/.test(character);
+}
+
+function isQuoteOrBackslash(character: string): boolean {
+  return /["'\\]/.test(character);
+}
+
 /** Reads a word that does not begin with a quote. */
 function readPlain(line: string, start: number): Word {
   const [written = ""] = line.slice(start).split(/(?<!\\)[ \t]/, 1);
   const end = start + written.length;
-  const escaped = written.match(/\\./gs) ?? [];
-  const spaces = escaped.some((pair) => /\s/.test(pair));
-  const all = escaped.every((pair) => /[\s"'\\]/.test(pair.charAt(1)));
-  const hasQuotes = /["']/.test(written.replace(/\\./gs, ""));
   checkSpaceBeforeQuote(written);
   checkQuotes(line, written, end);
-  if (all && !hasQuotes && !/(?:^|[^\\])(?:\\\\)*\\$/.test(written)) {
-    return { text: written.replace(/\\(.)/gs, "$1"), end };
+
+  const escaped = [...written.matchAll(backslashPair)].map(([, character = ""]) => character);
+  const rest = written.replace(backslashPair, "");
+  const hasBareQuote = /["']/.test(rest);
+  const hasTrailingBackslash = rest.endsWith("\\");
+
+  // As in `two\ words`.
+  const areAllEscapes = escaped.every((character) => isSpace(character) || isQuoteOrBackslash(character));
+  if (areAllEscapes && !hasBareQuote && !hasTrailingBackslash) {
+    return { text: written.replace(backslashPair, "$1"), end };
   }
-  const isPlain = !spaces && (hasQuotes || !escaped.some((pair) => /["'\\]/.test(pair.charAt(1))));
-  if (isPlain) return { text: written, end };
+
+  // As in `C:\temp`, or in JSON, which has its own escapes.
+  const areAllLiteral = hasBareQuote || !escaped.some(isQuoteOrBackslash);
+  if (areAllLiteral && !escaped.some(isSpace)) return { text: written, end };
+
   throw new Unreadable(
     `only some of the backslashes in ${written} escape something; write '${written}' if all of them belong to the word`,
     quoteOpenAfter(line, end),
