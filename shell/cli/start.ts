@@ -63,10 +63,7 @@ export const shellCommand: Command<Output> = {
   name: "shell",
   description: "Open a shell on a running cluster or a stopped store.",
   details: [
-    'A curly quote, or one within a word as in `MOTD="To reset:`, starts no',
-    "value. The shell refuses the line, and runs nothing up to the closing quote.",
-    'A script of valid commands, such as `append html href="`, runs with a',
-    "warning.",
+    "Put straight quotes around the whole value.",
     "",
     "The prompt takes JSON's other escapes (`\\b`, `\\f`, `\\u001b`) literally, and",
     "warns once. `scan` and `watch` can print those, so to copy data with such",
