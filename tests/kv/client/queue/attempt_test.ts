@@ -90,6 +90,14 @@ test("an attempt that times out frees its slot, and can end neither a later one 
   await world.assertCounts({ running: 1 });
 });
 
+test("an attempt cannot complete between its timeout and the end of its claim", async (world) => {
+  await world.add("a");
+  world.work(never, { jobTimeoutMs: 500, attempts: 1 });
+  const { signal, complete } = await world.started(1);
+  const result = new Promise((resolve) => signal.addEventListener("abort", () => resolve(complete({ then }))));
+  assertEquals([await result, await world.clerk.get("{q}done")], [false, ""]);
+});
+
 test("the timeout ends with the handler", async (world, simulation) => {
   await world.add("a");
   world.work(undefined, { jobTimeoutMs: 100 });

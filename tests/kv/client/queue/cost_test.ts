@@ -69,6 +69,18 @@ test("a worker reads one page of a long queue, and needs two writes for each job
   assertEquals([claims.length, ends.filter((request) => request.includes("@running")).length], [10, 9]);
 });
 
+test("a worker repeats a failed announcement once", async (world, simulation) => {
+  let announcements = 0;
+  world.intercept("w1", "transaction", (call, request) => {
+    if (!request.includes('"new"')) return call();
+    announcements++;
+    return announcements === 1 ? Promise.reject(new Error("no")) : call();
+  });
+  world.work();
+  await simulation.sleep(16_000);
+  assertEquals(announcements, 2);
+});
+
 test("an idle worker writes no key, and does not read the claims of living workers", async (world, simulation) => {
   await world.add(...numbers(100));
   world.work(never, { concurrency: 100 }, "other");
