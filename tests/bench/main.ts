@@ -20,6 +20,7 @@ import { distance } from "./sections/distance.ts";
 import { http } from "./sections/http.ts";
 import { idle } from "./sections/idle.ts";
 import { locks } from "./sections/locks.ts";
+import { queue } from "./sections/queue.ts";
 import { mapReduce } from "./sections/mapreduce.ts";
 import { metrics } from "./sections/metrics.ts";
 import { mixes } from "./sections/mixes.ts";
@@ -57,6 +58,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "watches": watches,
   "idle-watches": idleWatches,
   "locks": locks,
+  "queue": queue,
   "http": http,
   "web": web,
   "embedded": embedded,

@@ -27,9 +27,9 @@ export async function installIoredis(directory: string): Promise<void> {
   await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@5"]);
 }
 
-/** Starts the three servers. Returns the primary's port once both replicas are online. */
-export async function startValkey(processes: PeerProcesses): Promise<number> {
-  const ports = freePorts(3);
+/** Starts the servers. Returns the primary's port once the replicas are online. */
+export async function startValkey(processes: PeerProcesses, replicas = 2): Promise<number> {
+  const ports = freePorts(1 + replicas);
   const [primary = 0] = ports;
   for (const port of ports) {
     const directory = await Deno.makeTempDir({ dir: processes.directory });
@@ -37,9 +37,9 @@ export async function startValkey(processes: PeerProcesses): Promise<number> {
     if (port !== primary) flags.push("--replicaof", "127.0.0.1", `${primary}`);
     processes.start("valkey-server", [...flags, ...durableFlags]);
   }
-  await until("both replicas of Valkey are online", async () => {
+  await until("Valkey and its replicas are online", async () => {
     const info = await outputOf("valkey-cli", ["-p", `${primary}`, "info", "replication"]).catch(() => "");
-    return info.match(/state=online/g)?.length === 2;
+    return info.includes("role:master") && (info.match(/state=online/g) ?? []).length === replicas;
   });
   return primary;
 }
