@@ -16,6 +16,7 @@ import {
   type ServerCluster,
 } from "../../../wire/cluster_check.ts";
 import { areRelated, warnOfTie } from "../../../wire/cluster_survey.ts";
+import type { OwnNode } from "./contracts/own_node.ts";
 
 /** How long to wait for a node's status, and for its name to resolve, in milliseconds. */
 export const statusTiming = { timeoutMs: 2_000, lookupTimeoutMs: slowLookupMs };
@@ -28,6 +29,8 @@ export interface SourceOptions {
   readonly clusterName?: string;
   /** The caller's cluster. By default, it has none yet, and the user gave all addresses. */
   readonly intended?: IntendedCluster;
+  /** See `ServiceClientOptions.ownNode`. */
+  readonly ownNode?: OwnNode | undefined;
   /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -53,10 +56,10 @@ export async function findSources(
   options: SourceOptions,
   failures: Failure[],
 ): Promise<Source[]> {
-  const { intended = new IntendedCluster(addresses) } = options;
+  const { intended = new IntendedCluster(addresses), ownNode } = options;
   const check = intended.check(options);
   const running = await probeAll(new Map(addresses.map((address) => [address, check])), options, failures);
-  const sources = inOneCluster(running, intended.clusterId);
+  const sources = inOneCluster(running, intended.clusterId || ownNode?.clusterId);
   for (const node of running.filter((node) => !sources.includes(node))) {
     failures.push({ address: node.address, reason: describeForeign(node, "it") });
   }
@@ -69,7 +72,7 @@ function isFollower({ status }: Source): boolean {
 }
 
 /** Returns the nodes of the cluster `clusterId` if it still answers, and otherwise those of the largest cluster. */
-function inOneCluster(nodes: readonly Source[], clusterId: string): Source[] {
+function inOneCluster(nodes: readonly Source[], clusterId = ""): Source[] {
   const own = nodes.filter((node) => isSameOrSuccessor(node, clusterId));
   const candidates = own.length > 0 ? own : nodes;
   const relativesOf = (node: Source): Source[] => candidates.filter((other) => areRelated(node, other));

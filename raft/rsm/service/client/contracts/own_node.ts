@@ -31,9 +31,14 @@ export class OwnNode {
     this.#source = read;
   }
 
+  /** The id of the node's cluster; empty until it is in one. */
+  get clusterId(): string {
+    return this.#facts.clusterId;
+  }
+
   /** Whether the node has founded or joined a cluster. */
   get isInCluster(): boolean {
-    return this.#facts.clusterId !== "";
+    return this.clusterId !== "";
   }
 
   /** The error that has stopped the node; null if there is none, or if the node was started again. */
