@@ -2,6 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { ShardController, waitsOf, waitText } from "../../../kv/mod.ts";
+import { areAllSilent } from "../../../kv/shards/reports.ts";
 import { forgetWarnings } from "../../../raft/common/arguments.ts";
 import { MembersClient } from "../../../raft/members/client.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
@@ -68,6 +69,10 @@ Deno.test("a report has no status of another store's group that answers at a ser
     assertEquals(await operator.statuses(), [{ group: 1, servers: [null], latest: null, foreignAddresses: [address] }]);
     assertMatch(await statusText(operator), /its servers have different data directories/);
   }));
+
+Deno.test("a store without groups says nothing about the operator's network", () => {
+  assertEquals(areAllSilent([]), false);
+});
 
 Deno.test("only if no group answers, the status and giveUp() blame the operator's network", async () => {
   for (const reached of [[], ["g1-1"]]) {
