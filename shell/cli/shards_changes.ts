@@ -9,6 +9,7 @@
 import { ShardController, type TlsOptions } from "../../mod.ts";
 import {
   areAllSilent,
+  ClerkError,
   type FoundStore,
   type GroupReport,
   type GroupWait,
@@ -222,7 +223,7 @@ export function previewText(
 
 /** Waits for the transfers that a change has started, and prints the outcome. */
 async function finish(
-  { output, asJson, timeoutMs }: ControllerTarget,
+  target: ControllerTarget,
   controller: ShardController,
   outcome: ShardChange,
   { onWaiting }: ChangeLimits,
@@ -235,24 +236,43 @@ async function finish(
     );
   }
   if (outcome.kind !== "changed" && outcome.kind !== "unchanged") throw new CommandFailed(refusalText(outcome));
-  const { number, shards } = outcome.configuration;
+  const { output, asJson } = target;
+  const { number } = outcome.configuration;
   const isChanged = outcome.kind === "changed";
   if (isChanged) {
-    const before = (await controller.query(number - 1))?.shards ?? [];
-    const moving = [...shards.keys()].filter((shard) => shards[shard] !== before[shard]);
-    output.note(`configuration ${number}: ${moving.length} of ${shards.length} shards move to another group`);
     const lost = more.losses?.map(({ shard }) => shard) ?? [];
-    await controller.settled(number, { timeoutMs: timeoutMs ?? Infinity, shards: [...moving, ...lost], onWaiting });
-    if (leaving !== null) await controller.passedOn(leaving, { timeoutMs: timeoutMs ?? Infinity, onWaiting });
-    if (leaving !== null && !await controller.released(leaving, { timeoutMs: releaseMs })) {
-      output.note(
-        `Keep group ${leaving}'s servers running: they must still ask another group to drop its old copies ` +
-          "of shards, and that group is unreachable",
+    await awaitTransfers(target, controller, outcome.configuration, { onWaiting, leaving, lost }).catch((error) => {
+      if (!(error instanceof ClerkError)) throw error;
+      const keep = leaving === null ? "" : ` Keep group ${leaving}'s servers running.`;
+      throw new CommandFailed(
+        `${error.message}\nThe change stands as configuration ${number}, and only the wait for it has ended.${keep} ` +
+          "To follow it: balsa shards status",
       );
-    }
+    });
   }
   if (asJson) output.result(JSON.stringify({ ok: true, changed: isChanged, configuration: number, ...more }));
   else output.result(isChanged ? "ok" : "nothing to change");
+}
+
+/** Waits until the shards that moved or were `lost` are served, and the group that is `leaving` is no longer needed. */
+async function awaitTransfers(
+  { output, timeoutMs }: ControllerTarget,
+  controller: ShardController,
+  { number, shards }: ShardConfiguration,
+  { onWaiting, leaving, lost }: Pick<ChangeLimits, "onWaiting"> & { leaving: number | null; lost: readonly number[] },
+): Promise<void> {
+  const before = (await controller.query(number - 1))?.shards ?? [];
+  const moving = [...shards.keys()].filter((shard) => shards[shard] !== before[shard]);
+  output.note(`configuration ${number}: ${moving.length} of ${shards.length} shards move to another group`);
+  const limits = { timeoutMs: timeoutMs ?? Infinity, onWaiting };
+  await controller.settled(number, { ...limits, shards: [...moving, ...lost] });
+  if (leaving === null) return;
+  await controller.passedOn(leaving, limits);
+  if (await controller.released(leaving, { timeoutMs: releaseMs })) return;
+  output.note(
+    `Keep group ${leaving}'s servers running: they must still ask another group to drop its old copies ` +
+      "of shards, and that group is unreachable",
+  );
 }
 
 /** Runs a command with a controller client, and shows what the command is waiting for. */
