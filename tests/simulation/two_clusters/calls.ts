@@ -12,7 +12,7 @@ import { stateOfShards } from "../../../kv/shards/backup/save.ts";
 import { CoordinatorClient } from "../../../mapreduce/coordinator/coordinator_client.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import { connect, MembersClient, type Platform, type Replicated, TokensClient } from "../../../raft/mod.ts";
-import { backupOf, fetchBackup } from "./site.ts";
+import { backupOf, fetchBackup, type Site } from "./site.ts";
 
 /** The arguments of a client's constructor. */
 export type Access = readonly [addresses: readonly string[], options: Platform & { token?: string }];
@@ -21,7 +21,12 @@ export type Access = readonly [addresses: readonly string[], options: Platform &
 export interface Call {
   readonly name: string;
   /** Creates the client. `direct` leads to the remote cluster from its own site. */
-  open(tunnel: Access, direct: Access): { warmUp(): Promise<unknown>; run(): Promise<unknown> };
+  open(tunnel: Access, direct: Access, remote: Site): OpenCall | Promise<OpenCall>;
+}
+
+interface OpenCall {
+  warmUp(): Promise<unknown>;
+  run(): Promise<unknown>;
 }
 
 function callsOf<Client>(
@@ -83,13 +88,34 @@ function httpCalls(sharded: boolean): Call[] {
   });
 }
 
+const adminToken = { name: "ops", admin: true, read: true, write: true, prefix: null };
+
 export function tokenCalls(Client: typeof TokensClient | typeof ShardTokens): Call[] {
   return callsOf(Client.name, (...access) => new Client(...access), (tokens) => tokens.list(), {
     async add(tokens, _, [addresses, options]) {
-      const token = await tokens.add({ name: "ops", admin: true, read: true, write: true, prefix: null });
-      assertEquals((await new Client(addresses, { ...options, token }).list()).map(({ name }) => name), ["ops"]);
+      const token = await tokens.add(adminToken);
+      assertEquals(await new Client(addresses, { ...options, token }).list(), [adminToken]);
     },
-  });
+  }).concat(tokenRemoval(Client));
+}
+
+function tokenRemoval(Client: typeof TokensClient | typeof ShardTokens): Call {
+  return {
+    name: `${Client.name} remove`,
+    async open([tunnel, tunnelOptions], [addresses, options]) {
+      const token = await new Client(addresses, options).add(adminToken);
+      const direct = new Client(addresses, { ...options, token });
+      await direct.add({ ...adminToken, name: "web" });
+      const tokens = new Client(tunnel, { ...tunnelOptions, token });
+      return {
+        warmUp: () => tokens.list(),
+        async run() {
+          assertEquals(await tokens.remove("web"), [adminToken]);
+          assertEquals(await direct.list(), [adminToken]);
+        },
+      };
+    },
+  };
 }
 
 const openMembers = (...access: Access) => new MembersClient(...access);
@@ -108,6 +134,10 @@ export const storeCalls: Call[] = [
   }),
   ...callsOf("MembersClient", openMembers, (members) => members.list(), {
     list: async (members, direct) => assertEquals((await members.list()).clusterId, (await direct.list()).clusterId),
+    async upgradeStatus(members) {
+      // Only the leader can be asked. Any other version would be that of a local node.
+      assertEquals((await members.upgradeStatus()).members.filter(({ version }) => version !== null).length, 1);
+    },
     finishUpgrade: (members) => members.finishUpgrade(),
   }),
 ];
@@ -130,6 +160,22 @@ export const memberChanges: Call[] = callsOf("MembersClient", openMembers, (memb
     assertEquals((await memberOf(direct, "n3"))?.isLeader, true);
   },
 });
+
+export const memberMove: Call = {
+  name: "MembersClient move",
+  open(tunnel, direct, remote) {
+    const members = new MembersClient(...tunnel);
+    const address = "127.0.0.1:7005";
+    remote.forward(address, direct[0][2]!);
+    return {
+      warmUp: () => members.list(),
+      async run() {
+        await members.move("n3", address);
+        assertEquals((await memberOf(new MembersClient(...direct), "n3"))?.address, address);
+      },
+    };
+  },
+};
 
 export const program = {
   state: (): Record<string, string> => ({}),
@@ -188,8 +234,16 @@ export const shardCalls: Call[] = [
     query: async (controller, direct) => assertEquals(await controller.query(), await direct.query()),
     async statuses(controller, direct) {
       const clusterIds = async (client: ShardController) =>
-        new Set((await client.statuses()).flatMap(({ latest }) => latest?.clusterId ?? []));
+        new Set(
+          (await client.statuses()).flatMap(({ latest, servers }) => [latest, ...servers]).flatMap((status) =>
+            status?.clusterId ?? []
+          ),
+        );
       assert((await clusterIds(controller)).isSubsetOf(await clusterIds(direct)), "a local server is reported");
+    },
+    async lossOf(controller, direct) {
+      const losses = await controller.lossOf(2);
+      assertEquals(losses.filter(({ isUncertain }) => !isUncertain), await direct.lossOf(2));
     },
   }),
 ];
@@ -210,6 +264,11 @@ export const shardChanges: Call[] = callsOf("ShardController", openController, (
     await assertChanged(await controller.move(shard, 2), direct);
     await controller.settled();
     await assertChanged(await controller.rebalance(), direct);
+  },
+  async relocate(controller, direct) {
+    const before = (await direct.query())!.groups[2]!;
+    // The caller gives the new addresses, so they leave out that of the local server.
+    await assertChanged(await controller.relocate(2, before, before.slice(1)), direct);
   },
   // Whether it refuses or acts, it must leave the local store alone.
   giveUp: (controller) => controller.giveUp(2),

@@ -11,7 +11,7 @@ import { Simulation } from "../../../raft/testing/mod.ts";
 import { cut } from "../../support/relays.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
 import { until } from "../../support/until.ts";
-import type { Call } from "./calls.ts";
+import { type Call, shardCalls } from "./calls.ts";
 import { Site } from "./site.ts";
 import { addresses, type Other, peers, type System, systems } from "./systems.ts";
 
@@ -113,9 +113,12 @@ function* cellsOf(title: string, system: System, batch: readonly Call[]): Genera
  * Whether a client first meets a same-name copy while no given address answers as its cluster. It cannot tell that
  * from a recovery; see `docs/backups.md`.
  */
-function looksLikeRecovery({ other, via, condition, age }: Cell): boolean {
-  const isTunnelLost = ["failover", "disk replaced", "tunnel down", "tunnel silent"].includes(condition);
-  return other === "same-name copy" && via === "leader" && age === "used" && isTunnelLost;
+function looksLikeRecovery({ batch, other, via, condition, age }: Cell): boolean {
+  if (other !== "same-name copy" || age === "new") return false;
+  if (condition === "failover") return via === "leader";
+  // A follower refers clients to the leader's address. But a ShardClerk only reads, which the follower serves itself.
+  const hasMetCopy = via === "follower" && batch !== shardCalls;
+  return !hasMetCopy && ["disk replaced", "tunnel down", "tunnel silent"].includes(condition);
 }
 
 export const cells: readonly Cell[] = Object.entries(systems)
@@ -156,10 +159,10 @@ export async function runCell(cell: Cell, seed: number): Promise<string[]> {
     const world = { simulation, remote, tunnel: { end: tunnelEnds[cell.via], isDown: false, dialMs: 0 } };
     const laptop = simulation.process("laptop").start();
     const options = { ...laptop, network: laptopNetwork(laptop.network, world, local, system), timeoutMs: 2 * faultMs };
-    const calls = batch.map(({ name, open }) => ({
+    const calls = await Promise.all(batch.map(async ({ name, open }) => ({
       name,
-      ...open([[tunnelAddress], options], [addresses, remote.client]),
-    }));
+      ...await open([[tunnelAddress], options], [addresses, remote.client], remote),
+    })));
     if (cell.age === "used") await Promise.all(calls.map(({ name, warmUp }) => warmUp().catch(report(name))));
 
     if (condition === "node removed") await removeTunnelEnd(world);

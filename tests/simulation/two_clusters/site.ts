@@ -49,6 +49,7 @@ export class Site {
   readonly client: Platform;
   readonly #simulation: Simulation;
   readonly #portOffset: number;
+  readonly #forwards = new Map<string, string>();
   readonly #nodes = new Map<string, { server: Server; start: StartServer; options: StartOptions }>();
 
   constructor(simulation: Simulation, name: string, portOffset: number) {
@@ -70,9 +71,14 @@ export class Site {
     return this.#nodes.get(id)!.server.status().waiting !== "";
   }
 
+  /** Makes `address` lead to `target`, as a proxy does. */
+  forward(address: string, target: string): void {
+    this.#forwards.set(address, target);
+  }
+
   /** Translates an address at this site to one in the simulation's network. */
   route(address: string): string {
-    const { hostname, port } = parseAddress(address);
+    const { hostname, port } = parseAddress(this.#forwards.get(address) ?? address);
     return formatAddress({ hostname, port: port + this.#portOffset });
   }
 

@@ -101,7 +101,7 @@ function sharded(groupSize: number): System {
 export const systems: Readonly<Record<string, System>> = {
   store: plain(
     (options) => KvServer.start(options),
-    [calls.storeCalls, ...alone(...calls.memberChanges, ...calls.tokenCalls(TokensClient))],
+    [calls.storeCalls, ...alone(...calls.memberChanges, calls.memberMove, ...calls.tokenCalls(TokensClient))],
     ({ name, client }) => new Clerk(addresses, client).put("owner", name),
   ),
   app: plain(
