@@ -42,7 +42,7 @@ slow.test("one follower of each group is enough to move shards, and its group ca
 
 slow.test("a server that does not relay still vouches for its leader, until that falls silent", () =>
   inWorld({ groups: [1, 2], servers: 1, nonVoters: 1, shardCount: 2 }, async (world, simulation) => {
-    const [voter, nonVoter] = world.namesOf(2).map((name) => world.addressOf(name));
+    const [voter, nonVoter] = world.namesOf(2).map((name) => world.addressOf(name)) as [string, string];
     await new MembersClient([voter], simulation.process("admin").start()).add("g2-2", nonVoter, { voter: false });
     const controller = world.controller();
     const configuration = await controller.settled(

@@ -78,6 +78,7 @@ slow.test("reused address: a node does not ask another cluster to record its new
     const { simulation, peers } = cluster;
     const other = cluster.address("other");
     await cluster.start("other", { id: "n1", peers: { n1: other } });
+    await membersOf(cluster, [other]).list();
     cluster.kill("n2");
     const platform = simulation.process("n2").start();
     const network: Network = {

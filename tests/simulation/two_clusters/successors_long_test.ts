@@ -1,6 +1,7 @@
 /** Open clients follow their cluster through a restore or a recovery. */
 import { assertEquals } from "@std/assert";
-import { Clerk, KvServer } from "../../../kv/mod.ts";
+import { Clerk, KvServer, ShardClerk } from "../../../kv/mod.ts";
+import type { Network } from "../../../raft/common/ports/network.ts";
 import { MembersClient, recoverDataDirectory, TokensClient } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir } from "../../support/simulated_cluster.ts";
@@ -8,7 +9,7 @@ import { until } from "../../support/until.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 import type { Access } from "./calls.ts";
 import { fetchBackup, Site, type StartServer } from "./site.ts";
-import { addresses, peers } from "./systems.ts";
+import { addresses, peers, systems } from "./systems.ts";
 
 const start: StartServer = (options) => KvServer.start(options);
 const [n1, n2] = addresses as [string, string];
@@ -142,3 +143,25 @@ for (const [event, happen] of Object.entries(events)) {
     assertEquals(lost.toSorted(), expected.toSorted());
   });
 }
+
+Deno.test("two clusters: an open ShardClerk follows a restored store that answers only at reported addresses", async () => {
+  using _ = captureWarnings();
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const former = new Site(simulation, "former", 10_000);
+    const successor = new Site(simulation, "successor", 20_000);
+    await systems["shards out of reach"]!.start(former, successor, "same-name copy");
+    successor.kill("n2");
+    let site = former;
+    const platform = simulation.process("client").start();
+    const network: Network = {
+      listen: (...all) => platform.network.listen(...all),
+      connect: (address, options) => platform.network.connect(site.route(address), options),
+    };
+    const clerk = new ShardClerk([n2], { ...platform, network });
+    assertEquals(await clerk.get("owner"), "former");
+    site = successor;
+    simulation.network.resetConnections("client");
+    assertEquals(await clerk.get("owner"), "successor");
+  });
+});
