@@ -13,7 +13,9 @@ await using clerk = new Clerk(Deno.args);
 await using _worker = clerk.queue<FirstAttempt>("jobs").work(async ({ id, data, attempt, complete }) => {
   await setTimeout(Number(id) % 10);
   // A kill from here always finds the worker busy. Its other jobs are anywhere between claim and completion.
-  if (attempt === 1 && data === "kill") Deno.kill(Deno.pid, "SIGKILL");
+  if (data === "kill" && await clerk.increment(`starts/${id}`, 1, { timeoutMs: Infinity }) === 1) {
+    Deno.kill(Deno.pid, "SIGKILL");
+  }
   if (attempt === 1 && data === "throw") throw new Error("planned");
   const wasInterrupted = attempt > (data === "throw" ? 2 : 1);
   const writes = [step.increment(`done/${id}`), step.increment("completed")];
