@@ -137,6 +137,15 @@ function laptopNetwork(network: Network, { simulation, remote, tunnel }: World, 
   };
 }
 
+/** Nodes that have just joined still write by themselves, as `replicate()` does when it retries its initialization. */
+async function progressAtRest(site: Site, simulation: Simulation): Promise<string> {
+  for (;;) {
+    const { progress } = site;
+    await simulation.sleep(1_000);
+    if (site.progress === progress) return progress;
+  }
+}
+
 /** Runs a cell, and returns what went wrong. */
 export async function runCell(cell: Cell, seed: number): Promise<string[]> {
   const { system, batch, condition } = cell;
@@ -152,9 +161,7 @@ export async function runCell(cell: Cell, seed: number): Promise<string[]> {
     const remote = new Site(simulation, "remote", 10_000);
     const local = new Site(simulation, "local", 20_000);
     await system.start(remote, local, cell.other);
-    // A heartbeat brings the last commit index to the followers.
-    await simulation.sleep(500);
-    const before = local.progress;
+    const before = await progressAtRest(local, simulation);
 
     const world = { simulation, remote, tunnel: { end: tunnelEnds[cell.via], isDown: false, dialMs: 0 } };
     const laptop = simulation.process("laptop").start();
