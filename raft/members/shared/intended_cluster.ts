@@ -53,6 +53,8 @@ export class IntendedCluster {
   readonly #names = new Map<string, string>();
   /** The ids of successors that were active while the client's cluster had a leader. */
   readonly #copies = new Set<string>();
+  /** The clusters that a warning has named. Channels change clusters one by one, and must not repeat it. */
+  readonly #warnedIds = new Set<string>();
 
   constructor(given: readonly string[], clusterId = "") {
     this.given = given;
@@ -67,6 +69,17 @@ export class IntendedCluster {
       if (this.clusterId === "" || this.clusterId === server.clusterId) return true;
       return isSameOrSuccessor(server, this.clusterId) && this.#hasTakenOver(server, ports, signal);
     };
+  }
+
+  /** Warns once that the client has left the cluster `former` for an unrelated one. */
+  warnOfReplacement(former: string): void {
+    const { clusterId } = this;
+    if (this.#warnedIds.has(clusterId)) return;
+    this.#warnedIds.add(former).add(clusterId);
+    console.warn(
+      `Balsa: cluster ${former} at ${this.given.join(", ")} was replaced by cluster ${clusterId}, whose data this ` +
+        "client now uses. If that is a mistake, close the client, and give each cluster its own addresses",
+    );
   }
 
   async #hasTakenOver(successor: HelloReply, ports: Ports, signal: AbortSignal | undefined): Promise<boolean> {

@@ -100,3 +100,15 @@ slow.test("reused address: a node does not ask another cluster to record its new
     await simulation.sleep(3_000);
     assert(!events.some((message) => message.includes("the cluster keeps it")), events.join("\n"));
   }));
+
+slow.test("reused address: a used MembersClient warns once when its given address leads to another cluster", () =>
+  inCluster(async (cluster, warnings) => {
+    await membersOf(cluster).lead("n3");
+    const members = membersOf(cluster, [cluster.address("n3")]);
+    await members.list();
+    await reuse(cluster, ["n3"]);
+    await members.list();
+    const { clusterId } = await members.list();
+    assertEquals(warnings.length, 1);
+    assertMatch(warnings[0] ?? "", new RegExp(`cluster ${idOf(cluster)} at .* was replaced by cluster ${clusterId}`));
+  }));

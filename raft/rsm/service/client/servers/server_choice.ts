@@ -44,8 +44,6 @@ export class KnownMembers extends IntendedCluster {
    */
   skipped: Set<string> = new Set();
   readonly #ownAddresses: readonly string[];
-  /** The clusters that a warning has named. Channels change clusters one by one, and must not repeat it. */
-  readonly #warnedIds = new Set<string>();
 
   /** `ownAddresses` are those of the node that the client lives in. */
   constructor(given: readonly string[], isComplete = false, ownAddresses: readonly string[] = []) {
@@ -61,12 +59,7 @@ export class KnownMembers extends IntendedCluster {
     if (!this.isConfirmed || former === clusterId) return;
     // A client of shards warns about its controller, which decides on the groups.
     if (this.isComplete) return;
-    if (this.formerIds.get(clusterId)?.includes(former) || this.#warnedIds.has(clusterId)) return;
-    this.#warnedIds.add(former).add(clusterId);
-    console.warn(
-      `Balsa: cluster ${former} at ${this.given.join(", ")} was replaced by cluster ${clusterId}, whose data this ` +
-        "client now uses. If that is a mistake, close the client, and give each cluster its own addresses",
-    );
+    if (!this.formerIds.get(clusterId)?.includes(former)) this.warnOfReplacement(former);
   }
 
   /** Whether the client lives in one of the given servers. */
