@@ -5,7 +5,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
-import { connect, type Replicated, type ReplicatedMap } from "../../../mod.ts";
+import { Clerk, connect, type Replicated, type ReplicatedMap } from "../../../mod.ts";
 import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
 import { until } from "../../support/until.ts";
@@ -210,6 +210,18 @@ Deno.test("example registry: when the leader is killed, it is deregistered and a
   const leader = await untilOnly(all);
   application.kill(leader);
   await untilOnly(all.filter((id) => id !== leader));
+});
+
+Deno.test("example registry: the leader reports whether an instance has left or timed out", async () => {
+  await using application = await Application.start("registry");
+  await using clerk = new Clerk(application.nodes);
+  await application.until("the leader to watch", async () => await clerk.getJson("partitions") !== null);
+  await clerk.put("instances/stopped", "");
+  await clerk.delete("instances/stopped");
+  await clerk.put("instances/crashed", "", { ttlMs: 1 });
+  const reports = () => application.printed.match(/(stopped|crashed) has (left|timed out)/g) ?? [];
+  await application.until("both reports", () => reports().length >= 2);
+  assertEquals(reports(), ["stopped has left", "crashed has timed out"]);
 });
 
 Deno.test("example registry: work that throws ends no instance", async () => {
