@@ -177,6 +177,17 @@ function stepError(code: ClerkErrorCode, attempt: string, position: number, prob
   return Object.defineProperty(error, "stepProblem", { value: problem });
 }
 
+/**
+ * For a call that puts `count` steps of its own before its caller's: makes the position in a transaction's error count
+ * from the caller's first step. The encoder's errors have their position only in the message.
+ */
+export function withoutLeadingSteps(error: unknown, count: number): unknown {
+  if (!(error instanceof ClerkError)) return error;
+  const position = /(?<=^Cannot run the transaction: operation )\d+/;
+  const message = error.message.replace(position, (digits) => String(Number(digits) - count));
+  return message === error.message ? error : new ClerkError(error.code, message);
+}
+
 const upgradeHint = "; it probably runs an older release, so upgrade it";
 
 /** Returns whether a call was refused because the cluster's version, or its leader's release, is too old for it. */

@@ -14,7 +14,7 @@ import {
 } from "./layout.ts";
 import type { JobWrites, QueueClerk, WorkSettings } from "./options.ts";
 import { Stamps } from "./stamps.ts";
-import { ClerkError } from "../errors.ts";
+import { ClerkError, withoutLeadingSteps } from "../errors.ts";
 import { whenGone } from "../lifetime.ts";
 import type { HeldLock } from "../lock.ts";
 import type { CallOptions, TransactionWrite } from "../options.ts";
@@ -30,6 +30,12 @@ const jitterShare = 0.5;
 
 /** This many ASCII characters of an error fit into a full store, because the key of a failed job is that much shorter. */
 const fullStoreErrorLength = 22;
+
+/** A completion begins with this many steps, which delete the marker and the record. */
+const completionSteps = 2;
+
+/** How an attempt to complete a job has ended. It is "refused" if one of the caller's comparisons has failed. */
+type Completion = "completed" | "refused" | "lost";
 
 /** A running job. */
 export interface Claim {
@@ -70,8 +76,17 @@ export class Claims {
     return { marker, record: record.value };
   }
 
-  /** Deletes the job, and commits the caller's writes. The deletions come first, to free space for those. */
-  async complete({ marker }: Claim, { compare, then }: JobWrites): Promise<"completed" | "refused" | "lost"> {
+  /** Deletes the job, and commits the caller's writes. */
+  async complete({ marker }: Claim, writes: JobWrites): Promise<Completion> {
+    try {
+      return await this.#complete(marker, writes);
+    } catch (error) {
+      throw withoutLeadingSteps(error, completionSteps);
+    }
+  }
+
+  /** The deletions come first, to free space for the caller's writes. */
+  async #complete(marker: Marker, { compare, then }: JobWrites): Promise<Completion> {
     const steps = [step.delete(this.#recordKey(marker)), ...then ?? []];
     if (!compare?.length) return await this.#end(marker, steps) ? "completed" : "lost";
     using limits = this.#limits();

@@ -1,7 +1,7 @@
 /** Bad input is refused at the call, and input at the limits works. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
-import { ClerkError, step } from "../../../../kv/mod.ts";
-import { fail, never, numbers, test } from "./world.ts";
+import { ClerkError, type JobWrites, step } from "../../../../kv/mod.ts";
+import { fail, never, numbers, test, testBoth } from "./world.ts";
 
 const maxDataLength = 1024 * 1024 - 66;
 const writes = (count: number) => ({
@@ -74,4 +74,25 @@ test("input at the limits works", async (world) => {
   queue.work(({ data, complete }) => data.length === maxDataLength && complete(writes(120)), options);
   await world.until(async () => await world.clerk.get("count") === "238");
   assertEquals(await queue.counts(), { waiting: 0, delayed: 1, running: 0, failed: 0 });
+});
+
+testBoth("errors of add() and complete() give the position among the caller's writes", async (world) => {
+  await world.add("a");
+  world.work(never);
+  const { complete } = await world.started(1);
+  const add = (options: JobWrites) => world.queue.add(0, options);
+  const faults = [
+    [step.increment("{q}text"), "notANumber"],
+    [step.put("{q}text", 5 as never), "invalid"],
+    [{ kind: "typo", key: "{q}text" } as never, "invalid"],
+  ] as const;
+  for (const [fault, code] of faults) {
+    const then = [step.put("{q}text", "x"), fault];
+    for (const options of [{ then }, { then, compare: [{ key: "{q}text", version: 0 }] }]) {
+      for (const call of [add, complete]) {
+        const error = await assertRejects(() => call(options), ClerkError, ": operation 1: ");
+        assertEquals(error.code, code);
+      }
+    }
+  }
 });
