@@ -1,5 +1,5 @@
 import { assertEquals, assertLessOrEqual, assertMatch, assertStringIncludes } from "@std/assert";
-import { Clerk, KvServer, MemoryPlatform } from "../../../mod.ts";
+import { Clerk, KvServer, MemoryPlatform, step } from "../../../mod.ts";
 import { complete } from "../../../shell/repl/completion.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { until } from "../../support/until.ts";
@@ -74,4 +74,37 @@ Deno.test("queue explains wrong usage, and times out without a server", async ()
   assertMatch(await run("queue failed mails", 1), /^Cannot list the failed jobs: no answer within 5 ms/);
   assertMatch(await run("queue retry mails a", 1), /the retry was not carried out/);
   assertEquals(complete("queue re", [])[0], ["remove ", "retry "]);
+});
+
+Deno.test("export and import copy the jobs of each state, and each then counts once", async () => {
+  await using source = await KvServer.inMemory();
+  await using sourceClerk = source.clerk();
+  const original = sourceClerk.queue("mails");
+  await addFailed(sourceClerk, { failed: "full" });
+  await original.add("r", { id: "running" });
+  const mayEnd = Promise.withResolvers<void>();
+  await using _busy = original.work(() => mayEnd.promise);
+  using _end = { [Symbol.dispose]: mayEnd.resolve };
+  await until(async () => (await original.counts()).running === 1);
+  await original.add("w", { id: "waiting" });
+  await original.add("d", { id: "delayed", delayMs: 3_600_000 });
+  const path = await Deno.makeTempFile();
+  await using _file = { [Symbol.asyncDispose]: () => Deno.remove(path) };
+  await Deno.writeTextFile(path, await promptOf(sourceClerk)("export"));
+
+  await using target = await KvServer.inMemory();
+  await using clerk = target.clerk();
+  const run = promptOf(clerk);
+  await run(`import ${JSON.stringify(path)}`);
+  assertEquals(await run("queue counts mails"), "waiting\t1\ndelayed\t1\nrunning\t1\nfailed\t1");
+  await run("queue retry mails failed");
+  await target.advanceClock(3_600_000);
+  await using worker = clerk.queue("mails").work(
+    ({ id, data, attempt, complete }) => complete({ then: [step.append(id, `${data}#${attempt}`)] }),
+    { backoffMs: 0, onError() {} },
+  );
+  await until(async () => await clerk.count({ prefix: "mails/@jobs/" }) === 0);
+  await worker.close();
+  const stored = (await clerk.range()).entries.map(({ key, value }) => `${key}=${value}`);
+  assertEquals(stored, ["delayed=d#1", "failed=full#1", "running=r#2", "waiting=w#1"]);
 });
