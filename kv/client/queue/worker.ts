@@ -34,7 +34,8 @@ export class QueueWorker implements AsyncDisposable {
 
   /**
    * Claims no further job, and resolves when the running ones have ended. They keep their claims meanwhile. Close the
-   * worker before its Clerk or server, which would abort them. A handler must not await this call.
+   * worker before its Clerk or server, which would abort them. A handler must not await this call. During an outage,
+   * even an idle worker needs up to `leaseMs` to close.
    */
   close(): Promise<void> {
     this.#closing.abort();
