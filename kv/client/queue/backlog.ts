@@ -60,6 +60,11 @@ export class Backlog {
     signal.addEventListener("abort", () => this.#timer?.cancel());
   }
 
+  /** How long a worker's turn lasts, in milliseconds. It grows with the latency of the store. */
+  get turnMs(): number {
+    return this.#turnMs;
+  }
+
   /** Returns the next job to try; undefined if the page must be read again. */
   next(): Marker | undefined {
     const isFresh = this.#context.clerk.clock.monotonicMs() - this.#readMs <= maxPageAgeMs;

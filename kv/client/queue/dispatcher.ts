@@ -92,7 +92,9 @@ export class Dispatcher {
   }
 
   async #awaitCapacity(): Promise<void> {
-    const timer = this.#context.clerk.clock.after(busyMs, () => void this.#peers.leave());
+    // In a slow store, the claims alone take that long. All workers would leave, and compete for the same jobs.
+    const delayMs = Math.max(busyMs, this.#backlog.turnMs);
+    const timer = this.#context.clerk.clock.after(delayMs, () => void this.#peers.leave());
     while (!this.#hasCapacity && !this.#stop.aborted) await this.#slots.changed();
     timer.cancel();
   }

@@ -92,3 +92,14 @@ test("an idle worker writes no key, and does not read the claims of living worke
   assert(writes.length === 0, writes[0]);
   assertBetween(simulation.network.bytesSent("n1", "w1"), 0, 4_000);
 });
+
+test("workers keep their shares on a slow disk", async (world, simulation) => {
+  const machines = eight.slice(0, 3);
+  const claims = world.calls("txn", machines);
+  await world.add(...numbers(150));
+  const { disk } = simulation.process("n1");
+  disk.profile = { ...disk.profile, sync: { minMs: 150, maxMs: 300 } };
+  for (const machine of machines) world.work(undefined, { concurrency: 4 }, machine);
+  await world.drained();
+  assertBetween(claims.length / 150, 1, 1.5);
+});
