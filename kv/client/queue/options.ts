@@ -67,7 +67,8 @@ export interface WorkOptions<Data = unknown> {
   readonly backoffMs?: number | undefined;
   /**
    * How long this worker keeps its jobs when it is dead or cut off, in milliseconds: 100 to 3,600,000; 10,000 by default.
-   * A living worker renews the lease, so a job may take longer.
+   * A living worker renews the lease, so a job may take longer. Raise it if the data of `concurrency` jobs needs
+   * seconds to reach the worker, because renewals wait behind that data.
    */
   readonly leaseMs?: number | undefined;
   /** An attempt fails, and frees its slot, after this many milliseconds; 15 minutes by default. May be Infinity. */
