@@ -95,9 +95,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     const env = {
       DENO_KV_DEFAULT_PATH: url,
       DENO_KV_ACCESS_TOKEN: trimToken(accessToken) || "any",
-      // curl and Python accept the wildcard only by itself, and read this spelling first.
-      ...(permittedVariable("NO_PROXY") === "*" && { no_proxy: permittedVariable("no_proxy") || "*" }),
-      NO_PROXY: noProxyFor(url),
+      ...proxyExemption(url),
     };
     return await runClient(output, [program, ...args], env, () => isOpened).finally(() => drain(server));
   }
@@ -121,7 +119,8 @@ async function runClient(
     hasWarned = true;
     output.note(
       `balsa: The program has not opened the cluster's database ${when}. ` +
-        'If it calls Deno.openKv() with a path, such as "./app.db", its data stays in that file: remove the path',
+        'If it calls Deno.openKv() with a path, such as "./app.db", its data stays in that file: ' +
+        "copy the data (docs/deno_kv.md), and remove the path",
     );
   };
   const timer = setTimeout(() => warnUnlessOpened(`after ${openTimeoutMs / 1000} s`), openTimeoutMs);
@@ -137,6 +136,21 @@ async function runClient(
 
 /** Deno sends even requests for loopback to the proxy in one of these, with the access token and the data. */
 const proxyVariables = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
+
+/**
+ * Returns the variables that keep a program's calls to `url` away from the user's HTTP proxy. They are as few as
+ * possible, because an inherited variable hides the one in the program's `.env` file.
+ */
+function proxyExemption(url: string): Record<string, string> {
+  if (!proxyVariables.some(permittedVariable)) return {};
+  const upper = permittedVariable("NO_PROXY");
+  const lower = permittedVariable("no_proxy");
+  // Deno prefers NO_PROXY, so the program can still set that.
+  if (upper === undefined && lower === undefined) return { no_proxy: noProxyFor(url) };
+  // curl and Python prefer no_proxy, and accept the wildcard only by itself.
+  if (upper === "*") return { no_proxy: lower || "*", NO_PROXY: noProxyFor(url) };
+  return { NO_PROXY: noProxyFor(url) };
+}
 
 /** Returns a value for `NO_PROXY`: the user's own exceptions, and the host of `url`. Deno's `*` omits IP addresses. */
 function noProxyFor(url: string): string {

@@ -66,8 +66,25 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     assertEquals(await finish(start(program, env)), "paid 127.0.0.1\n");
     assertEquals(await finish(start(program, { ...env, no_proxy: ".test" })), "paid .test,127.0.0.1\n");
     assertEquals(await finish(start(program, { ...env, NO_PROXY: "*" })), "paid *,127.0.0.1\n");
+    const lowercase = program.replace("NO_PROXY", "no_proxy");
+    assertEquals(await finish(start(lowercase, { ...env, NO_PROXY: "*" })), "paid *\n");
     await using alone = new RunningCommand(connect, { env });
     await alone.prints("NO_PROXY=127.0.0.1,");
+  });
+
+  await test.step("connect does not hide the exceptions in the program's .env file", async () => {
+    const read = 'console.log((await (await Deno.openKv()).get(["order"])).value, Deno.env.get(Deno.args[0]))';
+    Deno.writeTextFileSync(`${cwd}/read.ts`, read);
+    const run = (variables, file, name) => {
+      Deno.writeTextFileSync(`${cwd}/.env`, file);
+      const unset = "unset HTTP_PROXY http_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
+      return runScript(`${unset}; ${variables} ${copy.replace(/copy\.ts.*/, `--env-file read.ts ${name}`)}`, cwd);
+    };
+    const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
+    const hosts = "127.0.0.1,.test";
+    assertEquals(await run(deadProxy, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
+    assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`, "no_proxy"), `paid ${hosts}\n`);
+    assertEquals(await run(deadProxy, "", "no_proxy"), "paid 127.0.0.1\n");
   });
 
   await test.step("connect warns once after ten seconds, and only if the database is unopened", async () => {
