@@ -54,11 +54,14 @@ import { QueueWorker } from "./worker.ts";
 import { checks } from "../checks.ts";
 import { serialize } from "../json.ts";
 import { closedError } from "../lifetime.ts";
-import type { CallOptions, KeyAndVersion, Page } from "../options.ts";
+import type { CallOptions, KeyAndVersion, Page, Transaction } from "../options.ts";
 import { step } from "../step.ts";
 
 /** How many failed jobs are read at a time. Each can have 1 MiB. */
 const failedPageJobs = 32;
+
+/** Adds read the last stamp only at this interval, in milliseconds, because the read more than doubles their cost. */
+const stampReadIntervalMs = 250;
 
 /**
  * A durable queue of jobs. Each job runs at least once, and the writes with which it ends commit exactly once.
@@ -86,6 +89,8 @@ export class Queue<Data = unknown> {
   readonly #clerk: QueueClerk;
   readonly #keys: QueueKeys;
   readonly #stamps: Stamps;
+  /** When an add last read the last stamp, in monotonic milliseconds. */
+  #stampReadMs = -Infinity;
 
   /**
    * Created by `Clerk.queue`.
@@ -114,18 +119,15 @@ export class Queue<Data = unknown> {
     const keys = this.#keys;
     const place = this.#stamps.nextPlace(delayMs);
     // The caller's steps come first, so that errors give their positions.
-    const { succeeded, results } = await this.#clerk.txn({
+    const isAdded = await this.#commitAdd({
       compare: [...compare ?? [], { key: keys.record(id), absent: true }],
       then: [
         ...then ?? [],
         step.put(keys.record(id), encodeRecord(place, json)),
         step.put(keys.queuedAt(place, id), untried),
-        step.range({ prefix: keys.lane("ready"), reverse: true, limit: 1, keysOnly: true }),
       ],
     }, limits);
-    const last = results.at(-1);
-    if (last?.kind === "range") last.entries.forEach(({ key }) => this.#stamps.observe(keys.stampOf(key)));
-    return succeeded ? id : null;
+    return isAdded ? id : null;
   }
 
   /** Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. */
@@ -201,6 +203,21 @@ export class Queue<Data = unknown> {
     if (!isMissing) return true;
     // A queued job has been claimed or removed meanwhile, but a failed one may have been queued again.
     return hasFailed && await this.remove(id, options);
+  }
+
+  /** Commits an add. If it is due, also reads the last stamp; that range fails unless the queue is in one shard. */
+  async #commitAdd(add: Transaction, limits: CallOptions): Promise<boolean> {
+    const clerk = this.#clerk;
+    const nowMs = clerk.clock.monotonicMs();
+    if (nowMs - this.#stampReadMs < stampReadIntervalMs) return await clerk.transaction(add, limits);
+    const read = step.range({ prefix: this.#keys.lane("ready"), reverse: true, limit: 1, keysOnly: true });
+    const { succeeded, results } = await clerk.txn({ ...add, then: [...add.then ?? [], read] }, limits);
+    const last = results.at(-1);
+    if (last?.kind === "range") {
+      for (const { key } of last.entries) this.#stamps.observe(this.#keys.stampOf(key));
+      this.#stampReadMs = nowMs;
+    }
+    return succeeded;
   }
 
   async #failedJob(id: string, options: CallOptions): Promise<FailedJob<Data> | null> {

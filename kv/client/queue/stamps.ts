@@ -1,7 +1,7 @@
 /**
  * The stamps that order queued jobs: microseconds since the Unix epoch, by the client's clock.
  *
- * Jobs without a delay use a hybrid logical clock (Kulkarni et al. 2014): each add reads the last stamp of the lane, and
+ * Jobs without a delay use a hybrid logical clock (Kulkarni et al. 2014): adds read the last stamp of the lane, and
  * the client's later stamps are greater. A job from a clock that is ahead is therefore not overtaken for ever.
  *
  * @module
