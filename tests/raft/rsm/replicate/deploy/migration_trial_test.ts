@@ -92,11 +92,11 @@ test("a failed trial makes no other node ready, and does not hold up a correctio
 });
 
 /** Deploys to n1 and n2 while they cannot ask each other, so that both make a trial. */
-async function tryOnBoth(cluster: Diaries): Promise<void> {
+async function tryOnBoth(cluster: Diaries, newProgram = withCursor): Promise<void> {
   const { network } = cluster.simulation;
-  await beginDeploy(cluster, withCursor());
+  await beginDeploy(cluster, newProgram());
   network.block("n1", "n2");
-  await deploy(cluster, "n2", withCursor());
+  await deploy(cluster, "n2", newProgram());
   network.heal();
   assertEquals(count(cluster, "migrationTrial"), 2);
 }
@@ -115,6 +115,17 @@ slow(test)(
     assertEquals(await cluster.notes(), ["A", "B", "C", "D"]);
   },
 );
+
+slow(test)("nodes that have made a trial yield to an older node that can migrate", {}, async (cluster) => {
+  const version2 = () => ({ program: { version: 2, migrations: { ...withCursor().program.migrations, 2: () => {} } } });
+  await tryOnBoth(cluster, version2);
+  await cluster.stop("n3");
+  await cluster.event("would skip a batch");
+  // No node has the state's version any more, and only n3 can run the first step.
+  await cluster.start("n3", withCursor());
+  await cluster.until("the first step", () => Number(cluster.figure("stateVersion")) >= 1);
+  assertEquals(await cluster.notes(), ["A", "B", "C"]);
+});
 
 slow(test)("if only nodes that have made a trial are left, the migration waits for a restart", {}, async (cluster) => {
   await tryOnBoth(cluster);
