@@ -1,4 +1,4 @@
-/** Continues the swarm of `simulation_long_test.ts`, with seeds that `test:weekly` derives from the commit. */
+/** Continues the swarm of `swarm_long_test.ts`, with seeds that `test:weekly` derives from the commit. */
 import { assertEquals } from "@std/assert";
 import { freshSeed } from "../support/seeds.ts";
 import { runSeed } from "./run_seed.ts";
