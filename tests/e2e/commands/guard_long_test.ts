@@ -43,7 +43,10 @@ Deno.test("guard: the program gets every variable, including those that a shell 
   for (const words of [[...lock, Deno.execPath()], [...connect, odd]]) {
     await using command = new RunningCommand([...words, ...print], { env });
     assertEquals(await command.exit(), 0, command.printed);
-    const found: Record<string, string> = JSON.parse(command.printed);
+    // On standard error, `connect` warns that the program has not opened the database.
+    const found: Record<string, string> = JSON.parse(
+      command.printed.replace(/balsa: The program has not opened.*\n/, ""),
+    );
     assertEquals(Object.fromEntries(Object.keys(env).map((name) => [name, found[name]])), env);
     assertEquals(Object.keys(found).filter((name) => name.startsWith("BALSA_CARRIED")), []);
   }
