@@ -149,7 +149,8 @@ export class Backlog {
     const { clerk, keys } = this.#context;
     this.#isWatching = true;
     try {
-      await using watch = clerk.watch({ prefix: keys.queued }, { fromIndex: this.#index + 1, signal: this.#signal });
+      const watch = clerk.watch({ prefix: keys.queued }, { fromIndex: this.#index + 1, signal: this.#signal });
+      await using _watch = watch; // See `tests/minify_long_test.ts`.
       await watch.next();
     } catch {
       // The next read reports a fault that is not the watch's own.

@@ -77,7 +77,7 @@ const stampReadIntervalMs = 250;
  * await mails.add({ to: "ada" });
  *
  * const done = Promise.withResolvers<boolean>();
- * await using worker = mails.work(async (job) => {
+ * await using _worker = mails.work(async (job) => {
  *   done.resolve(await job.complete({ then: [step.increment(`sent/${job.data.to}`)] }));
  * });
  * console.log(await done.promise, await clerk.get("sent/ada")); // true 1
