@@ -8,6 +8,9 @@
 export const release = "0.11.0";
 
 const commitNotice = "It expects the exact messages, and a leader now announces a commit with an extra heartbeat.";
+const expiryMark = "It compares the unused value of a deletion, which now marks an expiry.";
+const clusterId = "It dials through the internal `Connections` without the cluster id, which is now required.";
+const connectedPeers = "Its node reports connections to the peers that it expects the notice to count as down.";
 
 /** The reason for each failure: `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }`. */
 export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, string>>>> = {
@@ -18,6 +21,13 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   "tests/kv/connect/http_test.ts": {
     "KV Connect over HTTP: a connection that has reached its watch limit cannot open a new watch until it closes one":
       "The message wrongly gave the limit to the program, instead of each Deno.openKv().",
+  },
+  "tests/kv/shards/backup/source_test.ts": {
+    "shards restore: a fetch is refused with the reason if the backup cannot be read, and can be retried": clusterId,
+  },
+  "tests/kv/shards/refusals_test.ts": {
+    "group: refuses requests for another group's copy, or for bytes past the end of its own copy, and keeps that copy":
+      clusterId,
   },
   "tests/raft/common/ports/read_slice_test.ts": {
     "read slice: waiting selectors see a whole state across a snapshot, and end when the node closes":
@@ -35,6 +45,20 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
     "scenario log_repair.txt": commitNotice,
     "scenario read_index.txt": commitNotice,
     "scenario snapshot.txt": commitNotice,
+  },
+  "tests/raft/rsm/service/client/servers/cluster_survey_test.ts": {
+    "(the whole file)": "It imports an internal module that has moved. Today's file differs only in that import.",
+  },
+  "tests/releases/store_layout_long_test.ts": {
+    "releases: the store behaves as that of 0.8.0 under random commands, with open views": expiryMark,
+    "releases: the store behaves as that of 0.8.0 under random commands, with open views ... seed 1": expiryMark,
+  },
+  "tests/shell/common/waiting_test.ts": {
+    "without a quorum, the notice says how many nodes answer and how many are needed": connectedPeers,
+    "the notice does not count non-voters": connectedPeers,
+    "the notice counts all members of the cluster, not only the listed servers": connectedPeers,
+    "if the nodes can reach the leader but the client cannot, the notice does not blame the cluster":
+      "It expects the advice to forward the leader's port, which a relay makes needless.",
   },
   "tests/simulation/operations/generators_test.ts": {
     "operations scenario: every public method has a generator": "It lists the Clerk's methods, and `queue` is new.",
