@@ -23,8 +23,9 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^jobs\//,
     checks: /^release bytes$/,
-    factor: 1.15,
-    reason: "Since 0.3.0, each attempt of an effect has a log entry, so that a cancelled effect cannot start.",
+    factor: 1.4,
+    reason: "Since 0.3.0, each attempt of an effect has a log entry, so that a cancelled effect cannot start. " +
+      "Since 0.12.0, a quiet leader announces each of these small commits with a heartbeat.",
   },
   {
     cells: /^jobs\/(?:slow-disks|uneven-disks|distant|longer-route)\//,
@@ -37,12 +38,6 @@ export const exceptions: readonly Exception[] = [
     checks: /^twin p99 put$/,
     factor: 2.4,
     reason: "A session moves with its shard, so the first write to each shard waits for a commit that opens one.",
-  },
-  {
-    cells: /^ttls\/reset\//,
-    checks: /^twin p99 put$/,
-    factor: 1.05,
-    reason: "Opening it takes a round trip of 21 ms.",
   },
   {
     cells: /^import\/(?:slow-disks|uneven-disks)\//,
@@ -114,12 +109,6 @@ export const exceptions: readonly Exception[] = [
       "0.4.0 does the same if it is stopped 2 ms later.",
   },
   {
-    cells: /^large-values\/rolling-restart\/connect\/default$/,
-    checks: /^release bytes$/,
-    factor: 1.15,
-    reason: "A call takes 90 or 106 kB, depending on the schedule. With 0.9.0, --shift 1 and --shift 3 give 106.",
-  },
-  {
     cells: /^(?:steady\/longer-route|import\/narrow-client|leases\/(?:narrow-client|silent-leader))\/ShardClerk\//,
     checks: /^twin (?:bytes|p99 (?:put|get))$/,
     factor: 1.1,
@@ -127,24 +116,11 @@ export const exceptions: readonly Exception[] = [
       "batch, whereas each shard needs its own.",
   },
   {
-    cells: /^import\/uneven-disks\/ShardClerk\//,
-    checks: /^release p99 get$/,
-    factor: 1.4,
-    reason: "p99 is 51 ms if one get meets the import's last commit, and waits until it is applied. With 0.4.0, a " +
-      "ShardClerk's does with --shift 4 and --shift 6.",
-  },
-  {
     cells: /^import\/longer-route\/connect\//,
     checks: /^release p99 get$/,
     factor: 1.65,
     reason: "Since 0.8.0, the import ends sooner, and one get meets its last commits. It takes two round trips, as " +
       "it does if the route is long from the start.",
-  },
-  {
-    cells: /^ttls\/uneven-disks\/(?:Clerk|HTTP)\//,
-    checks: /^release p99 put$/,
-    factor: 1.45,
-    reason: "p99 is 339 ms on some schedules. With 0.4.0, they include --shift 2 and --shift 3.",
   },
   {
     cells: /^sequential\/distant-tls\/ShardClerk\/1s$/,

@@ -31,10 +31,10 @@ export const capacitySample: readonly string[] = capacityCells.filter((name) => 
 
 /**
  * The metrics that vary by more than 2 % of the capacity from one schedule to another. Each number is the range of the
- * medians of 0.7.0 with `--shift` 0 to 9, as `--verbose` prints them.
+ * medians with ten or more values of `--shift`, as `--verbose` prints them.
  */
 const spreads: Readonly<Record<string, Metrics>> = {
-  "capacity/2x/slow-processor": { unused: 22, unknown: 24 },
+  "capacity/2x/slow-processor": { unused: 22, unknown: 34 },
   "capacity/4x/slow-processor": { unused: 13, unknown: 8 },
 };
 
