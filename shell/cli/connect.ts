@@ -10,10 +10,11 @@
  * @module
  */
 import { ConnectDoor } from "../../kv/internal_node.ts";
-import { permittedVariable, readServers, splitAddress, trimToken } from "../../raft/internal.ts";
+import { readServers, splitAddress, trimToken } from "../../raft/internal.ts";
 import { CommandFailed, exitOk, UsageError } from "../common/failure.ts";
 import type { Command, Flags } from "../common/command.ts";
 import type { Output } from "../common/output.ts";
+import { hasHttpProxy, noProxyFor, proxyExemption } from "../process/proxy_exemption.ts";
 import { runGuarded } from "../process/run_guarded.ts";
 import { listen as listenForSignals } from "../process/signals.ts";
 import { readIdentity } from "../common/target.ts";
@@ -83,7 +84,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
             accessToken === "" ? "any" : "the same"
           } value in DENO_KV_ACCESS_TOKEN.`,
       );
-      if (proxyVariables.some(permittedVariable)) {
+      if (hasHttpProxy()) {
         output.note(
           `It also needs NO_PROXY=${noProxyFor(urlOf(listen, port))}, or Deno sends its calls to your HTTP proxy.`,
         );
@@ -95,7 +96,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     const env = {
       DENO_KV_DEFAULT_PATH: url,
       DENO_KV_ACCESS_TOKEN: trimToken(accessToken) || "any",
-      ...proxyExemption(url),
+      ...proxyExemption(url, args),
     };
     return await runClient(output, [program, ...args], env, () => isOpened).finally(() => drain(server));
   }
@@ -132,31 +133,6 @@ async function runClient(
   }).finally(() => clearTimeout(timer));
   warnUnlessOpened("before its exit");
   return code;
-}
-
-/** Deno sends even requests for loopback to the proxy in one of these, with the access token and the data. */
-const proxyVariables = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
-
-/**
- * Returns the variables that keep a program's calls to `url` away from the user's HTTP proxy. They are as few as
- * possible, because an inherited variable hides the one in the program's `.env` file.
- */
-function proxyExemption(url: string): Record<string, string> {
-  if (!proxyVariables.some(permittedVariable)) return {};
-  const upper = permittedVariable("NO_PROXY");
-  const lower = permittedVariable("no_proxy");
-  // Deno prefers NO_PROXY, so the program can still set that.
-  if (upper === undefined && lower === undefined) return { no_proxy: noProxyFor(url) };
-  // curl and Python prefer no_proxy, and accept the wildcard only by itself.
-  if (upper === "*") return { no_proxy: lower || "*", NO_PROXY: noProxyFor(url) };
-  return { NO_PROXY: noProxyFor(url) };
-}
-
-/** Returns a value for `NO_PROXY`: the user's own exceptions, and the host of `url`. Deno's `*` omits IP addresses. */
-function noProxyFor(url: string): string {
-  const exempt = permittedVariable("NO_PROXY") || permittedVariable("no_proxy");
-  const host = new URL(url).hostname.replace(/[[\]]/g, "");
-  return exempt ? `${exempt},${host}` : host;
 }
 
 /**

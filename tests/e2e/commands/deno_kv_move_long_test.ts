@@ -75,15 +75,22 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
   await test.step("connect does not hide the exceptions in the program's .env file", async () => {
     const read = 'console.log((await (await Deno.openKv()).get(["order"])).value, Deno.env.get(Deno.args[0]))';
     Deno.writeTextFileSync(`${cwd}/read.ts`, read);
-    const run = (variables, file, name) => {
+    const run = (variables, file, name, path = "") => {
       Deno.writeTextFileSync(`${cwd}/.env`, file);
       const unset = "unset HTTP_PROXY http_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
-      return runScript(`${unset}; ${variables} ${copy.replace(/copy\.ts.*/, `--env-file read.ts ${name}`)}`, cwd);
+      return runScript(
+        `${unset}; ${variables} ${copy.replace(/copy\.ts.*/, `--env-file${path} read.ts ${name}`)}`,
+        cwd,
+      );
     };
     const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
     const hosts = "127.0.0.1,.test";
     assertEquals(await run(deadProxy, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
     assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`, "no_proxy"), `paid ${hosts}\n`);
+    assertEquals(await run(deadProxy, `no_proxy="${hosts}"`, "no_proxy"), `paid ${hosts},127.0.0.1\n`);
+    assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
+    Deno.writeTextFileSync(`${cwd}/prod.env`, "no_proxy=.prod");
+    assertEquals(await run(deadProxy, "no_proxy=.test", "no_proxy", "=prod.env"), "paid .prod,127.0.0.1\n");
     assertEquals(await run(deadProxy, "", "no_proxy"), "paid 127.0.0.1\n");
   });
 
