@@ -188,7 +188,7 @@ async function checkLeader(context: ShellContext, { clusterId, members }: Member
   const report = isFromLeader(direct) ? direct : (await context.askThroughServers(signal)).find(isFromLeader);
   signal.throwIfAborted();
   if (report !== undefined) return checkReports([report]);
-  context.output.note(`The leader ${leader.name} cannot be reached from here, so shard transfers were not checked`);
+  throw new CommandFailed(`Cannot check the shard transfers: the leader ${leader.name} cannot be reached from here`);
 }
 
 function checkReports(reports: readonly ServerReport[]): void {

@@ -197,5 +197,5 @@ Deno.test("status --check: ignores another cluster at the address of a group's l
   };
   assertEquals(await check(leader), "0 ");
   assertStringIncludes(await check({ ...leader, degraded: "it waits" }), "n1: it waits.");
-  assertEquals(await check(), "0 The leader n1 cannot be reached from here, so shard transfers were not checked");
+  assertMatch(await check(), /^1 .*Cannot check the shard transfers: the leader n1 cannot be reached from here/);
 });
