@@ -1,6 +1,7 @@
 /** Another cluster has taken an address that clients were given, or that a node has for its leader. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { Network } from "../../../raft/common/ports/network.ts";
+import { sleep } from "../../../raft/common/ports/clock.ts";
 import { KvServer, MembersClient } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
@@ -111,4 +112,19 @@ slow.test("reused address: a used MembersClient warns once when its given addres
     const { clusterId } = await members.list();
     assertEquals(warnings.length, 1);
     assertMatch(warnings[0] ?? "", new RegExp(`cluster ${idOf(cluster)} at .* was replaced by cluster ${clusterId}`));
+  }));
+
+Deno.test("reused address: an abort ends a MembersClient's wait for a silent address", () =>
+  inCluster(async (cluster) => {
+    await membersOf(cluster).remove("n3");
+    const { clock, network } = cluster.simulation;
+    network.disconnect("n3");
+    const stop = new AbortController();
+    const given = ["n1", "n3"].map((id) => cluster.address(id));
+    const listing = new MembersClient(given, { ...cluster.platform(), signal: stop.signal }).list();
+    await sleep(clock, 300);
+    const abortedMs = clock.monotonicMs();
+    stop.abort(new Error("stopped"));
+    await assertRejects(() => listing, Error, "stopped");
+    assertEquals(clock.monotonicMs(), abortedMs);
   }));
