@@ -12,6 +12,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { unpackBundle } from "../../releases/bundle.ts";
 import { until } from "../../support/until.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
+import { WatchedQueue } from "./watched_queue.ts";
 
 /** The number of Clerks in each client process. */
 const clerks = 4;
@@ -162,11 +163,11 @@ class ClientProcess {
   }
 }
 
-/** Unpacks the module of an earlier release, and writes the node and client programs for both releases. */
-async function writePrograms(directory: string, earlier: EarlierRelease): Promise<void> {
+/** Writes the node and client programs for both releases. `bundle` is the URL of the earlier one. */
+async function writePrograms(directory: string, earlier: EarlierRelease, bundle: string): Promise<void> {
   // Only a pending switch of the cluster version keeps the quota from dropping.
   const keepsQuota = earlier.clusterVersion < currentVersion;
-  for (const [name, release] of [["first", await unpackBundle(earlier.name, directory)], ["now", now]] as const) {
+  for (const [name, release] of [["first", bundle], ["now", now]] as const) {
     await Deno.writeTextFile(`${directory}/${name}_node.ts`, nodeProgram(release, release === now && keepsQuota));
     await Deno.writeTextFile(`${directory}/${name}_clients.ts`, clientProgram(release));
   }
@@ -179,6 +180,8 @@ interface EarlierRelease {
   readonly clusterVersion: number;
   /** Whether the test ends by finishing the upgrade, while the clients of both releases contend for the lock. */
   readonly switchesVersion: boolean;
+  /** Whether the load includes a queue and watches, and the test ends by rolling all nodes back. */
+  readonly isRoundTrip?: boolean;
 }
 
 /** Fills the store to 60 % of its quota, and returns the quota. */
@@ -206,7 +209,8 @@ async function finishUpgrade(nodes: ProcessCluster, quotaBytes: number): Promise
 export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   await using nodes = new ProcessCluster();
   const { directory, ids, addresses: servers } = nodes;
-  await writePrograms(directory, earlier);
+  const bundle = await unpackBundle(earlier.name, directory);
+  await writePrograms(directory, earlier, bundle);
   const start = (id: string, release: "first" | "now"): void => {
     const deno = release === "first" || earlier.clusterVersion === currentVersion ? [...denoRun, smallHeap] : denoRun;
     const args = [...deno, `${directory}/${release}_node.ts`, id, JSON.stringify(nodes.peers), nodes.dataDir(id)];
@@ -219,6 +223,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
 
   await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers, `${directory}/holder`);
   await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers, `${directory}/holder`);
+  await using jobs = earlier.isRoundTrip ? new WatchedQueue(servers, (await import(bundle)).Clerk) : null;
   const untilProgress = async (): Promise<void> => {
     const before = [first, later].map(({ progress }) => progress.calls);
     const turnsOf = (): number => first.progress.turns + later.progress.turns;
@@ -228,10 +233,12 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
       return turnsOf() > turnsBefore + 3 &&
         [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
     }, { timeoutMs: 30_000 });
+    await jobs?.untilProgress();
   };
   await untilProgress();
   const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
-  for (const [id, release] of steps) {
+  const rollback = earlier.isRoundTrip ? ids.map((id) => [id, "first"] as const) : [];
+  for (const [id, release] of [...steps, ...rollback]) {
     await nodes.stop(id);
     start(id, release);
     await until(`${id} to catch up`, async () => {
@@ -258,6 +265,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
     await untilProgress();
   }
 
+  if (jobs !== null) console.log(`${await jobs.finish()} jobs, each completed once and seen by both watches`);
   const outcomes = await Promise.all([first.finish(), later.finish()]);
   for (const { problem } of outcomes) assertEquals(problem, undefined);
   const shared = (await clerk.get("shared")).split(";").slice(0, -1);
