@@ -1,20 +1,19 @@
 /**
  * Moves shards continuously between groups of real processes, while many clients make calls and servers are killed with
- * SIGKILL. Run it with `deno run -A tests/e2e/shards/shards_campaign.ts [SECONDS]`. The history must be linearizable,
- * and every acknowledged append must be present exactly once. Half of the shards never move. For the keys in those
- * shards, the report compares the latency before and during the moves.
+ * SIGKILL. The history must be linearizable, and every acknowledged append must be present exactly once. Half of the
+ * shards never move. For the keys in those shards, the report compares the latency before and during the moves.
  *
  * @module
  */
-import { ClerkError } from "../../../kv/client/errors.ts";
-import { ShardController } from "../../../kv/shards/client/controller.ts";
-import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
-import { shardOf } from "../../../kv/shards/config.ts";
-import { checkLinearizability, HistoryRecorder } from "../../../raft/testing/mod.ts";
-import { LocalShards, type NodeChild, startNode } from "../../../shell/process/local_cluster.ts";
-import { median } from "../../bench/measure.ts";
-import { waitMs } from "../../bench/shards_load.ts";
-import { Ledger } from "../../simulation/checks/ledger.ts";
+import { ClerkError } from "../../kv/client/errors.ts";
+import { ShardController } from "../../kv/shards/client/controller.ts";
+import { ShardClerk } from "../../kv/shards/client/clerk.ts";
+import { shardOf } from "../../kv/shards/config.ts";
+import { checkLinearizability, HistoryRecorder } from "../../raft/testing/mod.ts";
+import { LocalShards, type NodeChild, startNode } from "../../shell/process/local_cluster.ts";
+import { median } from "../bench/measure.ts";
+import { waitMs } from "../bench/shards_load.ts";
+import { Ledger } from "../simulation/checks/ledger.ts";
 
 const [groupCount, shardCount, clientCount] = [3, 12, 16];
 
@@ -178,10 +177,4 @@ export async function runCampaign(options: CampaignOptions): Promise<CampaignRep
     await campaign.stop();
     await Deno.remove(dataDir, { recursive: true });
   }
-}
-
-if (import.meta.main) {
-  const report = await runCampaign({ quietMs: 10_000, movingMs: 1_000 * Number(Deno.args[0] ?? 60) });
-  console.log(JSON.stringify(report, null, 2));
-  Deno.exit(report.problem === null ? 0 : 1);
 }
