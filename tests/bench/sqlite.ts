@@ -3,6 +3,7 @@
  *
  * It compares inserts over HTTP with those of one plain SQLite, in alternating turns. It then grows the database to each
  * size, kills and restarts each node, and replaces one node's disk. The peak is the highest `VmHWM` of any node so far.
+ * A restart scans the log since the last snapshot, which grows to a quarter of the database.
  *
  * @module
  */

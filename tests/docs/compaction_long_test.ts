@@ -1,12 +1,12 @@
-/** Follows "Free space after a deletion" in `docs/memory.md`. */
+/** Follows "Free space after a deletion" in `docs/memory.md`, whose commands are in `docs/embed.md`. */
 import { assert, assertEquals } from "@std/assert";
 import { readdirSync, readFileSync, rmSync, statSync } from "node:fs";
 import { KvServer } from "../../mod.ts";
 import { freeAddress } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";
 
-const guide = readFileSync(new URL("../../docs/memory.md", import.meta.url), "utf8");
-const section = guide.slice(guide.indexOf("## Free space after a deletion"));
+const guide = readFileSync(new URL("../../docs/embed.md", import.meta.url), "utf8");
+const section = guide.slice(guide.indexOf("## Copy, back up and restore"));
 const [save, restore] = [...section.matchAll(/^```sh\n([^`]+)/gm)].map(([, commands]) => commands);
 
 const valueBytes = 100_000;
@@ -19,7 +19,7 @@ function bytesIn(directory: string): number {
 Deno.test("the guide's compaction frees the space of deleted keys, and keeps the others", async () => {
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => rmSync(path, { recursive: true }));
-  const options = { dataDir: `${cwd}/data/node`, listen: freeAddress() };
+  const options = { dataDir: `${cwd}/data/web`, listen: freeAddress() };
   {
     await using server = await KvServer.start(options);
     await using clerk = server.clerk();

@@ -12,7 +12,9 @@ const [nodePort, webPort] = freePorts(2);
 const guide = readFileSync(new URL("docs/embed.md", root), "utf8")
   .replace("8000", `${webPort}`);
 const blocks = guide.match(/(?<=```sh\n)[^`]+/g).map((block) => block.trim());
-const [ship, serve, runTests, save, restore, salvage, recover, ...untested] = blocks;
+const [ship, serve, runTests, save, restore, ...untested] = blocks;
+const [, afterDamage] = readFileSync(new URL("docs/recovery.md", root), "utf8").split("### The only copy is damaged");
+const [salvage, recover] = afterDamage.replaceAll("DIR", "data/web").match(/(?<=```sh elsewhere\n)[^`]+/g);
 
 function createProject(cwd) {
   writeFileSync(`${cwd}/deno.json`, JSON.stringify({ imports: { "@balsa/balsa": `${root}mod.ts` } }));

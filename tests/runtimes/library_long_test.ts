@@ -2,6 +2,13 @@
  * Tests the library on the runtimes that the README promises. The newest are fetched by tag, so a new version of a
  * runtime can fail these tests without any change here. They share a file, because `npx` must not install one package
  * twice at the same time.
+ *
+ * - `--filter model:` compares a store of 36,000 keys, a sharded store, `replicate()` and Deno KV's table with a `Map`.
+ *   Each runtime writes bytes, and text in many scripts, through two snapshots with default thresholds. Another then
+ *   restarts the node and restores its backup. `MODEL_SEED=N` selects other writes.
+ * - `--filter quick:` runs the quick tests of `tests/kv` and `tests/raft`, compiled like the npm package.
+ *   `RUNTIME_TESTS=PATTERN` selects files. A test whose own code needs Deno is skipped and counted. Any other failure
+ *   needs an entry in `quick/exceptions.ts`.
  */
 import { assert, assertEquals } from "@std/assert";
 import { relative } from "node:path";
