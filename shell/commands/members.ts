@@ -33,7 +33,7 @@ export const memberCommands: readonly ShellCommand[] = [
     usage: "[--json] [--check] [--wide]",
     description: "Show role, term, leader and log of each node",
     details: [
-      "`--check` exits with code 1 if there is no leader, a member is silent or",
+      "`--check` exits with code 1 if no leader answers, a member is silent or",
       "does not store the committed entries within 5 s, a server is not ready, the",
       "store is degraded, or the servers belong to different clusters. A silent",
       "non-voter only gets a note. `status` also prints each node's warnings, such",

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { parseEnv } from "node:util";
+import { dirname, join } from "node:path";
 import { permittedVariable } from "../../raft/internal.ts";
 
 const proxyVariables = ["HTTP_PROXY", "http_proxy", "ALL_PROXY", "all_proxy"];
@@ -18,39 +18,58 @@ export function hasHttpProxy(): boolean {
  * Returns the variables that exempt `url` for a program with the arguments `args`. They are as few as possible, because
  * an inherited variable hides the one in the program's `.env` file.
  */
-export function proxyExemption(url: string, args: readonly string[]): Record<string, string> {
+export function proxyExemption(
+  url: string,
+  args: readonly string[],
+  note: (text: string) => void,
+): Record<string, string> {
   if (!hasHttpProxy()) return {};
   const upper = permittedVariable("NO_PROXY");
   const lower = permittedVariable("no_proxy");
   // curl and Python prefer no_proxy, and accept the wildcard only by itself.
   if (upper === "*") return { no_proxy: lower || "*", NO_PROXY: noProxyFor(url) };
   if (upper !== undefined || lower === "*") return { NO_PROXY: noProxyFor(url) };
+  const file = lower === undefined ? envFilesOf(args).find(setsNoProxy) : undefined;
   // Deno prefers NO_PROXY, so the program can still set that.
-  return { no_proxy: noProxyFor(url, lower ?? noProxyInEnvFiles(args)) };
+  if (file === undefined) return { no_proxy: noProxyFor(url) };
+  note(
+    `balsa: ${file} sets no_proxy. Unless the program loads that file and it lists ${noProxyFor(url)}, ` +
+      "Deno sends the program's calls to your HTTP proxy. To be sure, set NO_PROXY for this command",
+  );
+  return {};
 }
 
 /** Returns a value for `NO_PROXY`: the user's own exceptions, and the host of `url`. Deno's `*` omits IP addresses. */
-export function noProxyFor(
-  url: string,
-  exempt: string | undefined = permittedVariable("NO_PROXY") || permittedVariable("no_proxy"),
-): string {
+export function noProxyFor(url: string): string {
+  const exempt = permittedVariable("NO_PROXY") || permittedVariable("no_proxy");
   const host = new URL(url).hostname.replace(/[[\]]/g, "");
   return exempt ? `${exempt},${host}` : host;
 }
 
-/** Returns `no_proxy` from the files that `args` name, or else from `.env`, which a task or the program may load. */
-function noProxyInEnvFiles(args: readonly string[]): string | undefined {
-  const named = args.flatMap((argument) => /^--env(?:-file)?=(.+)/.exec(argument)?.[1] ?? []);
-  const paths = named.length > 0 ? named : [".env"];
-  return paths.map(noProxyIn).findLast((value) => value !== undefined);
+/** Returns the files of variables that a program or its task may load. Deno also searches the parent directories. */
+function envFilesOf(args: readonly string[]): string[] {
+  const files = args.flatMap((argument) => /^--env(?:-file)?=(.+)/.exec(argument)?.[1] ?? []);
+  let directory = tryReading(".", () => Deno.cwd());
+  while (directory !== null) {
+    const entries = tryReading(directory, (path) => [...Deno.readDirSync(path)]) ?? [];
+    for (const { name } of entries) if (name.includes(".env")) files.push(join(directory, name));
+    const parent = dirname(directory);
+    directory = parent === directory ? null : parent;
+  }
+  return files;
 }
 
-function noProxyIn(path: string): string | undefined {
+function setsNoProxy(file: string): boolean {
+  // A pipe can be read only once, and that is for the program.
+  const text = tryReading(file, (path) => Deno.statSync(path).isFile ? Deno.readTextFileSync(path) : "");
+  return /^\s*(?:export\s+)?no_proxy\s*=/m.test(text ?? "");
+}
+
+/** Returns null if `path` cannot be read without asking. */
+function tryReading<Result>(path: string, read: (path: string) => Result): Result | null {
   try {
-    if (Deno.permissions.querySync({ name: "read", path }).state !== "granted") return undefined;
-    // A pipe can be read only once, and that is for the program.
-    return Deno.statSync(path).isFile ? parseEnv(Deno.readTextFileSync(path)).no_proxy : undefined;
+    return Deno.permissions.querySync({ name: "read", path }).state === "granted" ? read(path) : null;
   } catch {
-    return undefined; // The program reports a file that it cannot read.
+    return null;
   }
 }
