@@ -10,6 +10,9 @@ import { runScript } from "../../support/script.ts";
 
 const guide = Deno.readTextFileSync(new URL("../../../docs/deno_kv.md", import.meta.url));
 
+/** On a busy machine, `connect` may note that its connection has taken a second. */
+const withoutWaits = (printed) => printed.replace(/^Calls are waiting.*\n/gm, "");
+
 Deno.test("a move from Deno KV does not fail silently", async (test) => {
   await using stack = new AsyncDisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
@@ -22,7 +25,7 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
   const finish = async (command) => {
     await command.process.stdin.close();
     assertEquals(await command.exit(), 0, command.printed);
-    return command.printed;
+    return withoutWaits(command.printed);
   };
   const notesOf = async (command, isTerminal) => {
     const output = new RecordedOutput(isTerminal);
@@ -51,7 +54,7 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
   });
 
   await test.step("copy.ts prints its count, and an empty listing mentions the keys on a terminal", async () => {
-    assertEquals(await runScript(copy, cwd), "Keys copied: 1\n");
+    assertEquals(withoutWaits(await runScript(copy, cwd)), "Keys copied: 1\n");
     for (const command of ["scan", "ls"]) {
       assertStringIncludes((await notesOf(command, true)).join(), "1 Deno.openKv key");
       assertEquals(await notesOf(command, false), []);
@@ -81,7 +84,7 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
       return runScript(
         `${unset}; ${variables} ${copy.replace(/copy\.ts.*/, `--env-file${path} read.ts ${name}`)}`,
         cwd,
-      );
+      ).then(withoutWaits);
     };
     const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
     const hosts = "127.0.0.1,.test";
