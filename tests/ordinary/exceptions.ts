@@ -49,7 +49,7 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^leases\//,
     checks: /^twin bytes$/,
-    factor: 1.15,
+    factor: 1.16,
     reason: "The renewals of a Clerk's leases share a batch, whereas each shard needs its own.",
   },
   {
@@ -70,9 +70,9 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^watches\/silent-leader\//,
     checks: /^twin p99 event$/,
-    factor: 20,
-    reason: "A ShardClerk polls the leader, which has each change up to 50 ms earlier. So all four watches have one " +
-      "late event. Of the Clerks' watches only one does, which their p99 omits.",
+    factor: 55,
+    reason: "A ShardClerk polls the leader, so all four watches have one event that is a second late, as in earlier " +
+      "releases. Of the Clerks' watches only one does, which their p99 of 1 ms omits.",
   },
   {
     cells: /^ttls\/uneven-disks\//,
@@ -127,5 +127,24 @@ export const exceptions: readonly Exception[] = [
     checks: /^twin (?:failed|bytes)$/,
     factor: 2,
     reason: "As with the best release, two calls time out in the outage of 2 s. A Clerk's second ends just in time.",
+  },
+  {
+    cells: /^(?:many-clients\/(?:slow-disks|stall)|watches\/preferred-leader)\/ShardClerk\//,
+    checks: /^release bytes$/,
+    factor: 1.15,
+    reason: "Since 0.12.0, a quiet leader announces each commit with a heartbeat. That adds up to 16 % here.",
+  },
+  {
+    cells: /^(?:pool\/longer-route\/Clerk|ttls\/slow-disks\/(?:Clerk|HTTP))\//,
+    checks: /^release p99 put$/,
+    factor: 2.4,
+    reason: "The p99 is one call, which takes one round of 150 ms or several, depending on --shift. The releases " +
+      "were recorded with the former.",
+  },
+  {
+    cells: /^import\/(?:uneven-disks\/Clerk|narrow-peers\/ShardClerk)\/default$/,
+    checks: /^(?:release|twin) p99 get$/,
+    factor: 1.4,
+    reason: "The p99 is one call, which is up to 33 ms slower on some schedules; with uneven disks, also in 0.11.0.",
   },
 ];
