@@ -128,3 +128,14 @@ Deno.test("reused address: an abort ends a MembersClient's wait for a silent add
     await assertRejects(() => listing, Error, "stopped");
     assertEquals(clock.monotonicMs(), abortedMs);
   }));
+
+Deno.test("reused address: a node that is in no cluster yet does not replace a cluster that is down", () =>
+  inCluster(async (cluster, warnings) => {
+    await cluster.start("n4", { peers: undefined, join: [cluster.address("n5")] });
+    const given = ["n4", "n1"].map((id) => cluster.address(id));
+    const members = new MembersClient(given, { ...cluster.platform(), timeoutMs: 1_000 });
+    assertEquals((await members.list()).clusterId, idOf(cluster));
+    for (const id of ["n1", "n2", "n3"]) cluster.kill(id);
+    await assertRejects(() => members.list(), Error, "is in no cluster yet");
+    assertEquals(warnings, []);
+  }));
