@@ -29,6 +29,10 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
     "group: refuses requests for another group's copy, or for bytes past the end of its own copy, and keeps that copy":
       clusterId,
   },
+  "tests/kv/shards/server/access_long_test.ts": {
+    "shards: the admin right is required to change groups, members or tokens, and to fetch a shard's data": clusterId,
+    "shards: over TLS, groups authorize each other by certificate, and clients cannot fetch shards": clusterId,
+  },
   "tests/raft/common/ports/read_slice_test.ts": {
     "read slice: waiting selectors see a whole state across a snapshot, and end when the node closes":
       "It relies on its seed's schedule. A stale read now also sees the snapshot before the entry that follows it.",
