@@ -10,6 +10,7 @@ export const release = "0.11.0";
 const commitNotice = "It expects the exact messages, and a leader now announces a commit with an extra heartbeat.";
 const expiryMark = "It compares the unused value of a deletion, which now marks an expiry.";
 const clusterId = "It dials through the internal `Connections` without the cluster id, which is now required.";
+const bundlesSurvey = "It bundles the released cluster_survey_test.ts, which imports a module that has moved.";
 const connectedPeers = "Its node reports connections to the peers that it expects the notice to count as down.";
 
 /** The reason for each failure: `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }`. */
@@ -32,6 +33,10 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   "tests/kv/shards/server/access_long_test.ts": {
     "shards: the admin right is required to change groups, members or tokens, and to fetch a shard's data": clusterId,
     "shards: over TLS, groups authorize each other by certificate, and clients cannot fetch shards": clusterId,
+  },
+  "tests/raft/common/monitoring/alerts_and_dashboard_test.ts": {
+    "docs/metrics.md lists every metric and every event, exactly as the code defines them":
+      "The released page described the gauge of the store's size wrongly, and its help text has been corrected.",
   },
   "tests/raft/common/ports/read_slice_test.ts": {
     "read slice: waiting selectors see a whole state across a snapshot, and end when the node closes":
@@ -56,6 +61,10 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   "tests/releases/store_layout_long_test.ts": {
     "releases: the store behaves as that of 0.8.0 under random commands, with open views": expiryMark,
     "releases: the store behaves as that of 0.8.0 under random commands, with open views ... seed 1": expiryMark,
+  },
+  "tests/runtimes/library_long_test.ts": {
+    "quick: the library's tests pass on node@latest": bundlesSurvey,
+    "quick: the library's tests pass on bun@latest": bundlesSurvey,
   },
   "tests/shell/common/waiting_test.ts": {
     "without a quorum, the notice says how many nodes answer and how many are needed": connectedPeers,
