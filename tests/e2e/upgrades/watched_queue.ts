@@ -8,7 +8,6 @@ import { Clerk, type Queue, step } from "../../../mod.ts";
 import { until } from "../../support/until.ts";
 
 const prefix = "done/";
-const patience = { timeoutMs: 30_000 };
 
 /** Each job increments its own key, so a watch must see the value 1 once for each job. */
 export class WatchedQueue implements AsyncDisposable {
@@ -75,6 +74,6 @@ export class WatchedQueue implements AsyncDisposable {
     await until(`the watches to see ${jobs} jobs`, () => {
       assertEquals(this.#errors, []);
       return this.#seen.every((events) => events.length >= jobs);
-    }, patience);
+    }, { timeoutMs: 30_000 });
   }
 }
