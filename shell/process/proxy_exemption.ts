@@ -28,12 +28,14 @@ export function proxyExemption(
   const lower = permittedVariable("no_proxy");
   // curl and Python prefer no_proxy, and accept the wildcard only by itself.
   if (upper === "*") return { no_proxy: lower || "*", NO_PROXY: noProxyFor(url) };
-  if (upper !== undefined || lower === "*") return { NO_PROXY: noProxyFor(url) };
-  const file = lower === undefined ? envFilesOf(args).find(setsNoProxy) : undefined;
-  // Deno prefers NO_PROXY, so the program can still set that.
-  if (file === undefined) return { no_proxy: noProxyFor(url) };
+  if (upper !== undefined) return { NO_PROXY: noProxyFor(url) };
+  // Deno prefers NO_PROXY, so that is left to the program if possible.
+  const name = lower === "*" ? "NO_PROXY" : "no_proxy";
+  const isInherited = permittedVariable(name) !== undefined;
+  const file = isInherited ? undefined : envFilesOf(args).find((path) => setsVariable(path, name));
+  if (file === undefined) return { [name]: noProxyFor(url) };
   note(
-    `balsa: ${file} sets no_proxy. Unless the program loads that file and it lists ${noProxyFor(url)}, ` +
+    `balsa: ${file} sets ${name}. Unless the program loads that file and it lists ${noProxyFor(url)}, ` +
       "Deno sends the program's calls to your HTTP proxy. To be sure, set NO_PROXY for this command",
   );
   return {};
@@ -59,10 +61,10 @@ function envFilesOf(args: readonly string[]): string[] {
   return files;
 }
 
-function setsNoProxy(file: string): boolean {
+function setsVariable(file: string, name: string): boolean {
   // A pipe can be read only once, and that is for the program.
   const text = tryReading(file, (path) => Deno.statSync(path).isFile ? Deno.readTextFileSync(path) : "");
-  return /^\s*(?:export\s+)?no_proxy\s*=/m.test(text ?? "");
+  return new RegExp(String.raw`^\s*(?:export\s+)?${name}\s*=`, "m").test(text ?? "");
 }
 
 /** Returns null if `path` cannot be read without asking. */

@@ -90,9 +90,10 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     const hosts = "127.0.0.1,.test";
     assertEquals(await run(deadProxy, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
     assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`, "no_proxy"), `paid ${hosts}\n`);
-    const warnsAndKeeps = /^balsa: \S+ sets no_proxy.*\npaid 127.0.0.1,.test\n$/;
+    const warnsAndKeeps = /^balsa: \S+ sets (no_proxy|NO_PROXY).*\npaid 127.0.0.1,.test\n$/;
     assertMatch(await run(deadProxy, `no_proxy="${hosts}"`, "no_proxy"), warnsAndKeeps);
     assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
+    assertMatch(await run(`${deadProxy} no_proxy='*'`, `NO_PROXY=${hosts}`, "NO_PROXY"), warnsAndKeeps);
     Deno.writeTextFileSync(`${cwd}/variables`, "OWN=.test\nexport no_proxy=127.0.0.1,${OWN}");
     assertMatch(await run(deadProxy, "", "no_proxy", "=variables"), warnsAndKeeps);
     const below = `mkdir app; cp read.ts app; cd app; ${deadProxy}`;
