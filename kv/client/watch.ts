@@ -193,7 +193,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
     this.#reportsExpiry = reportsExpiry;
     const problem = problemOf(selection, fromIndex);
     if (problem !== null) throw new ClerkError("invalid", `Cannot watch: ${problem}`);
-    this.#source = sourceOf(selection);
+    this.#source = sourceOf({ ...selection, reportsExpiry });
     this.#signal = anyOf(this.#closing.signal, signal);
     this.started = this.#start(fromIndex);
     // If the start fails, the first call of `next` also rejects, so the error need not be handled here.
@@ -295,6 +295,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
 
   #eventOf({ key, value, version, index }: KeyChange, isLast: boolean): WatchEvent {
     if (version !== 0) return { kind: "put", key, value, version, index, isLast };
+    // In a set, a watch also gets the marks that another has asked for.
     if (this.#reportsExpiry && isExpiryMark(value)) return { kind: "delete", key, isExpired: true, index, isLast };
     return { kind: "delete", key, index, isLast };
   }

@@ -3,12 +3,15 @@
  *
  * @module
  */
+import { needsNewerCluster } from "./errors.ts";
 import { expectAnswer } from "./results.ts";
 import type { WatchProgress } from "./watch.ts";
-import { clerkWatchBytes } from "../limits.ts";
+import type { KvAnswer } from "../operations/answers.ts";
+import { watchQueryOf } from "../operations/queries.ts";
 import type { WatchPosition, WatchReading, WatchSelection } from "../state/watches.ts";
 import { type Member, type Wait, WatchSet } from "./watch_set.ts";
 import { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
+import type { ServiceWaitOptions } from "../../raft/rsm/service/client/contracts/options.ts";
 
 /**
  * A client notices a silent server only when a poll is overdue. So after a change, a watch's own poll waits only for this
@@ -57,8 +60,17 @@ export class WatchPoller {
     const set = this.#set;
     const mayJoin = waitMs > 0 && from.offset === 0 && !this.#wasHandedBack && !signal.aborted;
     if (!mayJoin || !set.accepts(scope, isPart)) return this.#pollAlone(set, from, waitMs, signal, scope);
-    const { isPrefix, key } = this.#selection;
-    this.#member = { isPrefix, key, shard, scope, wait: this.#wait, index: from.index, addedBy: Infinity };
+    const { isPrefix, key, reportsExpiry } = this.#selection;
+    this.#member = {
+      isPrefix,
+      key,
+      reportsExpiry,
+      shard,
+      scope,
+      wait: this.#wait,
+      index: from.index,
+      addedBy: Infinity,
+    };
     return set.join(this.#member, signal).then((reading) => {
       this.#member = null;
       this.#wasHandedBack = reading.changes.length === 0;
@@ -76,9 +88,8 @@ export class WatchPoller {
     this.#wasHandedBack = false;
     set.ownPolls++;
     try {
-      const query = { kind: "watch", ...this.#selection, ...from, maxBytes: clerkWatchBytes } as const;
       const askedMs = set.clock.monotonicMs();
-      const answer = await this.#wait(query, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
+      const answer = await this.#send(from, { waitMs: Math.min(waitMs, this.#maxWaitMs), signal, scope });
       const tookMs = "changes" in answer && answer.changes.length > 0 ? set.clock.monotonicMs() - askedMs : Infinity;
       this.#maxWaitMs = Math.max(minBusyWaitMs, Math.ceil(busyWaitFactor * tookMs));
       this.#set = this.#placement.setOf();
@@ -86,5 +97,15 @@ export class WatchPoller {
     } finally {
       set.ownPolls--;
     }
+  }
+
+  /** A server before 0.12 cannot report expiry. Each poll tries again, so that the reports begin with its upgrade. */
+  #send(from: WatchPosition, options: ServiceWaitOptions): Promise<KvAnswer> {
+    const answer = this.#wait(watchQueryOf(this.#selection, from), options);
+    if (!this.#selection.reportsExpiry) return answer;
+    return answer.catch((error) => {
+      if (!needsNewerCluster(error)) throw error;
+      return this.#wait(watchQueryOf({ ...this.#selection, reportsExpiry: false }, from), options);
+    });
   }
 }

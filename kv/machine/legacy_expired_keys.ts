@@ -5,7 +5,7 @@
  * @module
  */
 import { type Operation, unwrapped } from "../operations/mod.ts";
-import type { KvQuery, ReadableState } from "../operations/queries.ts";
+import { isWatchQuery, type KvQuery, type ReadableState } from "../operations/queries.ts";
 import { kvProtocol } from "../protocol.ts";
 import { exactExpirySince } from "../version.ts";
 
@@ -40,5 +40,5 @@ export class ExpiredKeyGuard {
 /** Lock names are not keys, and a watch reads only the history. */
 function seesKeys(item: Operation | KvQuery): boolean {
   const inner = item.kind === "idempotent" ? unwrapped(item) : item;
-  return !("name" in inner) && item.kind !== "watch";
+  return !("name" in inner) && !isWatchQuery(item);
 }

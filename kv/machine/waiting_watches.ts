@@ -6,7 +6,7 @@
 import { WatchRegistry } from "./watch_registry.ts";
 import { WatchHistory } from "../state/watches.ts";
 import type { KvAnswer } from "../operations/answers.ts";
-import type { KvQuery } from "../operations/queries.ts";
+import { isWatchQuery, type KvQuery } from "../operations/queries.ts";
 import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
 
 /** Holds watches until they have changes to report. */
@@ -21,13 +21,13 @@ export class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
 
   look(query: KvQuery): KvAnswer | null {
     // Index 0 requests the current position and never waits.
-    if (query.kind !== "watch" || query.index === 0) return null;
+    if (!isWatchQuery(query) || query.index === 0) return null;
     const found = this.#history.read(query, query, query.maxBytes);
     return found.kind === "compacted" || found.changes.length > 0 ? found : null;
   }
 
   wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
-    if (query.kind !== "watch") return false;
+    if (!isWatchQuery(query)) return false;
     // The caller has already checked that there is no matching change so far.
     const from = { index: Math.max(query.index, this.#history.index + 1), offset: 0 };
     return this.#registry.wait({ ...waiter, selection: query, from, maxBytes: query.maxBytes });

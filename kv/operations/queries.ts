@@ -5,6 +5,7 @@
  * @module
  */
 import {
+  clerkWatchBytes,
   keyOverheadBytes,
   maxManyKeys,
   maxPageBytes,
@@ -444,11 +445,45 @@ const watch: QueryDefinition<WatchQuery> = {
       maxBytes: io.integer(it.maxBytes, { name: "maxBytes", least: 1, most: maxPageBytes }),
     };
   },
-  answer({ history }, it) {
-    const from = it.index === 0 ? { index: history.index + 1, offset: 0 } : it;
-    return history.read(it, from, it.maxBytes);
-  },
+  answer: readChanges,
 };
+
+/** Like a {@link WatchQuery}, but its answer marks the deletions of expired keys. */
+interface WatchWithExpiryQuery extends Omit<WatchQuery, "kind"> {
+  readonly kind: "watchWithExpiry";
+  readonly reportsExpiry: true;
+}
+
+const watchWithExpiry: QueryDefinition<WatchWithExpiryQuery> = {
+  kind: "watchWithExpiry",
+  code: 18,
+  verb: "watch",
+  scope: (it) => [it.key],
+  expiresWith: "nothing",
+  isLong: false,
+  fields: (io, it) => ({ ...watch.fields(io, { ...it, kind: "watch" }), kind: "watchWithExpiry", reportsExpiry: true }),
+  answer: readChanges,
+};
+
+/** The poll of a single watch. */
+export type AnyWatchQuery = WatchQuery | WatchWithExpiryQuery;
+
+/** Whether an item is the poll of a single watch. */
+export function isWatchQuery(item: { readonly kind: string }): item is AnyWatchQuery {
+  return item.kind === "watch" || item.kind === "watchWithExpiry";
+}
+
+/** Returns a Clerk's poll for the changes from a position. */
+export function watchQueryOf(selection: WatchSelection, { index, offset }: WatchPosition): AnyWatchQuery {
+  const { isPrefix, key, reportsExpiry } = selection;
+  const query = { kind: "watch", isPrefix, key, index, offset, maxBytes: clerkWatchBytes } as const;
+  return reportsExpiry ? { ...query, kind: "watchWithExpiry", reportsExpiry } : query;
+}
+
+function readChanges({ history }: ReadableState, query: AnyWatchQuery): KvAnswer {
+  const from = query.index === 0 ? { index: history.index + 1, offset: 0 } : query;
+  return history.read(query, from, query.maxBytes);
+}
 
 /** Like a {@link WatchQuery} for a prefix, in several shards of a group; see `shards/server/legacy_watch_shards.ts`. */
 export interface WatchShardsQuery {
@@ -487,7 +522,7 @@ const watchShards: QueryDefinition<WatchShardsQuery> = {
 };
 
 /** Edits the set of watches of a connection, and waits for changes of any of them; see `kv/protocol.ts`. */
-export interface WatchSetQuery {
+interface WatchSetQuery {
   /** The kind of query. */
   readonly kind: "watchSet";
   /** The id of the set, chosen by the client. */
@@ -537,6 +572,30 @@ const watchSet: QueryDefinition<WatchSetQuery> = {
   answer: () => ({ kind: "watchSet", isKnown: false, readings: [], progress: [] }),
 };
 
+/** Like a {@link WatchSetQuery}, but the watches that it adds are answered like a {@link WatchWithExpiryQuery}. */
+interface WatchSetWithExpiryQuery extends Omit<WatchSetQuery, "kind"> {
+  readonly kind: "watchSetWithExpiry";
+}
+
+const watchSetWithExpiry: QueryDefinition<WatchSetWithExpiryQuery> = {
+  kind: "watchSetWithExpiry",
+  code: 19,
+  verb: "watch",
+  scope: () => noKeys,
+  expiresWith: "nothing",
+  isLong: false,
+  fields: (io, it) => ({ ...watchSet.fields(io, { ...it, kind: "watchSet" }), kind: "watchSetWithExpiry" }),
+  answer: (state, it) => watchSet.answer(state, { ...it, kind: "watchSet" }),
+};
+
+/** The poll of a watch set. */
+export type AnyWatchSetQuery = WatchSetQuery | WatchSetWithExpiryQuery;
+
+/** Whether a query is the poll of a watch set. */
+export function isWatchSetQuery(query: KvQuery): query is AnyWatchSetQuery {
+  return query.kind === "watchSet" || query.kind === "watchSetWithExpiry";
+}
+
 const connect: QueryDefinition<ConnectQuery> = {
   ...connectQuery,
   scope: "store",
@@ -562,6 +621,8 @@ const all = {
   watchShards,
   watchSet,
   connect,
+  watchWithExpiry,
+  watchSetWithExpiry,
 };
 
 /** A query with its arguments. */

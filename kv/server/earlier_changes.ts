@@ -6,7 +6,7 @@
  */
 import { answerShape } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
-import type { KvQuery } from "../operations/queries.ts";
+import { isWatchQuery, type KvQuery } from "../operations/queries.ts";
 import type { WatchHistory, WatchPosition } from "../state/watches.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import { itemReply } from "../../raft/rsm/service/replies.ts";
@@ -48,7 +48,7 @@ export class EarlierChanges {
   /** Takes over a poll that must wait for the rebuild, and returns whether it has. */
   tryDefer(history: WatchHistory | undefined, poll: Poll): boolean {
     const { query, access, respond, hold, retry } = poll;
-    if (this.#skipped === null || query.kind !== "watch" || !history?.needsEarlier(query.index)) return false;
+    if (this.#skipped === null || !isWatchQuery(query) || !history?.needsEarlier(query.index)) return false;
     if (access.authorize("read", [query]) !== null) return false;
     if (this.#skipped.isClosed) {
       // Not "compacted": the next run has these changes.

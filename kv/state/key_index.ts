@@ -11,6 +11,8 @@ export interface WatchSelection {
   readonly isPrefix: boolean;
   /** The key or the prefix; a prefix may be "". */
   readonly key: string;
+  /** Whether the deletion of an expired key has the value `expiryMark` instead of "". */
+  readonly reportsExpiry?: boolean | undefined;
 }
 
 /** Whether a watch selects a key. */

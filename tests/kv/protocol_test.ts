@@ -209,6 +209,11 @@ const queryTable: Table<KvQuery> = [
     { kind: "connect", ranges: [{ start: "a", end: "b", limit: 7, reverse: true }], unless: [] },
     [8, [[Uint8Array.of(0x61), Uint8Array.of(0x62), 7, true]], []],
   ],
+  [
+    { kind: "watchWithExpiry", reportsExpiry: true, isPrefix: false, key: "k", index: 7, offset: 3, maxBytes: 99 },
+    [18, false, "k", 7, 3, 99],
+  ],
+  [{ kind: "watchSetWithExpiry", set: 4, sequence: 1, added: [], removed: [{ id: 5 }] }, [19, 4, 1, [], [[5]]]],
 ];
 
 const answerTable: Table<KvAnswer> = [
@@ -387,6 +392,8 @@ Deno.test("protocol: the keys of an operation select its shard; a transaction ha
     "k",
     "",
     "",
+    "",
+    "k",
     "",
   ]);
 });

@@ -44,6 +44,17 @@ test("an unknown query advises an upgrade", before03, async (clerk) => {
   await assertRejects(() => clerk.getMany(["k"]), ClerkError, "it probably runs an older release, so upgrade it");
 });
 
+test("watches with reportsExpiry get plain deletions", [...before03, "0.11.0"], async (clerk) => {
+  // Enough for a watch set.
+  const watches = Array.from({ length: 20 }, () => clerk.watch({ key: "k" }, { reportsExpiry: true }));
+  await Promise.all(watches.map(({ started }) => started));
+  const events = Promise.all(watches.map((watch) => watch.next()));
+  await clerk.delete("k");
+  for (const { value } of await events) {
+    assertEquals(value, { kind: "delete", key: "k", index: value.index, isLast: true });
+  }
+});
+
 test("a txn with a fallback runs without results", before03, async (clerk) => {
   const result = await clerk.txn({ then: [{ kind: "put", key: "k", value: "new" }] }, { fallback: true });
   assertEquals(result, { succeeded: true, results: [] });

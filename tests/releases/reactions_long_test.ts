@@ -47,8 +47,8 @@ Deno.test("beside a node of 0.11.0, a new node marks expiry under either leader,
       connect: (addresses, options) => new current.Clerk(addresses, options),
     },
   );
-  const watchAt = async (id: string): Promise<current.Watch> => {
-    const watch = cluster.client("client", {}, [cluster.address(id)]).watch({ key: "k" }, { reportsExpiry: true });
+  const watchAt = async (id: string, reportsExpiry = true): Promise<current.Watch> => {
+    const watch = cluster.client("client", {}, [cluster.address(id)]).watch({ key: "k" }, { reportsExpiry });
     await watch.started;
     return watch;
   };
@@ -60,9 +60,11 @@ Deno.test("beside a node of 0.11.0, a new node marks expiry under either leader,
       await new current.MembersClient(cluster.addresses, cluster.platform()).lead(leader);
       const [atOld, atNew] = await Promise.all([watchAt("n1"), watchAt("n3")]);
       await writer.put("k", "v", { ttlMs: 200 });
-      await Promise.all([assertDeletion(atOld, {}), assertDeletion(atNew, { isExpired: true })]);
+      // An old follower redirects a query that it does not know to the leader.
+      const oldMark = leader === "n1" ? {} : { isExpired: true } as const;
+      await Promise.all([assertDeletion(atOld, oldMark), assertDeletion(atNew, { isExpired: true })]);
     }
-    const watch = await watchAt("n1");
+    const watch = await watchAt("n1", false);
     for (let round = 0; round < 5; round++) {
       const seenMs = watch.next().then(() => simulation.nowMs);
       await simulation.sleep(113);

@@ -9,7 +9,6 @@ import type { Operation } from "../../kv/operations/mod.ts";
 import type { PageSelection } from "../../kv/operations/pages.ts";
 import type { KvQuery } from "../../kv/operations/queries.ts";
 import type { Step, WriteStep } from "../../kv/operations/steps.ts";
-import type { KeyChange, WatchReading } from "../../kv/state/watches.ts";
 import type { Value } from "../../kv/values.ts";
 import { CborWriter } from "../../raft/common/encoding/cbor_writer.ts";
 import { overrideThresholds } from "../../raft/common/hooks/thresholds.ts";
@@ -101,13 +100,6 @@ function replyOf(machine: KvMachine, query: KvQuery): unknown {
   return ["kind" in answer ? answer : answer.value, writer.finish()];
 }
 
-/** The value of a deletion marks an expiry. No released client reads it; see `reactions_long_test.ts`. */
-function withoutExpiryMarks(reading: WatchReading): WatchReading {
-  if (reading.kind !== "changes") return reading;
-  const isMarked = ({ version, value }: KeyChange) => version === 0 && value.length === 0;
-  return { ...reading, changes: reading.changes.map((change) => isMarked(change) ? { ...change, value: "" } : change) };
-}
-
 /** Returns the kinds of outcomes that occurred. */
 function run(releases: readonly Release[], seed: number): string[] {
   const random = new SeededRandom(seed);
@@ -142,7 +134,7 @@ function run(releases: readonly Release[], seed: number): string[] {
     if (typeof outcome !== "number") outcomes.add("reason" in outcome ? `${outcome.kind} ${outcome.reason}` : "");
     alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.figures()]);
     const position = { index: Math.max(1, sequence - random.integer(10)), offset: 0 };
-    alike(machines, ({ history }) => withoutExpiryMarks(history.read({ key: "", isPrefix: true }, position, Infinity)));
+    alike(machines, ({ history }) => history.read({ key: "", isPrefix: true }, position, Infinity));
     const range = commands.range();
     query(random.pick<KvQuery>([range, { ...range, kind: "count" }, { kind: "get", key: commands.key() }]));
 

@@ -5,7 +5,7 @@
  * @module
  */
 import type { WatchSource } from "../../client/watch.ts";
-import { clerkWatchBytes } from "../../limits.ts";
+import { watchQueryOf } from "../../operations/queries.ts";
 import { kvProtocol } from "../../protocol.ts";
 import type { WatchPosition, WatchReading, WatchSelection } from "../../state/watches.ts";
 import { forShard } from "../protocol.ts";
@@ -22,17 +22,24 @@ export function withFormerHistory(
   router: ShardRouter,
 ): WatchSource {
   const { clock, attemptTimeoutMs: timeoutMs } = router.settings;
-  const askFormerOwners = (from: WatchPosition, signal: AbortSignal): Promise<WatchReading | null> => {
-    const query = encode(kvProtocol.query, { kind: "watch", ...selection, ...from, maxBytes: clerkWatchBytes });
-    const request = forShard(shard, waitRequest(0, query));
-    return router.askFormerOwners(shard, async (server) => {
-      const outcome = await server.ask(request, itemReader(kvProtocol.answer), { clock, timeoutMs, signal });
-      const [answer] = outcome.kind === "reply" && outcome.body.kind === "done" ? outcome.body.done : [];
-      if (!answer || !("kind" in answer) || answer.kind !== "changes") return null;
-      // A server that lags behind may have nothing new.
-      return answer.changes.length > 0 || answer.index > from.index ? answer : null;
+  const askFormerOwners = (from: WatchPosition, signal: AbortSignal): Promise<WatchReading | null> =>
+    router.askFormerOwners(shard, async (server) => {
+      const read = async (watched: WatchSelection): Promise<WatchReading | null> => {
+        const request = forShard(shard, waitRequest(0, encode(kvProtocol.query, watchQueryOf(watched, from))));
+        const outcome = await server.ask(request, itemReader(kvProtocol.answer), { clock, timeoutMs, signal });
+        if (outcome.kind !== "reply") return null;
+        const { body } = outcome;
+        // A server before 0.12 cannot report expiry.
+        if (body.kind === "badRequest" && watched.reportsExpiry) {
+          return await read({ ...watched, reportsExpiry: false });
+        }
+        const [answer] = body.kind === "done" ? body.done : [];
+        if (!answer || !("kind" in answer) || answer.kind !== "changes") return null;
+        // A server that lags behind may have nothing new.
+        return answer.changes.length > 0 || answer.index > from.index ? answer : null;
+      };
+      return await read(selection);
     });
-  };
   const ask: WatchSource["ask"] = (from, waitMs, signal) =>
     source.ask(from, waitMs, signal).then(async (reading) =>
       reading.kind === "changes" ? reading : await askFormerOwners(from, signal) ?? reading

@@ -1,6 +1,8 @@
 /** `reportsExpiry` against a model, across failovers and shard moves, in virtual time. */
 import { assertEquals, assertThrows } from "@std/assert";
 import { type Clerk, ClerkError, type JsonWatchEvent, KvServer, type ShardClerk } from "../../../kv/mod.ts";
+import { kvProtocol } from "../../../kv/protocol.ts";
+import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { seeds } from "../../support/seeds.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
@@ -103,6 +105,45 @@ slow.test("reportsExpiry: watches agree with the model while shards move and lea
     });
     assertEquals(await live, [model, model, model]);
   }));
+
+Deno.test("reportsExpiry: in a watch set, only the watches that ask for it report an expiry", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    const clerk = cluster.client();
+    await clerk.put("k", "v", { ttlMs: 1_000 });
+    const asks = Array.from({ length: 20 }, (_, at) => at % 2 === 0);
+    const events = await Promise.all(asks.map((reportsExpiry) => clerk.watch(all, { reportsExpiry }).next()));
+    assertEquals(events.map(({ value }) => "isExpired" in value), asks);
+  });
+});
+
+Deno.test('reportsExpiry: on the wire, the queries of earlier releases get "" for an expired key', async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await cluster.client().put("k", "v", { ttlMs: 1_000 });
+    const { index } = (await cluster.client().watch(all).next()).value;
+    await using client = new ServiceClient(cluster.addresses, kvProtocol, cluster.platform());
+    const watch = { isPrefix: false, key: "k", index };
+    for (const [set, [suffix, value]] of [["", ""], ["WithExpiry", new Uint8Array()]].entries()) {
+      const alone = { kind: `watch${suffix}`, ...watch, offset: 0, maxBytes: 1_000 };
+      const inSet = {
+        kind: `watchSet${suffix}`,
+        set,
+        sequence: 0,
+        added: [{ id: 1, shard: 0, ...watch }],
+        removed: [],
+      };
+      const expected = [{ index, key: "k", version: 0, value }];
+      assertEquals((await client.read(alone)).changes, expected);
+      assertEquals((await client.wait(alone, { waitMs: 0 })).changes, expected);
+      assertEquals((await client.wait(inSet, { waitMs: 0 })).readings[0].changes, expected);
+    }
+  });
+});
 
 Deno.test("reportsExpiry: must be a boolean in the second argument", async () => {
   await using server = await KvServer.inMemory();

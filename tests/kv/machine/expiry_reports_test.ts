@@ -41,7 +41,8 @@ function marksOf(version: number, write: Operation, elapsedMs: number, removal: 
   run({ kind: "grantLease", ttlMs }, 0);
   run(write, 0);
   for (const operation of [...removal, { ...put, key: "last" }]) run(operation, elapsedMs);
-  const reading = machine.history.read({ isPrefix: false, key }, { index: 1, offset: 0 }, Infinity);
+  const selection = { isPrefix: false, key, reportsExpiry: true };
+  const reading = machine.history.read(selection, { index: 1, offset: 0 }, Infinity);
   assert(reading.kind === "changes");
   return reading.changes.filter((change) => change.version === 0).map(({ value }) => isExpiryMark(value));
 }

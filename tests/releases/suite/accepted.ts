@@ -8,7 +8,6 @@
 export const release = "0.11.0";
 
 const commitNotice = "It expects the exact messages, and a leader now announces a commit with an extra heartbeat.";
-const expiryMark = "It compares the unused value of a deletion, which now marks an expiry.";
 const clusterId = "It dials through the internal `Connections` without the cluster id, which is now required.";
 const bundlesSurvey = "It bundles the released cluster_survey_test.ts, which imports a module that has moved.";
 const connectedPeers = "Its node reports connections to the peers that it expects the notice to count as down.";
@@ -57,10 +56,6 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   },
   "tests/raft/rsm/service/client/servers/cluster_survey_test.ts": {
     "(the whole file)": "It imports an internal module that has moved. Today's file differs only in that import.",
-  },
-  "tests/releases/store_layout_long_test.ts": {
-    "releases: the store behaves as that of 0.8.0 under random commands, with open views": expiryMark,
-    "releases: the store behaves as that of 0.8.0 under random commands, with open views ... seed 1": expiryMark,
   },
   "tests/runtimes/library_long_test.ts": {
     "quick: the library's tests pass on node@latest": bundlesSurvey,

@@ -98,7 +98,9 @@ export const queryGenerators: Readonly<Record<KvQuery["kind"], Generator>> = {
   lease: coordination.timeToLive,
   leases: coordination.leasesQuery,
   watch: watchQuery,
+  watchWithExpiry: watchQuery,
   watchSet: watchSetQuery,
+  watchSetWithExpiry: watchSetQuery,
   watchShards: watchShardsQuery,
   connect: connectQuery,
 };

@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer";
 import { expectAnswer } from "../../../kv/client/results.ts";
 import type { Watch } from "../../../kv/client/watch.ts";
 import { maxPageBytes, maxTransactionOperations } from "../../../kv/limits.ts";
+import { watchQueryOf } from "../../../kv/operations/queries.ts";
 import type { WatchPosition, WatchSelection } from "../../../kv/state/watches.ts";
 import type { Value } from "../../../kv/values.ts";
 import { Violation } from "../checks/violation.ts";
@@ -160,7 +161,7 @@ async function readChanges(
 ): Promise<Change[] | null> {
   const found: Change[] = [];
   for (let { index, offset } = from;;) {
-    const answer = await client.service.read({ kind: "watch", ...selection, index, offset, maxBytes });
+    const answer = await client.service.read({ ...watchQueryOf(selection, { index, offset }), maxBytes });
     if ("kind" in answer && answer.kind === "compacted") return null;
     const { changes, isAll, ...next } = expectAnswer("changes", answer);
     client.expectVisible(changes.map(({ key }) => key));
@@ -174,7 +175,7 @@ async function readChanges(
   }
 }
 
-/** Tests the query `watch`: reads past changes, in answers of any size and from any offset. */
+/** Tests `watch` and `watchWithExpiry`: reads past changes, in answers of any size and from any offset. */
 export async function watchQuery(client: Client): Promise<void> {
   const { args, model, random } = client;
   const [position, firstChange] = [await positionNow(client), model.changes.length];
@@ -182,7 +183,7 @@ export async function watchQuery(client: Client): Promise<void> {
   // This key has three times as many bytes as characters, which exposes a server that counts characters against
   // `maxBytes`.
   for (const value of ["1", "2"]) await execute(client, { kind: "put", key: args.longestKey(), value });
-  const selection = drawSelection(client);
+  const selection = { ...drawSelection(client), reportsExpiry: random.chance(0.5) };
   const from = { ...position, offset: random.pick([0, 0, 0, 1, 2 ** 48]) };
   const maxBytes = args.integer([1, 200, 5_000, 5_000, maxPageBytes]);
   await client.call(() => readChanges(client, selection, from, maxBytes), (changes) => {
@@ -194,8 +195,9 @@ export async function watchQuery(client: Client): Promise<void> {
 
 /** Watches send this query as a long poll if `kvWatchSet.ownPolls` is tiny. An ordinary read reaches no set. */
 export async function watchSetQuery(client: Client): Promise<void> {
+  const kind = client.random.pick(["watchSet", "watchSetWithExpiry"] as const);
   await client.call(
-    () => client.service.read({ kind: "watchSet", set: 1, sequence: 0, added: [], removed: [] }),
+    () => client.service.read({ kind, set: 1, sequence: 0, added: [], removed: [] }),
     (answer) =>
       expectSame(answer, { kind: "watchSet", isKnown: false, readings: [], progress: [] }, "the answer", "watch"),
   );
