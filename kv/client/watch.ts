@@ -43,8 +43,9 @@ export interface WatchOptions {
    */
   readonly snapshot?: "never" | "ifCompacted" | "first";
   /**
-   * Whether a deletion gets `isExpired: true` if the key's TTL or lease had run out; false by default. A node before
-   * 0.12 reports such a deletion without it.
+   * Whether the deletion of an expired key has `isExpired: true`; false by default. Upgrade the nodes to 0.12 first: an
+   * older leader reports plain deletions, and an older follower redirects the client's watches to the leader, for which
+   * they use no relay.
    */
   readonly reportsExpiry?: boolean;
   /** Cancels the watch when aborted; the iteration rejects with "aborted". */

@@ -29,8 +29,9 @@ export function withFormerHistory(
         const outcome = await server.ask(request, itemReader(kvProtocol.answer), { clock, timeoutMs, signal });
         if (outcome.kind !== "reply") return null;
         const { body } = outcome;
-        // A server before 0.12 cannot report expiry.
-        if (body.kind === "badRequest" && watched.reportsExpiry) {
+        // A server before 0.12 cannot report expiry. If it does not lead, it redirects the query that it does not know.
+        const isUnknown = body.kind === "badRequest" || body.kind === "notLeader";
+        if (isUnknown && watched.reportsExpiry) {
           return await read({ ...watched, reportsExpiry: false });
         }
         const [answer] = body.kind === "done" ? body.done : [];

@@ -8,6 +8,7 @@
 export const release = "0.11.0";
 
 const commitNotice = "It expects the exact messages, and a leader now announces a commit with an extra heartbeat.";
+const newQueries = "It lists all kinds of queries, and the two that report expiry are new.";
 const clusterId = "It dials through the internal `Connections` without the cluster id, which is now required.";
 const bundlesSurvey = "It bundles the released cluster_survey_test.ts, which imports a module that has moved.";
 const connectedPeers = "Its node reports connections to the peers that it expects the notice to count as down.";
@@ -21,6 +22,9 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   "tests/kv/connect/http_test.ts": {
     "KV Connect over HTTP: a connection that has reached its watch limit cannot open a new watch until it closes one":
       "The message wrongly gave the limit to the program, instead of each Deno.openKv().",
+  },
+  "tests/kv/protocol_test.ts": {
+    "protocol: every item has the documented bytes, and decodes to the same item": newQueries,
   },
   "tests/kv/shards/backup/source_test.ts": {
     "shards restore: a fetch is refused with the reason if the backup cannot be read, and can be retried": clusterId,
@@ -70,5 +74,6 @@ export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, s
   },
   "tests/simulation/operations/generators_test.ts": {
     "operations scenario: every public method has a generator": "It lists the Clerk's methods, and `queue` is new.",
+    "operations scenario: every kind of operation and query has a generator": newQueries,
   },
 };
