@@ -1,5 +1,5 @@
 /** Tests that the jobs which a release has stored keep their states, and run, in every later release. */
-import { assertEquals } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { Clerk, KvServer } from "../../mod.ts";
 import { until } from "../support/until.ts";
 import { dataOf, hourMs } from "./data/job_queues.ts";
@@ -8,6 +8,7 @@ import { StoredData } from "./data/stored_data.ts";
 import { releases } from "./releases.ts";
 
 const withQueues = releases.slice(releases.findIndex(({ name }) => name === "0.11.0") + 1);
+assert(withQueues.length > 0, "No recorded release has queues");
 
 for (const { name: release } of withQueues) {
   for (const stage of stages) {
