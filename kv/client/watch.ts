@@ -43,9 +43,9 @@ export interface WatchOptions {
    */
   readonly snapshot?: "never" | "ifCompacted" | "first";
   /**
-   * Whether the deletion of an expired key has `isExpired: true`; false by default. Upgrade the nodes to 0.12 first: an
-   * older leader reports plain deletions, and an older follower redirects the client's watches to the leader, for which
-   * they use no relay.
+   * Whether the deletion of an expired key has `isExpired: true`; false by default. Upgrade the nodes to 0.12 before
+   * the watch starts. An older leader reports plain deletions, and the first after its upgrade may be plain too. An older
+   * follower redirects the watch, which uses no relay, and so waits while the leader is out of reach.
    */
   readonly reportsExpiry?: boolean;
   /** Cancels the watch when aborted; the iteration rejects with "aborted". */

@@ -96,7 +96,7 @@ async function run(output: Output, flags: Flags, words: readonly string[]): Prom
     const env = {
       DENO_KV_DEFAULT_PATH: url,
       DENO_KV_ACCESS_TOKEN: trimToken(accessToken) || "any",
-      ...proxyExemption(url, args, (text) => output.note(text)),
+      ...proxyExemption(url, (text) => output.note(text)),
     };
     return await runClient(output, [program, ...args], env, () => isOpened).finally(() => drain(server));
   }

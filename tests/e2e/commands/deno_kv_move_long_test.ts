@@ -76,29 +76,34 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
   });
 
   await test.step("connect does not hide the exceptions in the program's .env file", async () => {
-    const read = 'console.log((await (await Deno.openKv()).get(["order"])).value, Deno.env.get(Deno.args[0]))';
+    const read = `const { value } = await (await Deno.openKv()).get(["order"]);
+      console.log(value, Deno.env.get("NO_PROXY"), Deno.env.get("no_proxy"))`;
     Deno.writeTextFileSync(`${cwd}/read.ts`, read);
-    const run = (variables, file, name, path = "") => {
+    const run = (variables, file) => {
       Deno.writeTextFileSync(`${cwd}/.env`, file);
       const unset = "unset HTTP_PROXY http_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
       return runScript(
-        `${unset}; ${variables} ${copy.replace(/copy\.ts.*/, `--env-file${path} read.ts ${name}`)}`,
+        `${unset}; ${variables} ${copy.replace(/copy\.ts.*/, "--env-file read.ts")}`,
         cwd,
       ).then(withoutWaits);
     };
     const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
     const hosts = "127.0.0.1,.test";
-    assertEquals(await run(deadProxy, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
-    assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`, "no_proxy"), `paid ${hosts}\n`);
-    const warnsAndKeeps = /^balsa: \S+ sets (no_proxy|NO_PROXY).*\npaid 127.0.0.1,.test\n$/;
-    assertMatch(await run(deadProxy, `no_proxy="${hosts}"`, "no_proxy"), warnsAndKeeps);
-    assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`, "NO_PROXY"), `paid ${hosts}\n`);
-    assertMatch(await run(`${deadProxy} no_proxy='*'`, `NO_PROXY=${hosts}`, "NO_PROXY"), warnsAndKeeps);
-    Deno.writeTextFileSync(`${cwd}/variables`, "OWN=.test\nexport no_proxy=127.0.0.1,${OWN}");
-    assertMatch(await run(deadProxy, "", "no_proxy", "=variables"), warnsAndKeeps);
-    const below = `mkdir app; cp read.ts app; cd app; ${deadProxy}`;
-    assertMatch(await run(below, `no_proxy=${hosts}`, "no_proxy"), warnsAndKeeps);
-    assertEquals(await run(deadProxy, "", "no_proxy"), "paid 127.0.0.1\n");
+    const warning = "balsa: Unless NO_PROXY lists 127.0.0.1,";
+    const runWithWarning = async (...args) => {
+      const [first, ...rest] = (await run(...args)).split("\n");
+      assertStringIncludes(first, warning);
+      return rest.join("\n");
+    };
+    assertEquals(await runWithWarning(deadProxy, `NO_PROXY=${hosts}`), `paid ${hosts} undefined\n`);
+    assertEquals(await runWithWarning(deadProxy, `no_proxy=${hosts}`), `paid undefined ${hosts}\n`);
+    assertEquals(await runWithWarning(`${deadProxy} no_proxy=`, `NO_PROXY=${hosts}`), `paid ${hosts} \n`);
+    assertEquals(await runWithWarning(`${deadProxy} no_proxy='*'`, `NO_PROXY=${hosts}`), `paid ${hosts} *\n`);
+    assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`), `paid undefined ${hosts}\n`);
+    assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`), `paid ${hosts} .other,127.0.0.1\n`);
+    assertEquals(await run(`${deadProxy} no_proxy=.other`, ""), "paid undefined .other,127.0.0.1\n");
+    await assertRejects(() => run(deadProxy, ""), Error, warning);
+    assertEquals(await run(`${deadProxy} NO_PROXY=.other`, ""), "paid .other,127.0.0.1 undefined\n");
   });
 
   await test.step("connect warns once after ten seconds, and only if the database is unopened", async () => {
