@@ -42,9 +42,10 @@ export class PeerProcesses implements AsyncDisposable {
 
   /** Starts a child process that dies with the current process, even if the current process is killed. */
   start(program: string, args: readonly string[], options: Deno.CommandOptions = {}): Deno.ChildProcess {
-    // Only Linux can signal a process when its parent exits.
+    // Only Linux can signal a process when its parent exits. It sends nothing if the parent has exited already.
+    const unlessOrphaned = ["sh", "-c", `[ $PPID = ${Deno.pid} ] && exec "$@"`, "sh"];
     const [command = program, ...before] = Deno.build.os === "linux"
-      ? ["setpriv", "--pdeathsig", "KILL", "--", program]
+      ? ["setpriv", "--pdeathsig", "KILL", "--", ...unlessOrphaned, program]
       : [];
     const silent = { stdin: "null", stdout: "null", stderr: "null" } as const;
     const process = new Deno.Command(command, { ...silent, ...options, args: [...before, ...args] }).spawn();
