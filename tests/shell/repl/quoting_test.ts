@@ -174,3 +174,9 @@ Deno.test("the advice for an object that is not JSON stores it as it was typed",
     assertEquals((await run(`put j ${advised}`)).values, [["j", value]], notes.join());
   }
 });
+
+Deno.test("a mistake beside a valid JSON value is not blamed on that value", async () => {
+  for (const line of ['put "a"b [1, 2]', 'put [1, 2] "a"b', '[1, 2] "a"b']) {
+    assertStringIncludes((await run(line)).notes.join(), "directly follows a closing quote", line);
+  }
+});
