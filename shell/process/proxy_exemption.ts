@@ -27,10 +27,8 @@ export function proxyExemption(url: string, note: (text: string) => void): Recor
   if (upper !== undefined) return { NO_PROXY: noProxyFor(url) };
   if (lower && lower !== "*") return { no_proxy: noProxyFor(url) };
   note(
-    `balsa: Unless NO_PROXY lists ${
-      hostOf(url)
-    }, Deno sends the program's calls and access token to your HTTP proxy. ` +
-      "If the program does not set that variable itself, set it for this command",
+    `balsa: Unless NO_PROXY lists ${hostOf(url)}, Deno sends the program's calls and access token ` +
+      "to your HTTP proxy. If the program does not set that variable itself, set it for this command",
   );
   return {};
 }
