@@ -14,18 +14,16 @@ export function hasHttpProxy(): boolean {
 }
 
 /**
- * Returns the variables that add `url` to the user's exceptions. If there are none to add to, it only warns: the program
- * may set its own, in a `.env` file or a task, and a new variable of either spelling would hide those. Deno prefers
+ * Returns the variable that adds `url` to the user's list of exceptions. Without such a list, it only warns: the program
+ * may set its own, in a `.env` file or a script, and a new value under either spelling would hide that. Deno prefers
  * `NO_PROXY`, whereas axios, curl, Node and Python prefer `no_proxy`.
  */
 export function proxyExemption(url: string, note: (text: string) => void): Record<string, string> {
   if (!hasHttpProxy()) return {};
-  const upper = permittedVariable("NO_PROXY");
-  const lower = permittedVariable("no_proxy");
+  const name = permittedVariable("NO_PROXY") === undefined ? "no_proxy" : "NO_PROXY";
+  const exempt = permittedVariable(name);
   // curl and Python accept the wildcard only by itself.
-  if (upper === "*") return { no_proxy: lower || "*", NO_PROXY: noProxyFor(url) };
-  if (upper !== undefined) return { NO_PROXY: noProxyFor(url) };
-  if (lower && lower !== "*") return { no_proxy: noProxyFor(url) };
+  if (exempt && exempt !== "*") return { [name]: noProxyFor(url) };
   note(
     `balsa: Unless NO_PROXY lists ${hostOf(url)}, Deno sends the program's calls and access token ` +
       "to your HTTP proxy. If the program does not set that variable itself, set it for this command",

@@ -10,6 +10,8 @@ import { runScript } from "../../support/script.ts";
 
 const guide = Deno.readTextFileSync(new URL("../../../docs/deno_kv.md", import.meta.url));
 
+const proxyWarning = "balsa: Unless NO_PROXY lists 127.0.0.1,";
+
 /** On a busy machine, `connect` may note that its connection has taken a second. */
 const withoutWaits = (printed) => printed.replace(/^Calls are waiting.*\n/gm, "");
 
@@ -66,11 +68,7 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     await using proxy = Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, refuse);
     const env = { HTTP_PROXY: `http://127.0.0.1:${proxy.addr.port}`, NO_PROXY: "", no_proxy: "" };
     const program = 'console.log((await (await Deno.openKv()).get(["order"])).value, Deno.env.get("NO_PROXY"))';
-    assertEquals(await finish(start(program, env)), "paid 127.0.0.1\n");
-    assertEquals(await finish(start(program, { ...env, no_proxy: ".test" })), "paid .test,127.0.0.1\n");
-    assertEquals(await finish(start(program, { ...env, NO_PROXY: "*" })), "paid *,127.0.0.1\n");
-    const lowercase = program.replace("NO_PROXY", "no_proxy");
-    assertEquals(await finish(start(lowercase, { ...env, NO_PROXY: "*" })), "paid *\n");
+    assertEquals(await finish(start(program, { ...env, NO_PROXY: ".test" })), "paid .test,127.0.0.1\n");
     await using alone = new RunningCommand(connect, { env });
     await alone.prints("NO_PROXY=127.0.0.1,");
   });
@@ -89,10 +87,9 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     };
     const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
     const hosts = "127.0.0.1,.test";
-    const warning = "balsa: Unless NO_PROXY lists 127.0.0.1,";
     const runWithWarning = async (...args) => {
       const [first, ...rest] = (await run(...args)).split("\n");
-      assertStringIncludes(first, warning);
+      assertStringIncludes(first, proxyWarning);
       return rest.join("\n");
     };
     assertEquals(await runWithWarning(deadProxy, `NO_PROXY=${hosts}`), `paid ${hosts} undefined\n`);
@@ -102,8 +99,19 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`), `paid undefined ${hosts}\n`);
     assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`), `paid ${hosts} .other,127.0.0.1\n`);
     assertEquals(await run(`${deadProxy} no_proxy=.other`, ""), "paid undefined .other,127.0.0.1\n");
-    await assertRejects(() => run(deadProxy, ""), Error, warning);
+    await assertRejects(() => run(deadProxy, ""), Error, proxyWarning);
     assertEquals(await run(`${deadProxy} NO_PROXY=.other`, ""), "paid .other,127.0.0.1 undefined\n");
+  });
+
+  await test.step("connect leaves an empty list of exceptions and a wildcard as they are, and warns", async () => {
+    const program = 'console.log(`[${Deno.env.get("NO_PROXY")}] [${Deno.env.get("no_proxy")}]`)';
+    for (const [upper, lower] of [["", ""], ["", ".test"], ["*", ""]]) {
+      const printed = await finish(
+        start(program, { HTTP_PROXY: "http://127.0.0.1:9", NO_PROXY: upper, no_proxy: lower }),
+      );
+      assertStringIncludes(printed, `[${upper}] [${lower}]\n`);
+      assertStringIncludes(printed, proxyWarning);
+    }
   });
 
   await test.step("connect warns once after ten seconds, and only if the database is unopened", async () => {
