@@ -13,8 +13,19 @@ const clusterId = "It dials through the internal `Connections` without the clust
 const bundlesSurvey = "It bundles the released cluster_survey_test.ts, which imports a module that has moved.";
 const connectedPeers = "Its node reports connections to the peers that it expects the notice to count as down.";
 
-/** The reason for each failure: `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }`. */
-export const acceptedFailures: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+/** `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }` */
+type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+/** Tests with a race of their own, which may pass or fail. Today's form has the same assertions, without the race. */
+export const racyTests: Reasons = {
+  "tests/shell/cli/wrong_values_test.ts": {
+    "disk export: warns that a wrong value may have displaced the last writes to a full store":
+      "A late snapshot can follow the deletion of the wrong value, and then there is nothing to warn of.",
+  },
+};
+
+/** Tests that fail because of a deliberate change. */
+export const acceptedFailures: Reasons = {
   "tests/e2e/commands/guard_long_test.ts": {
     "guard: the program gets every variable, including those that a shell drops or resets":
       "It also parses standard error as JSON, where `connect` now warns of a program that opens no database.",

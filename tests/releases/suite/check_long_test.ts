@@ -54,3 +54,13 @@ Deno.test("released tests: exactly the accepted ones must fail", () => {
   assertThrows(() => checkFailures(result, ["second"]), Error, 'tests fail:\n  "first"');
   assertThrows(() => checkFailures(result, ["first", "second"]), Error, "no longer fail");
 });
+
+Deno.test("released tests: a racy one may pass or fail, and excuses no other", () => {
+  checkFailures({ failed: [], output: "" }, [], ["racy"]);
+  checkFailures({ failed: ["racy"], output: "" }, [], ["racy"]);
+  assertThrows(
+    () => checkFailures({ failed: ["racy", "other"], output: "" }, [], ["racy"]),
+    Error,
+    'fail:\n  "other"\n',
+  );
+});

@@ -7,7 +7,7 @@
 import { assertEquals } from "@std/assert";
 import { configFlags } from "../../support/deno_config.ts";
 import { commitOf, hasHistory, needingHistory, root } from "../history.ts";
-import { acceptedFailures, release } from "./accepted.ts";
+import { acceptedFailures, racyTests, release } from "./accepted.ts";
 import { checkOutReleasedTests } from "./checkout.ts";
 import { checkFailures, runFile } from "./run.ts";
 import { type Selection, selectTests } from "./select.ts";
@@ -18,7 +18,7 @@ export async function registerReleasedTests(part: keyof Selection): Promise<void
 
   needingHistory(release).test(`the tests of ${release}: each accepted failure is in a file that runs`, () => {
     const selected = [...selection.edited, ...selection.costly];
-    const obsolete = Object.keys(acceptedFailures).filter((file) => !selected.includes(file));
+    const obsolete = Object.keys({ ...acceptedFailures, ...racyTests }).filter((file) => !selected.includes(file));
     assertEquals(obsolete, [], "Remove these files from tests/releases/suite/accepted.ts");
   });
   if (selection[part].length === 0) return;
@@ -35,7 +35,9 @@ export async function registerReleasedTests(part: keyof Selection): Promise<void
   const timeout = 3_600_000;
   for (const file of selection[part]) {
     Deno.test(`the tests of ${release}: ${file}`, { timeout }, async () => {
-      checkFailures(await runFile(directory, file, flags), Object.keys(acceptedFailures[file] ?? {}));
+      const accepted = Object.keys(acceptedFailures[file] ?? {});
+      const racy = Object.keys(racyTests[file] ?? {});
+      checkFailures(await runFile(directory, file, flags), accepted, racy);
     });
   }
 }

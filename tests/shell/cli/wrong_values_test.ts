@@ -10,7 +10,8 @@ import { run, StoppedStore } from "./stopped_store.ts";
 async function withWrongValue({ dataDir }: StoppedStore, work: (server: KvServer, clerk: Clerk) => Promise<unknown>) {
   using _checks = withoutValueChecks();
   using stores = new WrittenStores("a");
-  const limits = { quotaBytes: 2 ** 20, maxRaftState: 10_000 };
+  // Only the puts of 1 MB cause snapshots. One that came after the deletion of "a" would hold no wrong value.
+  const limits = { quotaBytes: 2 ** 20, maxRaftState: 500_000 };
   await using server = await KvServer.start({ dataDir, listen: "none", ...limits, onEvent() {} });
   await using clerk = server.clerk();
   for (const key of "abcdef") await clerk.put(key, "заказ");
