@@ -12,7 +12,7 @@
  */
 import { callListener } from "../../../common/monitoring/events.ts";
 import { NotDoneError } from "../../../node/pending/errors.ts";
-import { CallError } from "../../service/client/contracts/call_error.ts";
+import { isOutage } from "../../service/client/contracts/call_error.ts";
 import { StateError } from "../state/copy.ts";
 import { type Selector, Viewer, type Viewers } from "./viewers.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";
@@ -92,7 +92,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
       if (outcome.kind === "ended" || viewer.isEnded) return { done: true, value: undefined };
       if (outcome.kind === "value") return { done: false, value: outcome.value as Answer };
       const { kind, error } = outcome;
-      if (kind === "threw" || onStale === undefined || !isOutage(error)) throw error;
+      if (kind === "threw" || onStale === undefined || !isTemporary(error)) throw error;
       if (!isStale) callListener("onStale", () => onStale(error), () => `follow() is stale: ${error.message}`);
       this.#ready = viewers.catchUp(viewer, retryMs);
     }
@@ -116,7 +116,7 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
 }
 
 /** Whether an error may go away by itself. A missing access token or a stopped node is a permanent error. */
-function isOutage(error: unknown): error is Error {
+function isTemporary(error: unknown): error is Error {
   if (error instanceof NotDoneError) return error.reason !== "stopped";
-  return error instanceof CallError && !["invalid", "forbidden", "closed"].includes(error.reason);
+  return isOutage(error);
 }

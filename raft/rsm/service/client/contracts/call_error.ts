@@ -59,6 +59,11 @@ export class CallError extends Error {
   }
 }
 
+/** Whether a call's failure may go away by itself, so that a stream should try again. */
+export function isOutage(error: unknown): error is CallError {
+  return error instanceof CallError && !["invalid", "forbidden", "closed"].includes(error.reason);
+}
+
 /** Sets an error's `refusal`. It is not enumerable, so that a program's logs do not show it. */
 export function withRefusal<Failure extends Error>(error: Failure, refusal: RefusalCode | undefined): Failure {
   return refusal === undefined ? error : Object.defineProperty(error, "refusal", { value: refusal });

@@ -1,0 +1,74 @@
+/** How a watch of `Deno.openKv` ends. */
+import { assert, assertEquals } from "@std/assert";
+import { connectHandler } from "../../../kv/connect/http.ts";
+import { type TableAnswer, type TableQuery, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
+import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
+import { setThresholds } from "../../support/thresholds.ts";
+import { until } from "../../support/until.ts";
+import { bytesOf, LocalTable, mutation } from "./store.ts";
+
+/** A table whose reads can fail, behind a gateway. */
+class FailingTable extends LocalTable {
+  failure: CallErrorReason | null = null;
+  reads = 0;
+  readonly #handle = connectHandler(this);
+
+  override read(query: TableQuery): Promise<TableAnswer> {
+    this.reads++;
+    if (this.failure === null) return super.read(query);
+    return Promise.reject(new CallError("notDone", this.failure, `injected ${this.failure}`));
+  }
+
+  watch(): Promise<Response> {
+    const body = watch.encode({ keys: [{ key: "a" }] }) as BodyInit;
+    const init = { method: "POST", headers: { authorization: "Bearer abc" }, body };
+    return this.#handle(new Request("http://127.0.0.1/v3/watch", init), { remoteAddr: "one connection" });
+  }
+
+  untilPolled(): Promise<void> {
+    const wanted = this.reads + 2;
+    return until("two polls", () => this.reads >= wanted);
+  }
+}
+
+for (const [reason, status] of [["forbidden", 403], ["invalid", 422], ["closed", 503]] as const) {
+  for (const [state, pollsUntilIdle] of [["a busy", 100], ["an idle", 1]] as const) {
+    Deno.test(`KV Connect: "${reason}" ends ${state} watch, and opening it again gives status ${status}`, async () => {
+      using _thresholds = setThresholds({ "connectGateway.pollsUntilIdle": pollsUntilIdle });
+      const table = new FailingTable();
+      const reader = (await table.watch()).body!.getReader();
+      await reader.read();
+      const next = reader.read();
+      await table.untilPolled();
+      table.failure = reason;
+      assert((await next).done);
+      const refused = await table.watch();
+      assertEquals([refused.status, await refused.text()], [status, `injected ${reason}`]);
+    });
+  }
+}
+
+Deno.test("KV Connect: refused watches do not count towards their connection's limit", async () => {
+  const table = new FailingTable();
+  const watches = await Promise.all(Array.from({ length: 150 }, () => table.watch()));
+  table.failure = "forbidden";
+  await Promise.all(watches.map((response) => response.bytes()));
+  table.failure = null;
+  const next = await table.watch();
+  assertEquals(next.status, 200);
+  await next.body?.cancel();
+});
+
+for (const reason of ["timeout", "overloaded"] as const) {
+  Deno.test(`KV Connect: a watch that starts during "${reason}" waits for the cluster`, async () => {
+    const table = new FailingTable();
+    table.failure = reason;
+    const reader = (await table.watch()).body!.getReader();
+    const first = reader.read();
+    await table.untilPolled();
+    const version = table.do([mutation("set", "a", bytesOf("1"))]);
+    table.failure = null;
+    assertEquals(watchOutput.decode((await first).value!.subarray(4)).keys[0]?.entry?.version, version);
+    await reader.cancel();
+  });
+}
