@@ -73,6 +73,8 @@ export class ClerkError extends Error {
   override readonly name = "ClerkError";
   /** Why the call failed. */
   readonly code: ClerkErrorCode;
+  /** If the outcome of `ShardTokens.add` is unknown, the string that it would have returned. Logging omits it. */
+  declare readonly secret?: string;
   /**
    * Why the server rejected the request, if a client acts on that reason.
    *

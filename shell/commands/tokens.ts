@@ -4,11 +4,12 @@
  * @module
  */
 import type { Token } from "../../mod.ts";
-import { tokenProblem } from "../../raft/internal.ts";
-import { CommandFailed, UsageError } from "../common/failure.ts";
+import { secretAdvice, tokenProblem } from "../../raft/internal.ts";
+import { CommandFailed, exitUnknown, isOutcomeUnknown, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption } from "../common/command.ts";
 import { palette, renderTable } from "../common/render.ts";
-import type { ShellCommand, ShellContext, TokenCalls } from "../common/session.ts";
+import { Interrupted, type ShellCommand, type ShellContext, type TokenCalls } from "../common/session.ts";
+import { Termination } from "../process/signals.ts";
 
 /** The `token` commands. */
 export const tokenCommands: readonly ShellCommand[] = [
@@ -26,6 +27,8 @@ export const tokenCommands: readonly ShellCommand[] = [
     usage: "<name> [--read] [--write] [--admin] [--prefix P]",
     description: "Create a token, shown only once; the first token must have --admin",
     details: [
+      "- Unknown outcome. After a timeout or an interrupt, the token may be in",
+      "  force. The command then fails, but prints the token with a warning.",
       "- Node identity. A connection is treated as a node's if its certificate",
       "  names hosts or, without TLS, if it claims to be a node. A node needs no",
       "  token, but if it sends one, that token's rights apply.",
@@ -76,11 +79,36 @@ async function addToken(context: ShellContext, flags: Flags, [name = ""]: readon
     ? tokenProblem(token)
     : "it has no rights; add --read, --write or --admin, or several of them";
   if (problem !== null) throw new UsageError(`Cannot add the token ${JSON.stringify(name)}: ${problem}`);
-  await call(context, async (tokens, limits) => {
-    context.output.result(await tokens.add(token, limits));
-    context.output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
-    if (isPrompt(context) && !context.hasToken) context.output.note(reopenAdvice(context));
-  });
+  const { output } = context;
+  // A signal's default action would end the process with the only copy of the secret.
+  using termination = new Termination();
+  try {
+    await call(context, async (tokens, limits) => {
+      const signal = AbortSignal.any([context.signal, termination.signal]);
+      output.result(await tokens.add(token, { ...limits, signal }).catch((error) => printUnconfirmed(context, error)));
+      output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
+      if (isPrompt(context) && !context.hasToken) output.note(reopenAdvice(context));
+    });
+  } catch (error) {
+    if (!termination.signal.aborted || isPrompt(context)) throw error;
+    const isUnknown = error instanceof CommandFailed && error.exitCode === exitUnknown;
+    throw termination.failure(isUnknown ? "the token may have been added" : "the token was not added");
+  } finally {
+    // A script of commands must stop too. An interactive prompt cancels only the command, with its own signal.
+    if (termination.signal.aborted && !context.signal.aborted) context.isLeaving = true;
+  }
+}
+
+/** If a failed `add` may have taken effect, prints its token with a warning. Then rethrows the error. */
+function printUnconfirmed({ output }: ShellContext, error: Error & { readonly secret?: string }): never {
+  if (error.secret === undefined) throw error;
+  output.result(error.secret);
+  output.note(
+    "Warning: this token may be in force, or come into force. Keep it: it will not be shown again. " +
+      "To find out, list the tokens; if this is the first token, pass it in BALSA_TOKEN or with --token",
+  );
+  error.message = error.message.replace(secretAdvice, "");
+  throw error;
 }
 
 /** Prints a line for each token, or JSON. */
@@ -112,6 +140,11 @@ async function call(
   try {
     await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
   } catch (error) {
+    if (isOutcomeUnknown(error)) {
+      // This may be a refusal too: a change of the tokens can forbid its own retry.
+      if (signal.aborted) throw new Interrupted("Interrupted; the change may still take effect", exitUnknown);
+      throw new CommandFailed(error.message, exitUnknown);
+    }
     if (!isForbidden(error)) throw error;
     const advice = isPrompt(context) ? reopenAdvice(context) : "Pass an admin token in BALSA_TOKEN or with --token";
     throw new CommandFailed(`${error.message}\n${advice}. ${lostTokenAdvice}`);

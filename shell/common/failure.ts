@@ -76,7 +76,7 @@ export function describeFailure(error: unknown): Failure {
 }
 
 /** Returns whether a failed call may have been executed. */
-function isOutcomeUnknown(error: unknown): boolean {
+export function isOutcomeUnknown(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   return ("code" in error && error.code === "unknown") || ("outcome" in error && error.outcome === "unknown");
 }

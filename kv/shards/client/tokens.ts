@@ -8,7 +8,15 @@ import type { CallOptions } from "../../client/options.ts";
 import type { ShardConfiguration } from "../config.ts";
 import { ShardController } from "./controller.ts";
 import type { ShardControllerOptions } from "./controller_options.ts";
-import { newToken, type Token, type TokenCommand } from "../../../raft/rsm/service/tokens.ts";
+import { secretAdvice, withSecret } from "../../../raft/rsm/service/client/unconfirmed_token.ts";
+import {
+  newToken,
+  presentedToken,
+  type Token,
+  type TokenCommand,
+  TokenTable,
+} from "../../../raft/rsm/service/tokens.ts";
+import { realClock } from "../../../raft/common/ports/clock.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /**
@@ -31,13 +39,22 @@ export class ShardTokens implements AsyncDisposable {
 
   /**
    * Adds a token and returns the secret with which clients authenticate. The secret cannot be retrieved later. So once
-   * the controller has confirmed the token, a timeout, an abort or a close only ends the wait for the groups.
+   * the controller has confirmed the token, a timeout, an abort or a close only ends the wait for the groups. If the
+   * call fails with "unknown", the token may be in force, and the error's `secret` holds the secret.
    */
   async add(token: Token, options: CallOptions = {}): Promise<string> {
     const attempt = `Cannot add the token ${quote(token.name)}`;
     const made = newToken(token, this.#controllers, this.#options.tls);
     if ("problem" in made) throw new ClerkError("invalid", `${attempt}: ${made.problem}`);
-    const { number } = await this.#change(attempt, made.command, options);
+    const { clock = realClock } = this.#options;
+    const sinceMs = clock.monotonicMs();
+    const { number } = await this.#change(attempt, made.command, options).catch(async (error) => {
+      if (!(error instanceof ClerkError) || error.code !== "unknown") throw error;
+      // If the reply is lost, a store's first token forbids the retry of the request that has added it.
+      const configuration = await this.#configurationWith(made.text, { sinceMs, ...options });
+      if (configuration !== null) return configuration;
+      throw withSecret(new ClerkError("unknown", error.message + secretAdvice, { cause: error.cause }), made.text);
+    });
     await this.#controller.known(number, options).catch(() => {});
     return made.text;
   }
@@ -68,6 +85,13 @@ export class ShardTokens implements AsyncDisposable {
   /** Cancels all calls and closes all connections. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.#controller[Symbol.asyncDispose]();
+  }
+
+  /** Returns the newest configuration if it can be read, which needs no token, and has the secret's hash. */
+  async #configurationWith(secret: string, options: CallOptions): Promise<ShardConfiguration | null> {
+    const configuration = await this.#controller.query(undefined, options).catch(() => null);
+    const token = new TokenTable(configuration?.tokens).find(presentedToken(secret));
+    return token === null ? null : configuration;
   }
 
   /** Changes the tokens; returns the configuration that has the change. */

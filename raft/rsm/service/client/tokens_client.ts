@@ -5,7 +5,8 @@
  */
 import type { Shape } from "../../../common/encoding/shape.ts";
 import { ShapeError } from "../../../common/encoding/fields.ts";
-import type { TlsOptions } from "../../../common/platform/tls_files.ts";
+import { withPinnedPaths } from "../../../common/platform/paths.ts";
+import { realClock } from "../../../common/ports/clock.ts";
 import { CallError } from "./contracts/call_error.ts";
 import { ServiceClient } from "./client.ts";
 import {
@@ -15,6 +16,7 @@ import {
   serviceClientCheck,
   type ServiceClientOptions,
 } from "./contracts/options.ts";
+import { secretAdvice, withSecret } from "./unconfirmed_token.ts";
 import type { Protocol } from "../served_machine.ts";
 import { newToken, type Token, type TokenCommand, tokenCommands, type TokensResult, tokensResult } from "../tokens.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";
@@ -73,24 +75,28 @@ const tokenKind = new OptionsCheck<Token>(
 export class TokensClient implements AsyncDisposable {
   readonly #client: ServiceClient<TokenCommand, TokensResult, never, never>;
   readonly #addresses: readonly string[];
-  readonly #tls: TlsOptions | undefined;
+  readonly #options: TokensClientOptions;
+  /** The clients that are trying a new secret. */
+  readonly #probes = new Set<TokensClient>();
+  #isClosed = false;
 
   /** `addresses` lists at least one node of the cluster, as `HOST:PORT`. The client connects at the first call. */
   constructor(addresses: readonly string[], options: TokensClientOptions = {}) {
     serviceClientCheck.assert("new TokensClient()", options);
-    this.#addresses = addresses;
-    this.#tls = options.tls;
+    this.#options = withPinnedPaths({ ...options });
     this.#client = new ServiceClient(addresses, tokensProtocol, {
       ...options,
       network: options.network ?? realNetwork,
       sessions: false,
       sendsTokenCommands: true,
     });
+    this.#addresses = [...addresses];
   }
 
   /**
    * Adds a token and returns the secret string that clients present. The cluster does not store that string, so it
-   * cannot be retrieved later.
+   * cannot be retrieved later. If the call fails with the outcome "unknown", the token may be in force, and the error's
+   * `secret` holds the string.
    */
   async add(token: Token, options: ServiceCallOptions = {}): Promise<string> {
     callCheck.assert("add()", options, { token: [token, tokenKind] });
@@ -104,10 +110,22 @@ export class TokensClient implements AsyncDisposable {
         `${attempt}: \`prefix\` is missing; give a string, or null for all keys`,
       );
     }
-    const created = newToken({ name, read, write, admin, prefix }, this.#addresses, this.#tls);
+    const created = newToken({ name, read, write, admin, prefix }, this.#addresses, this.#options.tls);
     if ("problem" in created) throw new CallError("notDone", "invalid", `${attempt}: ${created.problem}`);
-    await this.#execute(attempt, created.command, options);
-    return created.text;
+    const { clock = realClock } = this.#options;
+    const sinceMs = clock.monotonicMs();
+    try {
+      await this.#execute(attempt, created.command, options);
+      return created.text;
+    } catch (error) {
+      if (!(error instanceof CallError) || error.outcome === "notDone") throw error;
+      // If the reply is lost, a cluster's first token forbids the retry of the request that has added it.
+      const { reason, message, cause } = error;
+      if (reason === "forbidden" && await this.#isInForce(name, created.text, { sinceMs, ...options })) {
+        return created.text;
+      }
+      throw withSecret(new CallError("unknown", reason, message + secretAdvice, { cause }), created.text);
+    }
   }
 
   /**
@@ -126,8 +144,20 @@ export class TokensClient implements AsyncDisposable {
   }
 
   /** Fails all pending calls and closes all connections. */
-  [Symbol.asyncDispose](): Promise<void> {
-    return this.#client[Symbol.asyncDispose]();
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all([this.#client, ...this.#probes].map((client) => client[Symbol.asyncDispose]()));
+  }
+
+  /** Returns true if a secret proves to work. Only one with the admin right can, and a first token has that right. */
+  async #isInForce(name: string, secret: string, options: ServiceCallOptions): Promise<boolean> {
+    if (this.#isClosed) return false;
+    await using probe = new TokensClient(this.#addresses, { ...this.#options, token: secret });
+    this.#probes.add(probe);
+    const tokens = await probe.list(options).catch(() => []);
+    this.#probes.delete(probe);
+    // A cluster without tokens accepts any secret.
+    return tokens.some((token) => token.name === name);
   }
 
   async #execute(attempt: string, command: TokenCommand, options: ServiceCallOptions): Promise<readonly Token[]> {

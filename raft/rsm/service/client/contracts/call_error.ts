@@ -40,6 +40,8 @@ export class CallError extends Error {
   readonly outcome: "notDone" | "unknown";
   /** Why the call failed. */
   readonly reason: CallErrorReason;
+  /** If the outcome of `TokensClient.add` is unknown, the string that it would have returned. Logging omits it. */
+  declare readonly secret?: string;
   /**
    * Why the server rejected the request, if a client acts on that reason.
    *
