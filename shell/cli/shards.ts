@@ -126,8 +126,13 @@ export const shardCommands: readonly Command<Output>[] = [
   {
     name: "shards status",
     description: "Show shard assignments, sizes and pending transfers.",
-    options: [...controllerOptions, ["--each", "Also print a line for each shard"]],
-    run: async (output, flags) => await showShards(await controllerOf(output, flags), flags.isSet("each")),
+    options: [
+      ...controllerOptions,
+      ["--each", "Also print a line for each shard"],
+      ["--check", "Also fail if a shard's locks and TTLs stand still, because its time is ahead of its group's"],
+    ],
+    run: async (output, flags) =>
+      await showShards(await controllerOf(output, flags), flags.isSet("each"), flags.isSet("check")),
   },
   {
     name: "shards join",
@@ -179,7 +184,8 @@ export const shardCommands: readonly Command<Output>[] = [
       "group answers, has the capacity, and needs no version switch that",
       "`--upgrade-after never` forbids. Otherwise they refuse, unless you pass",
       "`--force`. A shard that was assigned to a group must pass through it, so",
-      "such a change cannot be undone.",
+      "such a change cannot be undone. The check also warns if a shard's time is",
+      "ahead of its receiver's, so that its locks and TTLs will stand still.",
       "",
       "The former owner serves a shard until its transfer begins, even if the new",
       "owner is down. So calls wait only during their own shard's transfer. A lock",

@@ -57,6 +57,8 @@ export class ShardedWorld {
   readonly controllers: readonly string[];
   /** The errors that servers have reported. */
   readonly events: NodeEvent[] = [];
+  /** The warnings that the groups' servers have reported. */
+  readonly warnings: NodeEvent[] = [];
   readonly #simulation: Simulation;
   readonly #options: ShardedWorldOptions;
   readonly #servers = new Map<string, ShardServer>();
@@ -173,7 +175,10 @@ export class ShardedWorld {
         ...this.#options.heapLimitOf && { heapLimitBytes: this.#options.heapLimitOf(group) },
       },
       upgradeAfterMs,
-      onEvent: (event) => void (event.level === "error" && this.events.push(event)),
+      onEvent: (event) => {
+        if (event.level === "error") this.events.push(event);
+        if (event.level === "warn") this.warnings.push(event);
+      },
     }).then(
       (server) => {
         if (isThisLife()) this.#servers.set(name, server);
