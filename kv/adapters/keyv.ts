@@ -7,6 +7,7 @@ import { read } from "./common.ts";
 import { checkedOptions, type ExpiringAdapterOptions, writerOf } from "./expiring.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import type { Value } from "../values.ts";
+import { cancellable } from "../../raft/common/ports/cancellable.ts";
 
 /** A storage adapter for Keyv. Only Keyv calls its methods. */
 export interface KeyvStore {
@@ -43,10 +44,11 @@ export function keyvStore(clerk: KeyCalls, options: ExpiringAdapterOptions = {})
       Promise.all(entries.map(({ key, value, ttl }) => set(key, value, ttl))),
     deleteMany: async (keys: string[]) => (await Promise.all(keys.map(remove))).every(Boolean),
     clear: async () => void await clerk.deletePrefix(keyOf("")),
-    async *iterator() {
-      const prefix = keyOf("");
-      for await (const { key, value } of clerk.scan({ prefix })) yield [key.slice(prefix.length), value];
-    },
+    iterator: () =>
+      cancellable(async function* (signal) {
+        const prefix = keyOf("");
+        for await (const { key, value } of clerk.scan({ prefix, signal })) yield [key.slice(prefix.length), value];
+      }),
   };
   return store;
 }

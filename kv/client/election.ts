@@ -21,6 +21,7 @@ import { LockExpiry } from "./legacy_lock_expiry.ts";
 import { describeType, textProblem } from "../../raft/common/encoding/fields.ts";
 import { yieldToEvents } from "../../raft/common/ports/clock.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
+import { cancellable, withSignal } from "../../raft/common/ports/cancellable.ts";
 
 /** Returns the name of an election's lock, which is also its key. */
 export const electionKey = (name: string): string => electionPrefix + name;
@@ -216,8 +217,13 @@ export class Election {
    * Yields the current leader, and then each new leader. A short-lived leader may be skipped. Rejects with "aborted"
    * when `signal` is aborted.
    */
-  async *observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
-    checks.signal.assert("observe()", options);
+  observe(options: { readonly signal?: AbortSignal } = {}): AsyncIterableIterator<ElectionLeader | null> {
+    return cancellable((ended) => this.#observe(options, ended));
+  }
+
+  async *#observe(given: Pick<CallOptions, "signal">, ended: AbortSignal): AsyncGenerator<ElectionLeader | null> {
+    checks.signal.assert("observe()", given);
+    const options = withSignal(given, ended);
     const attempt = `observe election ${quote(this.name)}`;
     for (let last: string | null = null;;) {
       const known = last;

@@ -6,6 +6,7 @@
 import type { Watch, WatchEvent } from "./watch.ts";
 import type { ReadResult } from "../state/store.ts";
 import { copyOfValue, valuesEqual } from "../values.ts";
+import { cancellable } from "../../raft/common/ports/cancellable.ts";
 
 const missing: ReadResult = { value: "", version: 0 };
 
@@ -13,8 +14,13 @@ const missing: ReadResult = { value: "", version: 0 };
  * Yields the key's value and version, initially and after each change. `createWatch` must return a watch whose first
  * event is a snapshot.
  */
-export async function* follow(createWatch: () => Watch): AsyncIterableIterator<ReadResult> {
-  await using watch = createWatch();
+export function follow(createWatch: () => Watch): AsyncIterableIterator<ReadResult> {
+  return cancellable((ended) => statesOf(createWatch, ended));
+}
+
+async function* statesOf(createWatch: () => Watch, ended: AbortSignal): AsyncGenerator<ReadResult> {
+  const watch = createWatch();
+  ended.addEventListener("abort", () => void watch.return());
   let last: ReadResult | null = null;
   for await (const event of watch) {
     const state = stateOf(event);

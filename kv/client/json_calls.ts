@@ -12,6 +12,7 @@ import type { GetOptions, Page, PutOptions, RangeOptions } from "./options.ts";
 import type { Watch, WatchOptions, WatchTarget } from "./watch.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { ReadResult } from "../state/store.ts";
+import { cancellable, withSignal } from "../../raft/common/ports/cancellable.ts";
 
 /**
  * Calls for JSON values. A read does not check that a value is a `Type`. If a value is not JSON, the read fails with
@@ -108,10 +109,14 @@ export abstract class JsonCalls {
    * Like `scan`, and parses the values as JSON; `limit` is the size of a page. Fails at the first value that is not
    * JSON.
    */
-  async *scanJson<Type = unknown>(options: RangeOptions = {}): AsyncIterableIterator<JsonEntry<Type>> {
+  scanJson<Type = unknown>(options: RangeOptions = {}): AsyncIterableIterator<JsonEntry<Type>> {
     warnIfSecondArgument("scanJson()", arguments);
+    return cancellable((ended) => this.#scanJson<Type>(options, ended));
+  }
+
+  async *#scanJson<Type>(options: RangeOptions, ended: AbortSignal): AsyncGenerator<JsonEntry<Type>> {
     checks.range.assert("scanJson()", options);
-    for await (const entry of this.scan(options)) yield jsonEntryOf<Type>(entry, "scan");
+    for await (const entry of this.scan(withSignal(options, ended))) yield jsonEntryOf<Type>(entry, "scan");
   }
 
   /**

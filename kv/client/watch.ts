@@ -216,9 +216,8 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
       if (!this.#isDone) throw error;
       return this.#next();
     });
-    this.#lastCall = result.catch(() => {
-      this.#isDone = true;
-    });
+    // A `for await` loop does not close an iterator that throws, and requests to other shards may still be in flight.
+    this.#lastCall = result.catch(() => this.return());
     return result;
   }
 

@@ -39,12 +39,22 @@ export class SharedPoll {
     this.#clock = clock;
   }
 
-  /** Resolves to true once a key may differ from `seen`, or to false at the first poll after `timeoutMs`. */
-  mayChange(seen: readonly Check[], timeoutMs: number): Promise<boolean> {
-    return new Promise((resolve) => {
-      this.#waiters.add({ seen, deadlineMs: this.#clock.monotonicMs() + timeoutMs, resolve });
-      if (!this.#isRunning) void this.#run();
-    });
+  /**
+   * Resolves to true once a key may differ from `seen`, or to false at the first poll after `timeoutMs`. Rejects when
+   * `signal` is aborted.
+   */
+  mayChange(seen: readonly Check[], timeoutMs: number, signal?: AbortSignal): Promise<boolean> {
+    if (signal?.aborted) return Promise.reject(signal.reason);
+    const { promise, resolve, reject } = Promise.withResolvers<boolean>();
+    const waiter = { seen, deadlineMs: this.#clock.monotonicMs() + timeoutMs, resolve };
+    const leave = (): void => {
+      this.#waiters.delete(waiter);
+      reject(signal?.reason);
+    };
+    signal?.addEventListener("abort", leave);
+    this.#waiters.add(waiter);
+    if (!this.#isRunning) void this.#run();
+    return promise.finally(() => signal?.removeEventListener("abort", leave));
   }
 
   async #run(): Promise<void> {

@@ -14,6 +14,7 @@ import { entriesIn } from "./snapshot_entries.ts";
 import { innerSlices } from "../../raft/rsm/service/session_snapshot.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import type { OpenKvEntry } from "../state/open_kv/snapshot.ts";
+import { cancellable, untilAborted } from "../../raft/common/ports/cancellable.ts";
 
 /** The contents of a backup. */
 export interface BackupContents {
@@ -52,7 +53,7 @@ export async function contentsOf({ info, chunks }: Backup): Promise<BackupConten
  * if the backup belongs to a different state machine. With `ttls`, the backup is read twice, and expiring keys have
  * `ttlMs`: what remains at the wall-clock time `nowMs`, at least 1. The default is the time of the backup.
  */
-export async function* entriesOf(
+export function entriesOf(
   { chunks }: Backup,
   { prefix = "", ttls = false, nowMs = 0, onOpenKvEntry }: {
     readonly prefix?: string;
@@ -61,12 +62,14 @@ export async function* entriesOf(
     readonly onOpenKvEntry?: (entry: OpenKvEntry) => void;
   } = {},
 ): AsyncGenerator<SnapshotEntry> {
-  if (await layerOf(chunks()) !== "service") throw new ForeignStateError();
-  const slices = async function* (): AsyncGenerator<Uint8Array> {
-    yield* innerSlices((await openSnapshot(chunks())).chunks);
-  };
-  const entries = entriesIn(slices(), onOpenKvEntry, ttls, nowMs);
-  for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
-    if (entry.key.startsWith(prefix)) yield entry;
-  }
+  return cancellable(async function* (ended) {
+    if (await layerOf(chunks()) !== "service") throw new ForeignStateError();
+    const slices = async function* (): AsyncGenerator<Uint8Array> {
+      yield* innerSlices((await openSnapshot(untilAborted(chunks(), ended))).chunks);
+    };
+    const entries = entriesIn(slices(), onOpenKvEntry, ttls, nowMs);
+    for await (const entry of ttls ? withTtls(entries, slices()) : entries) {
+      if (entry.key.startsWith(prefix)) yield entry;
+    }
+  });
 }

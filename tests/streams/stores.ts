@@ -6,16 +6,20 @@
  */
 import { HttpApi } from "../../kv/http/mod.ts";
 import { type Clerk, ShardClerk, ShardTokens } from "../../kv/mod.ts";
+import { clusterNameOf } from "../../kv/shards/config.ts";
 import { TokensClient } from "../../raft/mod.ts";
+import { askStatus } from "../../raft/server/status.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { AppCluster } from "../raft/rsm/replicate/app_cluster.ts";
 import { ShardedWorld } from "../support/sharded_world.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 
-/** What a test can do to any of the clusters. */
+/** What a test can do to any of the clusters. Their clients run on the machine "client". */
 export interface Deployment {
   readonly simulation: Simulation;
   tokens(token?: string): TokensClient | ShardTokens;
+  /** The machines of all servers. */
+  readonly machines: readonly string[];
   killAll(): void;
   startAll(): unknown;
 }
@@ -24,8 +28,8 @@ export interface Deployment {
 export interface Store<Client extends Clerk | ShardClerk = Clerk | ShardClerk> extends Deployment {
   clerk(token?: string): Client;
   httpApi(): HttpApi;
-  /** The number of long polls and watches that the servers hold. */
-  watches(): number;
+  /** The number of watches that the servers hold. */
+  watches(): Promise<number>;
 }
 
 const program = { state: () => ({ count: 0 }), commands: { add: (state: { count: number }) => ++state.count } };
@@ -46,13 +50,14 @@ function deploymentOf(cluster: KvCluster | App["cluster"]): Deployment {
   return {
     simulation: cluster.simulation,
     tokens: (token) => new TokensClient(cluster.addresses, { network, clock, random, token }),
+    machines: cluster.ids,
     killAll: () => cluster.kill("n1"),
     startAll: () => cluster.startAll(),
   };
 }
 
 /** Runs a test with a plain store. */
-export function withPlainStore(test: (store: Store<Clerk>, cluster: KvCluster) => Promise<void>): Promise<void> {
+export function withPlainStore(test: (store: Store<Clerk>) => Promise<void>): Promise<void> {
   return simulate(async (simulation) => {
     const cluster = new KvCluster(simulation, { size: 1 });
     await cluster.startAll();
@@ -61,8 +66,8 @@ export function withPlainStore(test: (store: Store<Clerk>, cluster: KvCluster) =
       ...deploymentOf(cluster),
       clerk: (token) => cluster.client("client", { token }),
       httpApi: () => new HttpApi(cluster.addresses, { network, clock, random }),
-      watches: () => Number(cluster.server("n1").service.status().figures.watches),
-    }, cluster);
+      watches: () => Promise.resolve(Number(cluster.server("n1").service.status().figures.watches)),
+    });
   });
 }
 
@@ -73,14 +78,23 @@ export function withShardedStore(test: (store: Store<ShardClerk>) => Promise<voi
     world.startAll();
     await world.controller().join(world.groups(1, 2));
     const { network, clock, random } = simulation.process("client").start();
+    const operator = { ...simulation.process("operator").start(), signal: new AbortController().signal };
     await test({
       simulation,
       tokens: (token) => new ShardTokens(world.controllers, { network, clock, random, token }),
+      machines: [...world.controllerNames, ...world.groupNames],
       killAll: () => world.killAll(),
       startAll: () => world.startAll(),
       clerk: (token) => new ShardClerk(world.controllers, { network, clock, random, token }),
       httpApi: () => new HttpApi(world.controllers, { sharded: true, network, clock, random }),
-      watches: () => world.servers.reduce((sum, { service }) => sum + Number(service.status().figures.watches), 0),
+      async watches() {
+        const statuses = await Promise.all(
+          world.servers.map(({ address, group }) =>
+            askStatus(address, { ...operator, clusterName: clusterNameOf(group), cluster: null, timeoutMs: 1_000 })
+          ),
+        );
+        return statuses.reduce((sum, { figures }) => sum + Number(figures.watches), 0);
+      },
     });
   });
 }

@@ -25,6 +25,7 @@ import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { BackupError, type BackupInfo } from "../../../raft/rsm/admin/backup.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
+import { cancellable, untilAborted } from "../../../raft/common/ports/cancellable.ts";
 
 /** Returns whether a backup was taken from a sharded store. */
 export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {
@@ -95,22 +96,24 @@ export async function contentsOfShards({ offsets, chunks }: ShardsBackup): Promi
  *
  * If values were wrong when the backup was saved, it leaves out those that it can identify, and throws at the end.
  */
-export async function* entriesOfShards(
+export function entriesOfShards(
   { offsets, chunks, clusterTimeMs = 0 }: ShardsBackup,
   { prefix = "", ttls = false, nowMs = 0 }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs?: number } = {},
 ): AsyncGenerator<SnapshotEntry> {
-  const allDoubts: Doubts[] = [];
-  for (const offset of offsets.values()) {
-    const lenient = new LenientRestore();
-    const shard = await shardFromSnapshot(chunks(offset), lenient);
-    const doubts = lenient.doubts();
-    if (doubts !== null) allDoubts.push(doubts);
-    const wrongKeys = new Set(doubts?.keys);
-    for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) })) {
-      if (!wrongKeys.has(entry.key)) yield entry;
+  return cancellable(async function* (ended) {
+    const allDoubts: Doubts[] = [];
+    for (const offset of offsets.values()) {
+      const lenient = new LenientRestore();
+      const shard = await shardFromSnapshot(untilAborted(chunks(offset), ended), lenient);
+      const doubts = lenient.doubts();
+      if (doubts !== null) allDoubts.push(doubts);
+      const wrongKeys = new Set(doubts?.keys);
+      for (const entry of entriesOfShard(shard, { prefix, ttls, nowMs: Math.max(nowMs, clusterTimeMs) })) {
+        if (!wrongKeys.has(entry.key)) yield entry;
+      }
     }
-  }
-  if (allDoubts.length > 0) throw wrongValuesError(allDoubts);
+    if (allDoubts.length > 0) throw wrongValuesError(allDoubts);
+  });
 }
 
 function wrongValuesError(doubts: readonly Doubts[]): WrongContentsError {

@@ -15,12 +15,12 @@
  *
  * @module
  */
-import { setMaxListeners } from "node:events";
 import { ClerkError } from "../../client/errors.ts";
 import { anyOf } from "../../client/options.ts";
 import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "../../client/watch.ts";
 import { clerkWatchWaitMs } from "../../limits.ts";
 import type { KeyChange, WatchPosition, WatchReading } from "../../state/watches.ts";
+import { allowManyListeners } from "../../../raft/common/ports/cancellable.ts";
 
 /** The watch of one shard. */
 interface ShardCursor {
@@ -191,15 +191,6 @@ export class ShardsWatch implements WatchSource {
     if (requests !== this.#requests || requests.signal.aborted) return;
     this.#received.push(received);
     this.#wake();
-  }
-}
-
-/** Node 22.10 warns of a leak when a signal has more than ten listeners. */
-function allowManyListeners(signal: AbortSignal): void {
-  try {
-    setMaxListeners(Infinity, signal);
-  } catch {
-    // The signals of browsers and of jsdom have no such limit.
   }
 }
 

@@ -72,3 +72,17 @@ for (const reason of ["timeout", "overloaded"] as const) {
     await reader.cancel();
   });
 }
+
+for (const [state, pollsUntilIdle] of [["a busy", 100], ["an idle", 1]] as const) {
+  Deno.test(`KV Connect: ${state} watch that is cancelled does not wait for another poll`, async () => {
+    using _thresholds = setThresholds({ "connectGateway.pollsUntilIdle": pollsUntilIdle });
+    const table = new FailingTable();
+    const reader = (await table.watch()).body!.getReader();
+    await reader.read();
+    void reader.read();
+    await table.untilPolled();
+    const { reads } = table;
+    await reader.cancel();
+    assertEquals(table.reads, reads);
+  });
+}

@@ -14,6 +14,7 @@ import { type SystemArea, tables } from "../program/system_area.ts";
 import { decodeJob, isFailed, isRetrying, type Job, jobTables, migrationIndex } from "../program/job_record.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import { timeOf } from "../../service/records.ts";
+import { cancellable, withSignal } from "../../../common/ports/cancellable.ts";
 
 const thresholds = defineThresholds("jobs", {
   /** A page ends once the records visited for it have this many bytes. */
@@ -137,18 +138,19 @@ export function jobsOf(client: ServiceClient<ObjectCommand, ObjectResult, FeedQu
     if (outcome !== "migration") return outcome === "changed";
     throw new StateError("A migration cannot be cancelled: deploy a corrected step");
   };
+  async function* list(options: JobListOptions, ended: AbortSignal): AsyncGenerator<JobInfo> {
+    listCheck.assert("jobs.list()", options);
+    const { state = "", ...callOptions } = withSignal(options, ended);
+    let cursor = "";
+    do {
+      const answer: FeedAnswer = await client.read({ kind: "jobs", state, cursor }, callOptions);
+      const [jobs, next]: Page = answer.kind === "jobs" ? decodePlain(answer.page) as Page : [[], ""];
+      yield* jobs.map(infoOf);
+      cursor = next;
+    } while (cursor !== "");
+  }
   return {
-    async *list(options = {}) {
-      listCheck.assert("jobs.list()", options);
-      const { state = "", ...callOptions } = options;
-      let cursor = "";
-      do {
-        const answer: FeedAnswer = await client.read({ kind: "jobs", state, cursor }, callOptions);
-        const [jobs, next]: Page = answer.kind === "jobs" ? decodePlain(answer.page) as Page : [[], ""];
-        yield* jobs.map(infoOf);
-        cursor = next;
-      } while (cursor !== "");
-    },
+    list: (options = {}) => cancellable((ended) => list(options, ended)),
     cancel: change("cancel"),
     retry: change("retry"),
   };

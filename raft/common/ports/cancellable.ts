@@ -1,0 +1,86 @@
+/**
+ * Async generators that can be cancelled while they wait.
+ *
+ * A generator's own `return()` queues behind a pending `next()`. A stream to a closed browser tab would therefore keep
+ * its watch until the next value, which may never come. Every generator of the public API goes through
+ * {@link cancellable}.
+ *
+ * @module
+ */
+import { setMaxListeners } from "node:events";
+
+/** Shared, because each new error costs a stack trace. No consumer sees it. */
+const endReason = new Error("the iteration has ended");
+
+/**
+ * Returns the generator that `generate` creates, and aborts `ended` as soon as the iteration ends in any way. The
+ * generator must then stop waiting, and may do so by throwing. After a cancellation, a pending `next()` reports the end
+ * instead of that error.
+ */
+export function cancellable<Item>(generate: (ended: AbortSignal) => AsyncGenerator<Item>): AsyncGenerator<Item> {
+  const ending = new AbortController();
+  allowManyListeners(ending.signal);
+  // The generator is changed in place, so that it keeps all that the runtime provides, such as `Symbol.asyncDispose`.
+  const generator = generate(ending.signal);
+  const { next, return: finish, throw: fail } = generator;
+  const onResult = (result: IteratorResult<Item>): IteratorResult<Item> => {
+    if (result.done) ending.abort(endReason);
+    return result;
+  };
+  const onError = (error: unknown): IteratorResult<Item> => {
+    if (ending.signal.aborted) return { done: true, value: undefined };
+    ending.abort(endReason);
+    throw error;
+  };
+  generator.next = () => next.call(generator).then(onResult, onError);
+  generator.return = (value) => {
+    ending.abort(endReason);
+    return finish.call(generator, value);
+  };
+  // Node's `Readable.from` cancels in this way when its pipeline fails.
+  generator.throw = (error) => {
+    ending.abort(endReason);
+    return fail.call(generator, error);
+  };
+  return generator;
+}
+
+/** Returns a copy of a caller's options, whose signal is also aborted by `ended`. */
+export function withSignal<Options extends { readonly signal?: AbortSignal | undefined }>(
+  options: Options,
+  ended: AbortSignal,
+): Options & { readonly signal: AbortSignal } {
+  if (!options.signal) return { ...options, signal: ended };
+  const signal = AbortSignal.any([ended, nativeSignalOf(options.signal, ended)]);
+  allowManyListeners(signal);
+  return { ...options, signal };
+}
+
+/** `AbortSignal.any` rejects the signal of a polyfill or of another realm. This follows such a one until `ended`. */
+function nativeSignalOf(given: AbortSignal, ended: AbortSignal): AbortSignal {
+  const isNative: boolean = given instanceof AbortSignal;
+  if (isNative) return given;
+  const relay = new AbortController();
+  const abort = (): void => relay.abort(given.reason);
+  if (given.aborted) abort();
+  given.addEventListener("abort", abort);
+  ended.addEventListener("abort", () => given.removeEventListener("abort", abort));
+  return relay.signal;
+}
+
+/** Passes on the items of a source that takes no signal, and throws at the first one after an abort. */
+export async function* untilAborted<Item>(items: AsyncIterable<Item>, signal: AbortSignal): AsyncGenerator<Item> {
+  for await (const item of items) {
+    signal.throwIfAborted();
+    yield item;
+  }
+}
+
+/** Node 22.10 warns of a leak when a signal has more than ten listeners, as with a request for each shard. */
+export function allowManyListeners(signal: AbortSignal): void {
+  try {
+    setMaxListeners(Infinity, signal);
+  } catch {
+    // The signals of browsers and of jsdom have no such limit.
+  }
+}
