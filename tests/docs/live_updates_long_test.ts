@@ -1,0 +1,151 @@
+/** Runs the recipe for live updates of docs/frameworks.md on three real instances, and its page in Chromium. */
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { Clerk, type WatchEvent } from "../../mod.ts";
+import { BrowserPage } from "../runtimes/browser_page.ts";
+import { skipsChromium } from "../runtimes/chromium.ts";
+import { startRelay } from "../support/cutting_relay.ts";
+import { freePorts } from "../support/free_ports.ts";
+import { Subprocess } from "../support/subprocess.ts";
+import { until } from "../support/until.ts";
+import { blockOf, blocksOf } from "./guide_blocks.ts";
+
+/** Instances of the recipe, each with a node. */
+class Instances implements AsyncDisposable {
+  readonly nodes: readonly string[];
+  readonly sites: readonly string[];
+  readonly #monitors: readonly string[];
+  readonly #folder = Deno.makeTempDirSync({ prefix: "balsa-updates-" });
+  readonly #running = new Map<number, Subprocess>();
+
+  constructor(count: number) {
+    const addresses = freePorts(3 * count).map((port) => `127.0.0.1:${port}`);
+    this.nodes = addresses.splice(0, count);
+    this.sites = addresses.splice(0, count);
+    this.#monitors = addresses;
+    const guide = Deno.readTextFileSync(new URL("../../docs/frameworks.md", import.meta.url));
+    const files = {
+      "deno.json": JSON.stringify({ imports: { "@balsa/balsa": import.meta.resolve("../../mod.ts") } }),
+      // The change that the guide describes for several instances.
+      "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("{ KvServer }", "{ KvServer, nodeFromEnv }")
+        .replace('dataDir: "./data/web"', "...nodeFromEnv()"),
+      "updates.mjs": blockOf("frameworks", "updates.mjs"),
+      "updates.html": blocksOf(guide).find(({ introduction }) => introduction.includes("`updates.html`"))!.text,
+    };
+    for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${this.#folder}/${name}`, text);
+  }
+
+  async start(at: number): Promise<void> {
+    const env = {
+      NO_COLOR: "1",
+      PORT: this.sites[at]!.split(":")[1]!,
+      BALSA_ID: `n${at}`,
+      BALSA_LISTEN: this.nodes[at]!,
+      BALSA_HTTP: this.#monitors[at]!,
+      BALSA_PEERS: this.nodes.map((address, at) => `n${at}=${address}`).join(),
+      BALSA_DATA: `./data/n${at}`,
+    };
+    const app = new Subprocess([Deno.execPath(), "run", "-A", "updates.mjs"], { cwd: this.#folder, env });
+    this.#running.set(at, app);
+    await app.prints("Listening on");
+  }
+
+  /** Checks that the instance exits by itself, and has printed no error's stack. */
+  async stop(at: number): Promise<void> {
+    const app = this.#running.get(at)!;
+    assertEquals(await app.stop("SIGTERM"), 0, app.printed);
+    assert(!/^\s+at /m.test(app.printed), app.printed);
+  }
+
+  untilWatches(wanted: number): Promise<void> {
+    return until(`${wanted} watches`, async () => {
+      const pages = await Promise.all(this.#monitors.map(async (at) => (await fetch(`http://${at}/metrics`)).text()));
+      return pages.reduce((sum, page) => sum + Number(/^balsa_watches (\d+)/m.exec(page)?.[1]), 0) === wanted;
+    }, { intervalMs: 100 });
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    for (const app of this.#running.values()) await app[Symbol.asyncDispose]();
+    await Deno.remove(this.#folder, { recursive: true });
+  }
+}
+
+/** Returns the first event that a stream sends after `lastId`, and closes the stream. */
+async function firstEvent(site: string, lastId: string): Promise<string> {
+  const response = await fetch(`http://${site}/events`, { headers: { "last-event-id": lastId } });
+  let text = "";
+  for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
+    text += chunk;
+    if (/^data: .*\n/m.test(text)) break;
+  }
+  return text;
+}
+
+Deno.test("updates.mjs: an id that the store has not issued gets a snapshot", async () => {
+  await using instances = new Instances(1);
+  await instances.start(0);
+  await using clerk = new Clerk(instances.nodes);
+  await clerk.put("scores/ada", "3");
+  for (const lastId of ["", "one", "-1", "1000000", "9".repeat(400)]) {
+    assertMatch(await firstEvent(instances.sites[0]!, lastId), /"kind":"snapshot".*"scores\/ada"/);
+  }
+  await instances.stop(0);
+});
+
+Deno.test({
+  name: "updates.html: the page gets every event once across a rolling restart, and a closed tab leaves no watch",
+  ignore: await skipsChromium(),
+  async fn() {
+    await using instances = new Instances(3);
+    await Promise.all([0, 1, 2].map((at) => instances.start(at)));
+    await using clerk = new Clerk(instances.nodes, { timeoutMs: 60_000 });
+    await clerk.put("scores/first", "0");
+    let serving = 0;
+    await using proxy = await startRelay({ target: () => instances.sites[serving]!, cuts: () => false });
+    await using page = await BrowserPage.start();
+    page.expectedErrors = /net::ERR_(CONNECTION_RESET|EMPTY_RESPONSE)/;
+    await page.open(`http://${proxy.address}`);
+    await page.untilText("#scores", /scores\/first 0/);
+    await page.evaluate(
+      `window.log = []; source.addEventListener("message", ({ data }) => log.push(JSON.parse(data)))`,
+    );
+
+    let rounds = 0;
+    let isWriting = true;
+    const writing = (async () => {
+      while (isWriting) {
+        const value = `${rounds + 1}`;
+        await clerk.transaction({ then: ["scores/a", "scores/b"].map((key) => ({ kind: "put", key, value })) });
+        rounds++;
+      }
+    })();
+    const untilShown = (round: number): Promise<void> =>
+      until(`round ${round} on the page`, async () => {
+        const [, shown] = await page.untilText("#scores", /scores\/b (\d+)/);
+        return Number(shown) >= round;
+      });
+    try {
+      // Each restart hits the instance that serves the page.
+      for (const at of [0, 1, 2]) {
+        await untilShown(rounds + 10);
+        serving = (at + 1) % 3;
+        await instances.stop(at);
+        await instances.start(at);
+      }
+      await untilShown(rounds + 10);
+    } finally {
+      isWriting = false;
+      await writing;
+    }
+    await untilShown(rounds);
+
+    const messages = await page.evaluate("log") as WatchEvent[][];
+    assertEquals(
+      messages.map((events) => events.map((event) => event.kind === "put" ? event.value : event.kind).join()),
+      Array.from({ length: rounds }, (_, at) => `${at + 1},${at + 1}`),
+    );
+    await instances.untilWatches(1);
+    await page.open("about:blank");
+    await instances.untilWatches(0);
+    for (const at of [0, 1, 2]) await instances.stop(at);
+  },
+});
