@@ -70,11 +70,15 @@ export type { Queue } from "./client/queue/queue.ts";
 export type { QueueWorker } from "./client/queue/worker.ts";
 export type {
   AddJobOptions,
+  CloseWorkerOptions,
   FailedJob,
   JobHandler,
   JobWrites,
+  PreparedJob,
+  PrepareJobOptions,
   QueueCounts,
   QueueJob,
+  RunningJob,
   WorkOptions,
 } from "./client/queue/options.ts";
 export { Barrier } from "./client/barrier.ts";

@@ -4,6 +4,7 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
+import { queueOfKey } from "./queue/layout.ts";
 import type { ReadResult } from "../state/store.ts";
 import type { Value } from "../values.ts";
 import { warnAbout } from "../../raft/common/arguments.ts";
@@ -148,7 +149,13 @@ export function parseJson<Type>(key: string, value: Value, advice: string): Type
   try {
     return JSON.parse(value);
   } catch (error) {
-    throw notJson(key, `it holds text that is not JSON; ${advice}`, { cause: error });
+    const queue = queueOfKey(key);
+    const problem = queue === null
+      ? `it holds text that is not JSON; ${advice}`
+      : `it belongs to the queue ${
+        quote(queue)
+      }; keep queues and records under different prefixes, as in "queues/mails"`;
+    throw notJson(key, problem, { cause: error });
   }
 }
 

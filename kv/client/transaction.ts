@@ -22,7 +22,8 @@ import { describeType, formatValue } from "../../raft/common/encoding/fields.ts"
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const transactionKinds: Kinds<Transaction> = { compare: "unchecked", then: "unchecked", else: "unchecked" };
-const transactionCheck = checkOf<Transaction>(transactionKinds);
+/** The result of `Queue.prepare` has an `id`. */
+const transactionCheck = checkOf<Transaction>(transactionKinds, { ignored: ["consistency", "id"] });
 
 const equality = "a comparison can only test for equality; put the writes for the other case in else";
 const comparisonCheck = checkOf<TransactionComparison>(

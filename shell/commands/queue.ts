@@ -1,5 +1,5 @@
 /**
- * queue: counts the jobs of a queue, lists the failed ones, and retries or removes one.
+ * queue: counts the jobs of a queue, lists the failed ones, and retries or removes them.
  *
  * @module
  */
@@ -32,9 +32,10 @@ export const queueCommand: ShellCommand = {
     "queue counts <name>: count the waiting, delayed, running and failed jobs",
     "queue failed <name>: list the failed jobs: id, attempts, data and error",
     "queue retry <name> <id>: queue a failed job again, with all its attempts",
+    "queue retry <name> --all: the same for every failed job; prints their number",
     "queue remove <name> <id>: delete a job that is not running",
   ],
-  options: [jsonOption, wideOption],
+  options: [["--all", "With retry: all failed jobs"], jsonOption, wideOption],
   choices: { queue: actions },
   run,
 };
@@ -44,12 +45,16 @@ async function run(context: ShellContext, flags: Flags, [action = "", ...rest]: 
   if (usage === undefined) {
     throw new UsageError(`Unknown queue action ${JSON.stringify(action)}: use ${actions.join(", ")}`);
   }
-  if (rest.length !== usage.length) {
-    throw new UsageError(`Cannot run queue ${action}: write it as queue ${action} ${usage.join(" ")}`);
+  const isAll = flags.isSet("all");
+  if (isAll && action !== "retry") throw new UsageError(`Cannot run queue ${action}: only queue retry takes --all`);
+  if (rest.length !== (isAll ? 1 : usage.length)) {
+    const alternative = action === "retry" ? ", or as queue retry <name> --all" : "";
+    throw new UsageError(`Cannot run queue ${action}: write it as queue ${action} ${usage.join(" ")}${alternative}`);
   }
   const [name = "", id = ""] = rest;
   const queue = context.clerk.queue(name);
-  if (action === "retry" || action === "remove") await change(context, queue, action, id, flags.isSet("json"));
+  if (isAll) await retryAll(context, queue, flags.isSet("json"));
+  else if (action === "retry" || action === "remove") await change(context, queue, action, id, flags.isSet("json"));
   else if (action === "counts") await printCounts(context, queue, flags.isSet("json"));
   else await printFailed(context, queue, flags);
 }
@@ -109,6 +114,25 @@ function rowOf({ id, attempts, data, error }: FailedJob, cellColumns: number): s
   const cell = (text: string): string => cut(renderForTerminal(text), cellColumns);
   const shownId = renderForTerminal(fieldOf(id));
   return [shownId, String(attempts), cell(JSON.stringify(data) ?? ""), cell(error.replace(/\s+/g, " "))];
+}
+
+/** The listing is ordered by id, so a job that fails again meanwhile is not retried twice. */
+async function retryAll(context: ShellContext, queue: Queue, asJson: boolean): Promise<void> {
+  let retried = 0;
+  const unreadable: string[] = [];
+  try {
+    for await (const { id, data } of failedJobs(context, queue)) {
+      if (data === undefined) unreadable.push(id);
+      else if (await call(context, "retry", "", (options) => queue.retry(id, options))) retried++;
+    }
+  } finally {
+    context.output.result(asJson ? JSON.stringify({ queue: queue.name, retried }) : String(retried));
+  }
+  if (unreadable.length === 0) return;
+  throw new CommandFailed(
+    `Cannot retry ${unreadable.length} of the jobs, such as ${JSON.stringify(unreadable[0])}: ` +
+      "the record is missing or malformed; see: queue remove",
+  );
 }
 
 async function change(

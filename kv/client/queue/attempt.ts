@@ -1,105 +1,161 @@
 /**
- * One attempt at a job: runs the handler, and records its outcome.
+ * One attempt at a job: runs the handler, and stores how the attempt has ended.
+ *
+ * ```text
+ * ending       cause                                        the job is then      counts   onError
+ * complete     the handler returns, or calls complete()     gone
+ * retry        it throws or times out                       delayed, or failed   yes      yes
+ * fail         it calls fail()                              failed               yes      yes
+ * postpone     it calls postpone()                          delayed              no
+ * handBack     the grace period ends, or it never started   waiting, in place    no
+ * lost         the lock or the claim is lost                left to a sweep      yes      yes
+ * ```
+ *
+ * Invariants:
+ * 1. **The first cause decides.** After it, `complete`, `postpone` and `fail` return false. What the handler throws
+ *    is still reported, unless the attempt has timed out or was handed back.
+ * 2. **A call of `complete` that is in flight comes first.** The ending is stored only after those calls, and only if
+ *    none of them has completed the job.
+ * 3. **A return never hides a refusal.** If a call has failed, and none has completed the job, returning is a retry.
+ * 4. **An ending outlives an outage.** Storing it needs the claim, but not the lock. So the worker keeps trying until it
+ *    is closed, even when the lock is lost.
+ * 5. **No ending needs free space**, except for the caller's writes (`layout.ts`).
+ * 6. **Only a sweep counts a crash.** An orderly stop never makes a job a suspect (`suspects.ts`).
  *
  * @module
  */
-import type { Claim } from "./claims.ts";
-import { persist, type WorkerContext } from "./context.ts";
+import type { Claim, Completion } from "./claims.ts";
+import { isUnanswered, pause, persist, retryPauses, type WorkerContext } from "./context.ts";
+import { failureText } from "./failure_text.ts";
 import { decodeRecord, decodeTries, unreadableError } from "./layout.ts";
-import { completeCheck, type JobWrites, type QueueJob, refuse, writesProblem } from "./options.ts";
+import {
+  completeCheck,
+  dueProblem,
+  type JobWrites,
+  refuse,
+  type RunningJob,
+  twinsProblem,
+  writesProblem,
+} from "./options.ts";
 import { ClerkError } from "../errors.ts";
-import { quote, truncatedMessageOf } from "../../../raft/common/encoding/truncate.ts";
-
-/** How many characters of an error a failed job keeps. */
-const maxErrorLength = 1_000;
+import type { HeldLock } from "../lock.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /** A handler can throw any value, also undefined. */
 interface Failure {
   readonly error: unknown;
 }
 
+type Ending =
+  | { readonly kind: "complete" | "handBack" }
+  | { readonly kind: "postpone"; readonly delayMs: number }
+  | { readonly kind: "retry" | "fail" | "lost"; readonly error: unknown };
+
 export class Attempt {
   readonly #context: WorkerContext;
   readonly #claim: Claim;
-  /** Aborted when the worker loses the lock under which it has claimed the job. */
-  readonly #lockLost: AbortSignal;
+  /** The lock under which the worker has claimed the job. */
+  readonly #lock: HeldLock;
   readonly #abort = new AbortController();
   /** The handler's calls of `complete` that are in flight. They never reject. */
   readonly #completions = new Set<Promise<unknown>>();
-  /** Why the last of those calls did not complete the job. */
+  /** Why the handler's last call has failed. */
   #refusal: Failure | null = null;
-  #failure: Failure | null = null;
+  /** Whether a call of `complete` has completed the job. */
   #isCompleted = false;
-  #hasEnded = false;
+  #ending: Ending | null = null;
+  #recording: Promise<boolean> | null = null;
 
-  constructor(context: WorkerContext, claim: Claim, lockLost: AbortSignal) {
+  constructor(context: WorkerContext, claim: Claim, lock: HeldLock) {
     this.#context = context;
     this.#claim = claim;
-    this.#lockLost = lockLost;
+    this.#lock = lock;
   }
 
-  /** Resolves when the handler has ended or timed out. Never rejects. */
+  /** Starts the handler in this turn. Resolves when it has ended, timed out or was handed back. Never rejects. */
   async run(): Promise<void> {
-    const { keys, report } = this.#context;
+    const job = this.#open();
+    if (job === null) return;
+    const thrown = await this.#runHandler(job);
+    if (this.#completions.size > 0) await Promise.all(this.#completions);
+    if (this.#ending?.kind === "complete" && this.#refusal !== null) this.#ending = { kind: "retry", ...this.#refusal };
+    const failure = thrown ?? this.#failure;
+    if (failure !== null) this.#context.report(failure.error, job);
+  }
+
+  /** Stores the ending, once, and returns whether that has ended the claim. Never rejects. */
+  record(): Promise<boolean> {
+    this.#recording ??= this.#record();
+    return this.#recording;
+  }
+
+  /** Resolves when the writes that have begun are over. Never rejects. */
+  async written(): Promise<void> {
+    await Promise.all([...this.#completions, this.#recording]);
+  }
+
+  /** Aborts the job's signal, because the lock or the claim is lost. */
+  lose(error: unknown): void {
+    this.#ending ??= { kind: "lost", error };
+    this.#abort.abort(error);
+  }
+
+  get #failure(): Failure | null {
+    return !this.#isCompleted && this.#ending !== null && "error" in this.#ending ? this.#ending : null;
+  }
+
+  /** Returns the handler's argument. If the handler must not start, decides the ending and returns null. */
+  #open(): RunningJob | null {
+    const { keys, grace, report } = this.#context;
+    if (grace.hasEnded || !this.#lock.isHeld) {
+      this.#ending = { kind: "handBack" };
+      return null;
+    }
     const { marker } = this.#claim;
     const id = keys.idOf(marker.key);
     const record = decodeRecord(this.#claim.record);
     if (record === null) {
-      this.#failure = { error: unreadableError() };
-      return report(new ClerkError("wrongType", `Job ${quote(id)} has failed: its record is missing or malformed`));
+      this.#ending = { kind: "fail", error: unreadableError() };
+      report(new ClerkError("wrongType", `Job ${quote(id)} has failed: its record is missing or malformed`));
+      return null;
     }
-    const { signal } = this.#abort;
-    const attempt = decodeTries(marker.value).attempts;
-    const job: QueueJob = { id, data: record.data, attempt, signal, complete: (writes) => this.#track(writes) };
-    this.#failure = await this.#runHandler(job);
-    this.#hasEnded = true;
-    if (this.#completions.size > 0) await Promise.all(this.#completions);
-    // A handler may have returned only because of the abort.
-    if (!this.#isCompleted) this.#failure ??= signal.aborted ? { error: signal.reason } : this.#refusal;
-    if (this.#failure !== null) report(this.#failure.error, job);
+    return {
+      id,
+      data: record.data,
+      attempt: decodeTries(marker.value).attempts,
+      signal: this.#abort.signal,
+      complete: (writes = {}) => this.#track(this.#complete(writes)),
+      postpone: (delayMs) => this.#postpone(delayMs),
+      fail: (error) => this.#endWith({ kind: "fail", error }),
+    };
   }
 
-  /**
-   * Ends the claim, after {@link run}. Never rejects. Once `stop` is aborted, it tries at most once more and then
-   * leaves the claim to a sweep, so that a close ends.
-   */
-  async record(stop: AbortSignal): Promise<void> {
-    if (this.#isCompleted) return;
-    const outcome = await persist(this.#context, stop, () => this.#endClaim());
-    if (outcome === undefined && !this.#lockLost.aborted) await this.#endClaim().catch(this.#context.report);
-  }
-
-  /** Aborts the job's signal. */
-  abort(reason: unknown): void {
-    this.#abort.abort(reason);
-  }
-
-  #endClaim(): Promise<string | boolean> {
-    const { claims } = this.#context;
-    if (this.#failure === null) return claims.complete(this.#claim, {});
-    const message = truncatedMessageOf(this.#failure.error, maxErrorLength) ?? "an error without a message";
-    return claims.fail(this.#claim, message, "error");
-  }
-
-  #runHandler(job: QueueJob): Promise<Failure | null> {
-    const { clerk, handler, settings: { jobTimeoutMs } } = this.#context;
+  /** Decides the ending, unless that has happened. Returns what the handler has thrown, or its timeout. */
+  #runHandler(job: RunningJob): Promise<Failure | null> {
+    const { clerk, handler, grace, settings: { jobTimeoutMs } } = this.#context;
     const { promise, resolve } = Promise.withResolvers<Failure | null>();
+    const end = (ending: Ending): void => {
+      this.#ending ??= ending;
+      timer?.cancel();
+      leaveGrace();
+      resolve("error" in ending ? ending : null);
+    };
     const timer = jobTimeoutMs === Infinity ? null : clerk.clock.after(jobTimeoutMs, () => {
       const error = new ClerkError("timeout", `The job did not end within its jobTimeoutMs of ${jobTimeoutMs}`);
-      resolve({ error });
-      this.abort(error);
+      end({ kind: "retry", error });
+      this.#abort.abort(error);
     });
-    const end = (failure: Failure | null): void => {
-      timer?.cancel();
-      resolve(failure);
-    };
-    new Promise((done) => done(handler(job))).then(() => end(null), (error) => end({ error }));
+    const leaveGrace = grace.onEnd(() => {
+      end({ kind: "handBack" });
+      this.#abort.abort(new ClerkError("closed", "The job's worker was closed, and its grace period has ended"));
+    });
+    new Promise((done) => done(handler(job)))
+      .then(() => end({ kind: "complete" }), (error) => end({ kind: "retry", error }));
     return promise;
   }
 
-  /** Makes {@link run} wait for a call of `complete`, even if the handler does not. */
-  #track(writes: JobWrites = {}): Promise<boolean> {
-    const result = this.#complete(writes);
+  /** Makes the ending wait for a call, even if the handler does not. */
+  #track(result: Promise<boolean>): Promise<boolean> {
     const tracked: Promise<unknown> = result
       .catch((error) => {
         this.#refusal = { error };
@@ -111,12 +167,82 @@ export class Attempt {
 
   async #complete(writes: JobWrites): Promise<boolean> {
     completeCheck.assert("complete()", writes);
-    refuse("complete the job", writesProblem(writes));
-    if (this.#isCompleted || this.#hasEnded || this.#abort.signal.aborted) return false;
-    const outcome = await this.#context.claims.complete(this.#claim, writes);
+    refuse("complete the job", writesProblem(writes), twinsProblem(writes));
+    if (this.#isCompleted || this.#ending !== null) return false;
+    const outcome = await this.#context.claims.complete(this.#claim, writes)
+      .catch((error) => this.#completeAfterOutage(writes, error));
     if (outcome === "completed") this.#isCompleted = true;
     else if (outcome === "refused") this.#refusal = { error: new Error("A comparison of complete() has failed") };
-    else if (!this.#isCompleted) this.abort(new ClerkError("lockLost", "The job's claim has ended"));
+    else if (!this.#isCompleted) {
+      this.#refusal = { error: new ClerkError("lockLost", "The job's claim has ended") };
+      this.lose(this.#refusal.error);
+    }
     return outcome === "completed";
+  }
+
+  /** Repeats a completion that has failed with `firstError`, for as long as an outage is the cause. */
+  async #completeAfterOutage(writes: JobWrites, firstError: unknown): Promise<Completion> {
+    const { clerk, claims, closing, report } = this.#context;
+    let error = firstError;
+    let unknownOutcome: unknown = null;
+    while (isUnanswered(error) && !this.#lock.isHeld && !closing.aborted) {
+      if (error.code === "unknown") unknownOutcome = error;
+      report(error);
+      await pause(clerk.clock, retryPauses(clerk).next(), AbortSignal.any([closing]));
+      try {
+        const outcome = await claims.complete(this.#claim, writes);
+        // An earlier call may be what has ended the claim, or may yet do so.
+        if (outcome === "completed" || unknownOutcome === null) return outcome;
+        break;
+      } catch (nextError) {
+        error = nextError;
+      }
+    }
+    throw unknownOutcome ?? error;
+  }
+
+  #postpone(delayMs: number): Promise<boolean> {
+    const problem = dueProblem(delayMs);
+    if (problem === null) return this.#endWith({ kind: "postpone", delayMs });
+    return this.#track(Promise.reject(new ClerkError("invalid", `Cannot postpone the job: ${problem}`)));
+  }
+
+  #endWith(ending: Ending): Promise<boolean> {
+    if (this.#ending !== null) return Promise.resolve(false);
+    this.#ending = ending;
+    return this.record();
+  }
+
+  /** After a close, it tries at most once more and then leaves the claim to a sweep, so that the close ends. */
+  async #record(): Promise<boolean> {
+    const { closing, report } = this.#context;
+    if (this.#completions.size > 0) await Promise.all(this.#completions);
+    const ending = this.#ending;
+    if (this.#isCompleted || ending === null || ending.kind === "lost") return false;
+    const isEnded = await persist(this.#context, closing, () => this.#store(ending));
+    if (isEnded !== undefined || this.#lock.signal.aborted) return isEnded ?? false;
+    return await this.#store(ending).catch((error) => {
+      report(error);
+      return false;
+    });
+  }
+
+  /** Returns false if the claim has already ended. */
+  async #store(ending: Ending): Promise<boolean> {
+    const { claims } = this.#context;
+    switch (ending.kind) {
+      case "complete":
+        return await claims.complete(this.#claim, {}) === "completed";
+      case "retry":
+        return await claims.fail(this.#claim, failureText(ending.error), "error");
+      case "fail":
+        return await claims.giveUp(this.#claim, failureText(ending.error));
+      case "postpone":
+        return await claims.postpone(this.#claim, ending.delayMs);
+      case "handBack":
+        return await claims.release(this.#claim);
+      case "lost":
+        return false;
+    }
   }
 }

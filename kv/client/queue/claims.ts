@@ -11,8 +11,9 @@ import {
   type Marker,
   type QueueKeys,
   type Tries,
+  unreadableError,
 } from "./layout.ts";
-import type { JobWrites, QueueClerk, WorkSettings } from "./options.ts";
+import { freeRecordOf, type JobWrites, type QueueClerk, type WorkSettings } from "./options.ts";
 import { Stamps } from "./stamps.ts";
 import { ClerkError, withoutLeadingSteps } from "../errors.ts";
 import { whenGone } from "../lifetime.ts";
@@ -35,7 +36,7 @@ const fullStoreErrorLength = 22;
 const completionSteps = 2;
 
 /** How an attempt to complete a job has ended. It is "refused" if one of the caller's comparisons has failed. */
-type Completion = "completed" | "refused" | "lost";
+export type Completion = "completed" | "refused" | "lost";
 
 /** A running job. */
 export interface Claim {
@@ -87,11 +88,13 @@ export class Claims {
 
   /** The deletions come first, to free space for the caller's writes. */
   async #complete(marker: Marker, { compare, then }: JobWrites): Promise<Completion> {
-    const steps = [step.delete(this.#recordKey(marker)), ...then ?? []];
+    const recordKey = this.#recordKey(marker);
+    const steps = [step.delete(recordKey), ...then ?? []];
     if (!compare?.length) return await this.#end(marker, steps) ? "completed" : "lost";
     using limits = this.#limits();
     const { succeeded, results: [found] } = await this.#clerk.txn({
-      compare: [...compare, marker],
+      // The next job may have this one's id, which the same transaction frees.
+      compare: [...compare.map((one) => freeRecordOf(one) === recordKey ? marker : one), marker],
       then: [step.delete(marker.key), ...steps],
       else: [step.get(marker.key)],
     }, limits);
@@ -104,20 +107,35 @@ export class Claims {
     const { marker } = claim;
     const { attempts, crashes } = decodeTries(marker.value);
     const tries = { attempts, crashes: cause === "crash" ? crashes + 1 : crashes };
-    const record = decodeRecord(claim.record);
-    if (record === null || attempts >= this.#settings.attempts) return await this.#giveUp(marker, tries, message);
-    const place = Stamps.of(this.#clerk).nextPlace(this.#backoffMs(attempts));
-    return await this.#end(marker, [
-      step.put(this.#recordKey(marker), encodeRecord(place, JSON.stringify(record.data))),
-      this.#queue(marker, place, tries),
-    ]);
+    if (attempts >= this.#settings.attempts) return await this.#giveUp(marker, tries, message);
+    return await this.#requeue(claim, this.#backoffMs(attempts), tries, message);
   }
 
-  /** Undoes a claim whose job was not started. */
-  async release({ marker, record }: Claim): Promise<void> {
-    const { attempts, crashes } = decodeTries(marker.value);
+  /** Keeps the job as failed, whatever attempts it has left. Returns false if the claim has already ended. */
+  giveUp({ marker }: Claim, message: string): Promise<boolean> {
+    return this.#giveUp(marker, decodeTries(marker.value), message);
+  }
+
+  /** Queues the job for `delayMs` from now, and does not count the attempt. Returns false if the claim has ended. */
+  postpone(claim: Claim, delayMs: number): Promise<boolean> {
+    return this.#requeue(claim, delayMs, triesBefore(claim.marker), unreadableError().message);
+  }
+
+  /** Undoes a claim, so the job keeps its place and its attempt. Returns false if the claim has already ended. */
+  release({ marker, record }: Claim): Promise<boolean> {
     const place = decodeRecord(record)?.at ?? Stamps.of(this.#clerk).nextPlace(0);
-    await this.#end(marker, [this.#queue(marker, place, { attempts: Math.max(0, attempts - 1), crashes })]);
+    return this.#end(marker, [this.#queue(marker, place, triesBefore(marker))]);
+  }
+
+  /** A job whose record cannot be read is kept as failed, with `message`. */
+  async #requeue({ marker, record }: Claim, delayMs: number, tries: Tries, message: string): Promise<boolean> {
+    const decoded = decodeRecord(record);
+    if (decoded === null) return await this.#giveUp(marker, tries, message);
+    const place = Stamps.of(this.#clerk).nextPlace(delayMs);
+    return await this.#end(marker, [
+      step.put(this.#recordKey(marker), encodeRecord(place, JSON.stringify(decoded.data))),
+      this.#queue(marker, place, tries),
+    ]);
   }
 
   async #giveUp(marker: Marker, tries: Tries, message: string): Promise<boolean> {
@@ -158,4 +176,10 @@ export class Claims {
     const doubledMs = Math.min(backoffMs * 2 ** (attempts - 1), maxBackoffMs);
     return Math.max(backoffMs, doubledMs) * (1 + jitterShare * this.#clerk.random.next());
   }
+}
+
+/** Returns the tries that the job had before this claim. */
+function triesBefore(claim: Marker): Tries {
+  const { attempts, crashes } = decodeTries(claim.value);
+  return { attempts: Math.max(0, attempts - 1), crashes };
 }

@@ -5,7 +5,9 @@
  */
 import type { Claims } from "./claims.ts";
 import type { QueueKeys } from "./layout.ts";
-import type { JobHandler, QueueClerk, QueueJob, WorkSettings } from "./options.ts";
+import type { QueueClerk, QueueJob, RunningJob, WorkSettings } from "./options.ts";
+import { ClerkError } from "../errors.ts";
+import type { Lifetime } from "../lifetime.ts";
 import { Backoff, type Clock, sleep } from "../../../raft/common/ports/clock.ts";
 
 /** The range of the pause after a failed call, in milliseconds. */
@@ -17,7 +19,11 @@ export interface WorkerContext {
   readonly keys: QueueKeys;
   readonly claims: Claims;
   readonly settings: WorkSettings;
-  readonly handler: JobHandler;
+  readonly handler: (job: RunningJob) => unknown;
+  /** Aborted when the worker, its Clerk or its server is closed. */
+  readonly closing: AbortSignal;
+  /** Ends when a close stops waiting for the handlers. */
+  readonly grace: Lifetime;
   /** Passes an error to `onError`. Never throws. */
   readonly report: (error: unknown, job?: QueueJob) => void;
 }
@@ -30,6 +36,11 @@ export function retryPauses({ random }: QueueClerk): Backoff {
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. */
 export function pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void> {
   return sleep(clock, delayMs, signal).catch(() => {});
+}
+
+/** Whether a call has failed as it does in an outage. */
+export function isUnanswered(error: unknown): error is ClerkError {
+  return error instanceof ClerkError && (error.code === "timeout" || error.code === "unknown");
 }
 
 /** Repeats `call` until it succeeds, and reports its errors. Returns undefined once `signal` is aborted. */
@@ -45,6 +56,8 @@ export async function persist<Result>(
     } catch (error) {
       if (signal.aborted) break;
       report(error);
+      // Such a call has already waited. After an outage, a job's ending must not arrive later than a sweep.
+      if (isUnanswered(error)) pauses.reset();
       // Node warns about a signal with many listeners.
       await pause(clerk.clock, pauses.next(), AbortSignal.any([signal]));
     }

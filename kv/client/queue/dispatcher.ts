@@ -4,8 +4,20 @@
  * A slot is taken from the claim until the handler ends. The outcome is recorded afterwards, so that it shares a log
  * entry with the next claim. A worker therefore has at most twice as many claims as slots.
  *
- * A job that kills its process takes its neighbours with it. So a worker runs only one *suspect* at a time: a job that
- * has seen two workers die, or one if only its last attempt is left.
+ * The loop sleeps only in `slots.changed()`, and checks its condition again whenever it wakes. **Whoever changes such a
+ * condition must wake the loop**, in the same turn:
+ *
+ * ```text
+ * it waits for      which changes when                                                 so that calls
+ * a job to try      the queue changes, or a job is due or may be stolen (`Backlog`);   #wake()
+ *                   a claim or a read fails; the slot for suspects becomes free
+ * capacity, or the  a handler ends; a claim leaves `#active`                           slots.notify()
+ * end of its jobs
+ * its stop          the worker is closed; the lock is lost                             slots.notify()
+ * ```
+ *
+ * `#wake()` also clears `#isIdle`, which makes the loop read the queue. That flag is set *before* a read, so a wake-up
+ * during the read is not lost. A needless wake-up costs at most one read.
  *
  * @module
  */
@@ -13,9 +25,11 @@ import { Attempt } from "./attempt.ts";
 import { Backlog } from "./backlog.ts";
 import type { Claim } from "./claims.ts";
 import { pause, persist, retryPauses, type WorkerContext } from "./context.ts";
-import { decodeTries, type Marker, untried } from "./layout.ts";
+import type { Marker } from "./layout.ts";
 import { Peers } from "./peers.ts";
 import type { Slots } from "./slots.ts";
+import { StartGate } from "./start_gate.ts";
+import { isSuspect, SuspectSlot } from "./suspects.ts";
 import { sweepDeadWorkers, sweepOwnClaims } from "./sweep.ts";
 import type { HeldLock } from "../lock.ts";
 import type { Backoff } from "../../../raft/common/ports/clock.ts";
@@ -36,6 +50,8 @@ export class Dispatcher {
   readonly #stop: AbortSignal;
   readonly #peers: Peers;
   readonly #backlog: Backlog;
+  readonly #gate: StartGate;
+  readonly #suspectSlot: SuspectSlot;
   /** The claims by key, from before they are sent until their outcomes are recorded; null until they succeed. */
   readonly #active = new Map<string, Attempt | null>();
   /** The keys of the queued jobs whose claims are in flight. */
@@ -44,22 +60,24 @@ export class Dispatcher {
   /** The error of a claim that has failed since the last pause. */
   #claimError: unknown = null;
   #serial = 0;
-  #runsSuspect = false;
   /** Whether the last read found nothing, and nothing has happened since it began. */
   #isIdle = false;
 
-  constructor(context: WorkerContext, slots: Slots, lock: HeldLock, closing: AbortSignal) {
+  constructor(context: WorkerContext, slots: Slots, lock: HeldLock) {
     this.#context = context;
     this.#slots = slots;
     this.#lock = lock;
     this.#name = lock.name.slice(context.keys.workers.length);
-    this.#stop = AbortSignal.any([closing, lock.signal]);
+    this.#stop = AbortSignal.any([context.closing, lock.signal]);
     this.#peers = new Peers(context, lock);
     this.#backlog = new Backlog(context, this.#peers, this.#stop, () => this.#wake());
+    this.#gate = StartGate.of(context.clerk.clock);
+    this.#suspectSlot = SuspectSlot.of(context.clerk.clock);
     this.#claimPauses = retryPauses(context.clerk);
-    this.#stop.addEventListener("abort", () => slots.notify());
     lock.signal.addEventListener("abort", () => {
-      for (const attempt of this.#active.values()) attempt?.abort(lock.signal.reason);
+      for (const attempt of this.#active.values()) attempt?.lose(lock.signal.reason);
+      // A handler that ignores its signal must not hold up the suspects of other workers.
+      this.#suspectSlot.release(this);
       slots.notify();
     });
   }
@@ -67,12 +85,27 @@ export class Dispatcher {
   /** Resolves when the lock is lost, or after a close when all claims have ended. Never rejects. */
   async run(): Promise<void> {
     const { signal: lockLost } = this.#lock;
+    using _renewals = this.#gate.protect(this.#lock, this.#context.settings.leaseMs);
     const background = [this.#peers.follow(this.#stop), this.#sweep()];
+    const wake = (): void => this.#wake();
+    this.#suspectSlot.listeners.add(wake);
     while (!this.#stop.aborted) await persist(this.#context, this.#stop, () => this.#step());
+    this.#suspectSlot.listeners.delete(wake);
     await Promise.all([...background, this.#peers.leave()]);
     while (this.#active.size > 0 && !lockLost.aborted) await this.#slots.changed();
+    await this.#awaitWrites();
     // If this fails, the other workers sweep once the lock is free.
     await sweepOwnClaims(this.#context, this.#name, this.#active, lockLost).catch(() => {});
+  }
+
+  /** After the loss of the lock, the jobs that have ended must be stored before this worker's next sweep. */
+  async #awaitWrites(): Promise<void> {
+    let areWritten = false;
+    Promise.all([...this.#active.values()].map((attempt) => attempt?.written())).then(() => {
+      areWritten = true;
+      this.#slots.notify();
+    });
+    while (!areWritten && !this.#context.closing.aborted) await this.#slots.changed();
   }
 
   /** Starts jobs, or does what must happen first. */
@@ -126,39 +159,30 @@ export class Dispatcher {
   }
 
   #mustWait(job: Marker): boolean {
-    return this.#runsSuspect && this.#isSuspect(job);
-  }
-
-  #isSuspect({ value }: Marker): boolean {
-    if (value === untried) return false;
-    const { attempts, crashes } = decodeTries(value);
-    const isLastAttempt = attempts + 1 >= this.#context.settings.attempts;
-    return crashes >= (isLastAttempt ? 1 : 2);
+    return this.#suspectSlot.isTaken && isSuspect(job, this.#context.settings.attempts);
   }
 
   async #runJob(job: Marker): Promise<void> {
-    const { keys } = this.#context;
+    const { keys, settings } = this.#context;
     const key = keys.claim(this.#name, this.#serial++, keys.idOf(job.key));
-    const isSuspect = this.#isSuspect(job);
-    if (isSuspect) this.#runsSuspect = true;
+    const takesSuspectSlot = isSuspect(job, settings.attempts);
+    if (takesSuspectSlot) this.#suspectSlot.take(this);
     this.#active.set(key, null);
     this.#slots.take();
 
     const claim = await this.#claim(job, key);
-    const attempt = claim === null ? null : new Attempt(this.#context, claim, this.#lock.signal);
+    const attempt = claim === null ? null : new Attempt(this.#context, claim, this.#lock);
     this.#active.set(key, attempt);
-    await attempt?.run();
+    if (attempt !== null) await this.#gate.pass(() => attempt.run());
     this.#slots.release();
 
-    await attempt?.record(this.#stop);
+    await attempt?.record();
     this.#active.delete(key);
     this.#slots.notify();
-    if (!isSuspect) return;
-    this.#runsSuspect = false;
-    this.#wake();
+    if (takesSuspectSlot) this.#suspectSlot.release(this);
   }
 
-  /** Returns null if the job must not be started. A sweep ends a claim that was made nevertheless. */
+  /** Returns null if the claim has failed. A sweep ends one that was made nevertheless. */
   async #claim(job: Marker, key: string): Promise<Claim | null> {
     const { claims, clerk: { clock } } = this.#context;
     const startedMs = clock.monotonicMs();
@@ -177,7 +201,7 @@ export class Dispatcher {
     }
     this.#claimPauses.reset();
     this.#backlog.claimed(clock.monotonicMs() - startedMs);
-    return this.#lock.isHeld ? claim : null;
+    return claim;
   }
 
   async #sweep(): Promise<void> {

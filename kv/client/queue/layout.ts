@@ -7,7 +7,7 @@
  * queued/ready/STAMP/ID      TRIES                              waiting, whatever the clocks say
  * queued/later/STAMP/ID      TRIES                              delayed until STAMP, and waiting from then on
  * running/WORKER/SERIAL/ID   TRIES                              claimed; this attempt is counted
- * failed/ID                  TRIES, a space, the last error     out of attempts
+ * failed/ID                  TRIES, a space, the last error     out of attempts, or given up
  * workers/WORKER             "new" or ""                        the worker takes a share of the jobs (`peers.ts`)
  *
  * STAMP    16 digits: microseconds since the Unix epoch (`stamps.ts`)
@@ -36,6 +36,7 @@ const workerDigits = 12;
 const serialDigits = 8;
 const triesLength = "000000,0".length;
 const placePattern = /^(?:ready|later)\/\d{16}$/;
+const folderPattern = /^(?:jobs|queued|running|failed|workers)\//;
 
 /** One of the two lists of queued jobs. */
 export type Lane = "ready" | "later";
@@ -111,6 +112,12 @@ export class QueueKeys {
     const stamp = Number(key.slice(start, start + stampDigits));
     return Number.isSafeInteger(stamp) ? stamp : 0;
   }
+}
+
+/** Returns the name of the queue if `key` looks like the key of a job or a worker; otherwise null. */
+export function queueOfKey(key: string): string | null {
+  const at = key.indexOf(nameEnd);
+  return at > 0 && folderPattern.test(key.slice(at + nameEnd.length)) ? key.slice(0, at) : null;
 }
 
 /** Returns a position in a lane. */

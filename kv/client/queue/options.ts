@@ -3,14 +3,15 @@
  *
  * @module
  */
-import { maxAttempts, nameEnd } from "./layout.ts";
+import { maxAttempts, nameEnd, queueOfKey } from "./layout.ts";
 import { callKinds, checkOf } from "../checks.ts";
 import { ClerkError } from "../errors.ts";
 import type { KeyCalls } from "../key_calls.ts";
 import type { CallOptions, TransactionComparison, TransactionWrite } from "../options.ts";
 import { maxKeyTtlMs, maxLeaseMs, maxValueBytes, minLeaseMs } from "../../limits.ts";
-import type { OptionsCheck } from "../../../raft/common/arguments.ts";
-import { describeNumber, integerProblem, textProblem } from "../../../raft/common/encoding/fields.ts";
+import { isRecord, type OptionsCheck, warnAbout } from "../../../raft/common/arguments.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
+import { describeNumber, describeType, integerProblem, textProblem } from "../../../raft/common/encoding/fields.ts";
 
 /** The client that a queue uses: a `Clerk` or a `ShardClerk`. */
 export type QueueClerk = KeyCalls;
@@ -23,12 +24,28 @@ export interface JobWrites {
   readonly then?: readonly TransactionWrite[] | undefined;
 }
 
-/** Settings of `Queue.add`. */
-export interface AddJobOptions extends JobWrites, CallOptions {
+/** Settings of `Queue.prepare`. */
+export interface PrepareJobOptions {
   /** The job's id, of up to 1,024 bytes; random by default. It is free again once the job is completed or removed. */
   readonly id?: string | undefined;
-  /** The job starts no earlier than this many milliseconds from now, if the clients' clocks agree; at most 10 years. */
+  /**
+   * The job starts no earlier than this many milliseconds from now, if the clients' clocks agree; at most 10 years. A
+   * negative delay counts as zero.
+   */
   readonly delayMs?: number | undefined;
+}
+
+/** Settings of `Queue.add`. */
+export interface AddJobOptions extends PrepareJobOptions, JobWrites, CallOptions {}
+
+/** The parts of a transaction that add a job; see `Queue.prepare`. */
+export interface PreparedJob {
+  /** The job's id. */
+  readonly id: string;
+  /** One comparison, which fails if a job with that id exists. */
+  readonly compare: readonly TransactionComparison[];
+  /** Two writes, which must not commit without that comparison. */
+  readonly then: readonly TransactionWrite[];
 }
 
 /** One attempt at a job. */
@@ -39,19 +56,35 @@ export interface QueueJob<Data = unknown> {
   readonly data: Data;
   /** The number of this attempt, from 1. */
   readonly attempt: number;
-  /** Aborted when the attempt times out or loses its claim. It can then no longer complete the job. */
+  /** Aborted when the attempt times out, loses its claim or is handed back. It can then no longer end the job. */
   readonly signal: AbortSignal;
   /**
    * Completes the job, and commits `writes` in the same transaction. Of all attempts at a job, at most one does so.
    *
    * Returns false, and writes nothing, if a comparison fails or the claim is lost; only the latter aborts
    * {@link signal}. Rejects like a transaction. After either, you may call it again. If the handler returns instead,
-   * the attempt has failed, unless a call with an unknown outcome has in fact completed the job.
+   * the attempt has failed, unless a call with an unknown outcome has in fact completed the job. It waits
+   * through an outage, unless the worker is closed.
    */
   readonly complete: (writes?: JobWrites) => Promise<boolean>;
 }
 
-/** Runs a job. Returning completes the job, and throwing fails the attempt. The result is ignored. */
+/** A job as a worker passes it to its handler. */
+export interface RunningJob<Data = unknown> extends QueueJob<Data> {
+  /**
+   * Ends the attempt without counting it, and queues the job again for `delayMs` from now; a negative delay counts as
+   * zero. Waits through an outage. Returns true once that is stored, and false if the attempt has already ended or the
+   * worker cannot confirm it.
+   */
+  readonly postpone: (delayMs: number) => Promise<boolean>;
+  /** Keeps the job as failed, with no further attempt, and passes `error` to `onError`. Returns like {@link postpone}. */
+  readonly fail: (error: unknown) => Promise<boolean>;
+}
+
+/**
+ * Runs a job. Returning completes the job, and throwing fails the attempt. The result is ignored. A handler that
+ * postpones or fails its job takes a {@link RunningJob} instead.
+ */
 export type JobHandler<Data = unknown> = (job: QueueJob<Data>) => unknown;
 
 /** Settings of `Queue.work`. */
@@ -73,23 +106,32 @@ export interface WorkOptions<Data = unknown> {
   readonly leaseMs?: number | undefined;
   /** An attempt fails, and frees its slot, after this many milliseconds; 15 minutes by default. May be Infinity. */
   readonly jobTimeoutMs?: number | undefined;
-  /** Receives the error of each failed attempt, and without a job the worker's own errors. By default, they are logged. */
+  /**
+   * Receives the error of each failed attempt, also of a dead worker's that this worker finds. Without a job, it receives
+   * the worker's own errors. By default, they are logged.
+   */
   readonly onError?: ((error: unknown, job?: QueueJob<Data>) => unknown) | undefined;
+}
+
+/** Settings of `QueueWorker.close`. */
+export interface CloseWorkerOptions {
+  /** How long the running jobs may go on, in milliseconds; Infinity by default. A negative time counts as zero. */
+  readonly graceMs?: number | undefined;
 }
 
 /** The number of jobs in each state. */
 export interface QueueCounts {
   /** Due, but not started. */
   readonly waiting: number;
-  /** Not due yet, because of `delayMs` or a backoff. */
+  /** Not due yet, because of `delayMs`, a backoff or `postpone`. */
   readonly delayed: number;
   /** Claimed by a worker, which may have died since. */
   readonly running: number;
-  /** Out of attempts. */
+  /** Out of attempts, or ended by `fail`. */
   readonly failed: number;
 }
 
-/** A job that is out of attempts. */
+/** A job that is out of attempts, or was ended by `fail`. */
 export interface FailedJob<Data = unknown> {
   /** The job's id. */
   readonly id: string;
@@ -97,7 +139,7 @@ export interface FailedJob<Data = unknown> {
   readonly data: Data | undefined;
   /** How often it was started. */
   readonly attempts: number;
-  /** The message of the last error: its first 1,000 characters, or fewer in a full store. */
+  /** The messages of the last error and its causes: the first 1,000 characters, or fewer in a full store. */
   readonly error: string;
 }
 
@@ -116,21 +158,37 @@ const writesKinds = { compare: "array", then: "array" } as const;
 const noElse = { else: "act on the call's result instead" };
 const forWorker = "give it to work()";
 
-export const completeCheck: OptionsCheck<JobWrites> = checkOf<JobWrites>(writesKinds, { rejected: noElse });
+/** The result of `prepare` has an `id`. */
+export const completeCheck: OptionsCheck<JobWrites> = checkOf<JobWrites>(writesKinds, {
+  rejected: noElse,
+  ignored: ["consistency", "id"],
+});
+
+const jobKinds = { id: "string", delayMs: "number" } as const;
+const foreignJobOptions = {
+  idempotencyKey: 'use "id"',
+  jobId: 'use "id"',
+  delay: 'use "delayMs"',
+  repeat: "add each run from a cron; see docs/queues.md",
+  attempts: forWorker,
+  backoffMs: forWorker,
+};
 
 export const addCheck: OptionsCheck<AddJobOptions> = checkOf<AddJobOptions>(
-  { ...writesKinds, ...callKinds, id: "string", delayMs: "number" },
-  {
-    rejected: {
-      ...noElse,
-      idempotencyKey: 'use "id"',
-      jobId: 'use "id"',
-      delay: 'use "delayMs"',
-      attempts: forWorker,
-      backoffMs: forWorker,
-    },
-  },
+  { ...writesKinds, ...callKinds, ...jobKinds },
+  { rejected: { ...noElse, ...foreignJobOptions } },
 );
+
+const forTransaction = "give it to the transaction, beside those of the result";
+
+export const prepareCheck: OptionsCheck<PrepareJobOptions> = checkOf<PrepareJobOptions>(jobKinds, {
+  rejected: { ...foreignJobOptions, compare: forTransaction, then: forTransaction },
+});
+
+const closeCheck = checkOf<CloseWorkerOptions>({ graceMs: "number" });
+
+/** The options with which BullMQ, pg-boss, Graphile Worker and Balsa start a job later. */
+const timingOptions = ["delay", "repeat", "startAfter", "runAt", "delayMs"];
 
 const workCheck = checkOf<WorkOptions>({
   concurrency: "number",
@@ -166,14 +224,56 @@ export function writesProblem({ compare, then }: JobWrites): string | null {
   return count > maxWrites ? `there are ${count} comparisons and writes; use at most ${maxWrites}` : null;
 }
 
-export function delayProblem(name: string, delayMs: number): string | null {
+/** Returns the key of a job's record, if `comparison` is the one with which that job is added; otherwise null. */
+export function freeRecordOf(comparison: TransactionComparison): string | null {
+  const { key, absent } = Object(comparison);
+  return absent === true && typeof key === "string" && key.includes(`${nameEnd}jobs/`) ? key : null;
+}
+
+/** Two jobs with one id would both pass their comparisons, and then share a record. */
+export function twinsProblem({ compare }: JobWrites): string | null {
+  if (!compare || compare.length < 2) return null;
+  const records = compare.map(freeRecordOf).filter((key) => key !== null);
+  const twin = records.find((key, at) => records.indexOf(key) !== at);
+  if (twin === undefined) return null;
+  return `it adds two jobs with one id to the queue ${quote(queueOfKey(twin))}; give each its own id`;
+}
+
+/** Other queues take a name, the data and the options. Here the options would be lost. */
+export function checkThirdArgument(call: string, third: unknown): void {
+  if (!isRecord(third)) return;
+  const advice = "give the data first and the options second, without a name";
+  const timing = timingOptions.find((name) => third[name]);
+  if (timing === undefined) {
+    return warnAbout(`third argument of ${call}`, `${call} ignores its third argument; ${advice}`);
+  }
+  refuse(`call ${call}`, `the option ${quote(timing)} is in a third argument; ${advice}, and use "delayMs"`);
+}
+
+/** Checks the delay of a job. It is negative if the job is overdue. */
+export function dueProblem(delayMs: number): string | null {
+  if (typeof delayMs !== "number") return `delayMs is ${describeType(delayMs)}; give a number`;
+  return delayMs < 0 ? null : delayProblem("delayMs", delayMs);
+}
+
+function delayProblem(name: string, delayMs: number): string | null {
   if (delayMs >= 0 && delayMs <= maxKeyTtlMs) return null;
   return `${name} is ${describeNumber(delayMs)}; use 0 to ${maxKeyTtlMs} milliseconds`;
 }
 
+/** Checks the argument of `close`, and returns its grace period. As a listener, `close` gets a signal's name or an event. */
+export function graceOf(options: CloseWorkerOptions | undefined): number {
+  if (typeof options === "number") warnAbout("number for close", "close() ignores a number; give { graceMs }");
+  if (!isRecord(options)) return Infinity;
+  closeCheck.assert("close()", options);
+  const graceMs = Number(options.graceMs ?? Infinity);
+  refuse("close the worker", Number.isNaN(graceMs) ? "graceMs is NaN; give a number of milliseconds" : null);
+  return Math.max(0, graceMs);
+}
+
 /** Checks the arguments of `work`, and fills in the defaults. */
-export function settingsOf<Data>(handler: JobHandler<Data>, options: WorkOptions<Data>): WorkSettings {
-  workCheck.assert("work()", options as WorkOptions, { handler: [handler, "function"] });
+export function settingsOf(handler: unknown, options: WorkOptions): WorkSettings {
+  workCheck.assert("work()", options, { handler: [handler, "function"] });
   const { concurrency = 1, attempts = 5, backoffMs = 1_000, leaseMs = 10_000, jobTimeoutMs = 15 * 60_000 } = options;
   refuse(
     "start the worker",

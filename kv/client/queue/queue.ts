@@ -5,9 +5,9 @@
  *             claim             complete
  * add ─► queued ───► running ─────────────► (gone)        remove() deletes a queued or failed job
  *         ▲  ▲        │   │
- *         │  └────────┘   │ the last attempt fails
- *         │  an attempt   ▼
- *         │  fails      failed
+ *         │  └────────┘   │ the last attempt fails, or fail()
+ *         │  any other    ▼
+ *         │  ending     failed                            `attempt.ts` lists the endings
  *         └───────────────┘ retry()
  * ```
  *
@@ -24,6 +24,7 @@
  *
  * @module
  */
+import { drained } from "./drained.ts";
 import {
   decodeError,
   decodeRecord,
@@ -37,15 +38,20 @@ import {
 import {
   addCheck,
   type AddJobOptions,
+  checkThirdArgument,
   dataProblem,
-  delayProblem,
+  dueProblem,
   type FailedJob,
   idProblem,
-  type JobHandler,
   nameProblem,
+  prepareCheck,
+  type PreparedJob,
+  type PrepareJobOptions,
   type QueueClerk,
   type QueueCounts,
   refuse,
+  type RunningJob,
+  twinsProblem,
   type WorkOptions,
   writesProblem,
 } from "./options.ts";
@@ -73,7 +79,7 @@ const stampReadIntervalMs = 250;
  * await using server = await KvServer.inMemory();
  * await using clerk = server.clerk();
  *
- * const mails = clerk.queue<{ to: string }>("mails");
+ * const mails = clerk.queue<{ to: string }>("queues/mails");
  * await mails.add({ to: "ada" });
  *
  * const done = Promise.withResolvers<boolean>();
@@ -107,34 +113,48 @@ export class Queue<Data = unknown> {
 
   /**
    * Adds a job with `data` as JSON, and returns its id. Returns null, and changes nothing, if a comparison fails or a job
-   * with that id exists. Jobs start roughly in the order in which they are due; with one Clerk that adds and one slot
-   * that works, exactly.
+   * with that id exists. Jobs start roughly in the order in which they are due. The order is exact if one Clerk adds all
+   * jobs, and the only worker has a `concurrency` of 1.
    */
   async add(data: Data, options: AddJobOptions = {}): Promise<string | null> {
+    checkThirdArgument("add()", arguments[2]);
     addCheck.assert("add()", options);
-    const { id = this.#newId(), delayMs = 0, compare, then, ...limits } = options;
-    refuse("add the job", data === undefined ? "the data is undefined; give null for none" : null);
-    const json = serialize(data, "Cannot add the job");
-    refuse("add the job", idProblem(id), dataProblem(json), delayProblem("delayMs", delayMs), writesProblem(options));
-    const keys = this.#keys;
-    const place = this.#stamps.nextPlace(delayMs);
+    const { id, delayMs, compare, then, ...limits } = options;
+    const job = this.#prepare("add the job", data, id, delayMs);
     // The caller's steps come first, so that errors give their positions.
-    const isAdded = await this.#commitAdd({
-      compare: [...compare ?? [], { key: keys.record(id), absent: true }],
-      then: [
-        ...then ?? [],
-        step.put(keys.record(id), encodeRecord(place, json)),
-        step.put(keys.queuedAt(place, id), untried),
-      ],
-    }, limits);
-    return isAdded ? id : null;
+    const add = { compare: [...compare ?? [], ...job.compare], then: [...then ?? [], ...job.then] };
+    refuse("add the job", writesProblem(options), twinsProblem(add));
+    return await this.#commitAdd(add, limits) ? job.id : null;
   }
 
-  /** Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. */
-  work(handler: JobHandler<Data>, options: WorkOptions<Data> = {}): QueueWorker {
+  /**
+   * Returns the comparison and the writes that add a job, and sends nothing. Pass the result to `job.complete` or to a
+   * transaction, or spread its `compare` and `then` among others. The delay counts from this call. The jobs of one
+   * transaction need different ids.
+   */
+  prepare(data: Data, options: PrepareJobOptions = {}): PreparedJob {
+    checkThirdArgument("prepare()", arguments[2]);
+    prepareCheck.assert("prepare()", options);
+    return this.#prepare("prepare the job", data, options.id, options.delayMs);
+  }
+
+  /**
+   * Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. Returning
+   * completes the job, and throwing fails the attempt.
+   */
+  work(handler: (job: RunningJob<Data>) => unknown, options: WorkOptions<Data> = {}): QueueWorker {
     const { lifetime } = this.#clerk;
     if (lifetime.hasEnded || lifetime.server?.isGone) throw closedError("start the worker");
-    return new QueueWorker(this.#clerk, this.#keys, handler as JobHandler, options as WorkOptions);
+    return new QueueWorker(this.#clerk, this.#keys, handler as (job: RunningJob) => unknown, options as WorkOptions);
+  }
+
+  /**
+   * Resolves when no job is waiting or running; it is meant for tests. Delayed jobs do not count, so a job may still be
+   * in its backoff. Waits indefinitely unless `timeoutMs` is set.
+   */
+  async drained(options: CallOptions = {}): Promise<void> {
+    checks.call.assert("drained()", options);
+    await drained(this.#clerk, this.#keys, options);
   }
 
   /** Returns the number of jobs in each state. A job that changes its state meanwhile may be missed, or count twice. */
@@ -153,7 +173,7 @@ export class Queue<Data = unknown> {
     return { waiting: ready + due, delayed, running, failed };
   }
 
-  /** Yields the jobs that are out of attempts, ordered by id. They stay until {@link retry} or {@link remove}. */
+  /** Yields the failed jobs, ordered by id. They stay until {@link retry} or {@link remove}. */
   async *failed(options: CallOptions = {}): AsyncIterableIterator<FailedJob<Data>> {
     checks.call.assert("failed()", options);
     const prefix = this.#keys.failed;
@@ -203,6 +223,19 @@ export class Queue<Data = unknown> {
     if (!isMissing) return true;
     // A queued job has been claimed or removed meanwhile, but a failed one may have been queued again.
     return hasFailed && await this.remove(id, options);
+  }
+
+  #prepare(attempt: string, data: Data, id = this.#newId(), delayMs?: number): PreparedJob {
+    refuse(attempt, data === undefined ? "the data is undefined; give null for none" : null);
+    const json = serialize(data, `Cannot ${attempt}`);
+    refuse(attempt, idProblem(id), dataProblem(json), dueProblem(delayMs ?? 0));
+    const keys = this.#keys;
+    const place = this.#stamps.nextPlace(delayMs ?? 0);
+    return {
+      id,
+      compare: [{ key: keys.record(id), absent: true }],
+      then: [step.put(keys.record(id), encodeRecord(place, json)), step.put(keys.queuedAt(place, id), untried)],
+    };
   }
 
   /** Commits an add. If it is due, also reads the last stamp; that range fails unless the queue is in one shard. */

@@ -3,8 +3,9 @@
  *
  * @module
  */
-import type { WorkerContext } from "./context.ts";
-import type { Marker } from "./layout.ts";
+import type { Claim } from "./claims.ts";
+import { pause, type WorkerContext } from "./context.ts";
+import { decodeRecord, decodeTries, type Marker } from "./layout.ts";
 import { ClerkError } from "../errors.ts";
 import type { CallOptions, Listing } from "../options.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
@@ -14,21 +15,45 @@ const batchClaims = 32;
 
 const deathMessage = "its worker died or lost its lease";
 
+/**
+ * After an outage, a worker whose lock is free may be alive, and about to store its jobs' endings. A sweep gives it this
+ * share of a lease to reconnect, and at most this many milliseconds.
+ */
+const reconnectShare = 1 / 4;
+const maxReconnectMs = 1_000;
+
 /** Fails the attempts of the workers whose locks are free, and deletes their keys. */
 export async function sweepDeadWorkers(context: WorkerContext, signal: AbortSignal): Promise<void> {
-  const { clerk, keys, claims, report } = context;
+  const { clerk, keys, settings } = context;
   const limits = { signal, timeoutMs: Infinity };
+  const dead: string[] = [];
   for (const worker of await knownWorkers(context, limits)) {
     const { token } = await clerk.lockState(keys.workers + worker, limits);
-    if (token !== 0) continue;
+    if (token === 0) dead.push(worker);
+  }
+  if (dead.length === 0) return;
+  await pause(clerk.clock, Math.min(reconnectShare * settings.leaseMs, maxReconnectMs), signal);
+  for (const worker of dead) {
     await forEachClaim(context, worker, limits, async (marker) => {
-      if (!await claims.fail(await claims.read(marker), deathMessage, "crash")) return;
-      report(
-        new ClerkError("lockLost", `An attempt at job ${quote(keys.idOf(marker.key))} has failed: ${deathMessage}`),
-      );
+      const claim = await context.claims.read(marker);
+      if (await context.claims.fail(claim, deathMessage, "crash")) reportDeath(context, claim);
     });
     await clerk.delete(keys.workers + worker, limits);
   }
+}
+
+function reportDeath({ keys, report }: WorkerContext, { marker, record }: Claim): void {
+  const id = keys.idOf(marker.key);
+  const error = new ClerkError("lockLost", `An attempt at job ${quote(id)} has failed: ${deathMessage}`);
+  const decoded = decodeRecord(record);
+  if (decoded === null) return report(error);
+  report(error, {
+    id,
+    data: decoded.data,
+    attempt: decodeTries(marker.value).attempts,
+    signal: AbortSignal.abort(error),
+    complete: () => Promise.resolve(false),
+  });
 }
 
 /**

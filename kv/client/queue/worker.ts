@@ -8,8 +8,16 @@ import { Claims } from "./claims.ts";
 import { persist, type WorkerContext } from "./context.ts";
 import { Dispatcher } from "./dispatcher.ts";
 import { type QueueKeys, randomName } from "./layout.ts";
-import { type JobHandler, type QueueClerk, type QueueJob, settingsOf, type WorkOptions } from "./options.ts";
+import {
+  type CloseWorkerOptions,
+  graceOf,
+  type QueueClerk,
+  type QueueJob,
+  settingsOf,
+  type WorkOptions,
+} from "./options.ts";
 import { Slots } from "./slots.ts";
+import { Lifetime } from "../lifetime.ts";
 import { type HeldLock, lock } from "../lock.ts";
 import { defaultTimeoutMs } from "../options.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
@@ -25,21 +33,33 @@ export class QueueWorker implements AsyncDisposable {
    *
    * @internal
    */
-  constructor(clerk: QueueClerk, keys: QueueKeys, handler: JobHandler, options: WorkOptions) {
+  constructor(clerk: QueueClerk, keys: QueueKeys, handler: WorkerContext["handler"], options: WorkOptions) {
     const settings = settingsOf(handler, options);
     const claims = new Claims(clerk, keys, settings);
-    this.#context = { clerk, keys, claims, settings, handler, report: reporterOf(keys.name, options.onError) };
+    const report = reporterOf(keys.name, options.onError);
+    const closing = this.#closing.signal;
+    this.#context = { clerk, keys, claims, settings, handler, closing, grace: new Lifetime(), report };
     this.#ended = this.#run();
   }
 
+  /**
+   * Like `close()`, but hands back the jobs that still run after `graceMs`: it aborts their signals, queues them again,
+   * and no longer waits for their handlers. That costs no attempt. Of several calls, the earliest deadline counts.
+   */
+  close(options: CloseWorkerOptions): Promise<void>;
   /**
    * Claims no further job, and resolves when the running ones have ended. They keep their claims meanwhile. Close the
    * worker before its Clerk or server, which would abort them. A handler must not await this call. During an outage,
    * even an idle worker needs up to `leaseMs` to close.
    */
-  close(): Promise<void> {
+  close(): Promise<void>;
+  async close(options?: CloseWorkerOptions): Promise<void> {
+    const { clerk, grace } = this.#context;
+    const graceMs = graceOf(options);
     this.#closing.abort();
-    return this.#ended;
+    const timer = graceMs === Infinity ? null : clerk.clock.after(graceMs, () => grace.end());
+    await this.#ended;
+    timer?.cancel();
   }
 
   /** Same as {@link close}. */
@@ -54,10 +74,11 @@ export class QueueWorker implements AsyncDisposable {
     const stop = (): void => this.#closing.abort();
     const listeners = [lifetime.onEnd(stop), lifetime.server?.onGone(stop)];
     const slots = new Slots(context.settings.concurrency);
+    signal.addEventListener("abort", () => slots.notify());
     while (!signal.aborted) {
       const held = await persist(context, signal, () => this.#acquireLock());
       if (held === undefined) break;
-      await new Dispatcher(context, slots, held, signal).run();
+      await new Dispatcher(context, slots, held).run();
       if (!signal.aborted) context.report(held.signal.reason);
       await held[Symbol.asyncDispose]();
     }

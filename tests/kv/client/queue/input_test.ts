@@ -20,7 +20,7 @@ test("bad data, ids and options change nothing", async ({ queue, clerk }) => {
     await assertRejects(() => queue.retry(id), ClerkError, "Cannot retry the job: the id");
     await assertRejects(() => queue.remove(id), ClerkError, "Cannot remove the job: the id");
   }
-  for (const delayMs of [-1, NaN, Infinity, 315_360_000_001, "5"] as number[]) {
+  for (const delayMs of [NaN, Infinity, 315_360_000_001, "5"] as number[]) {
     await assertRejects(() => queue.add(0, { delayMs }), Error, "delayMs");
   }
   const advice = { delay: '"delayMs"', jobId: '"id"', idempotencyKey: '"id"', attempts: "work()", else: "result" };

@@ -96,7 +96,7 @@ testBoth("a later worker fails the attempts of dead ones, and deletes their keys
   await worker.close();
   const error = "its worker died or lost its lease";
   assertEquals(Object.values(await world.stored("failed/")), Array(35).fill(`000001,1 ${error}`));
-  assertEquals([world.errors.length, world.errors[0]], [35, `worker: An attempt at job "0" has failed: ${error}`]);
+  assertEquals([world.errors.length, world.errors[0]], [35, `0: An attempt at job "0" has failed: ${error}`]);
 });
 
 test("a worker outlives an outage, and a handler that returns on the abort does not complete", async (world) => {
