@@ -44,6 +44,25 @@ Deno.test("queue counts, lists, retries and removes jobs", async () => {
   assertEquals(await run("queue failed mails"), "");
 });
 
+Deno.test("queue retry --all retries each failed job once, and names one that it cannot read", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const run = promptOf(clerk);
+  await addFailed(clerk, Object.fromEntries(Array.from({ length: 40 }, (_, at) => [`job-${at}`, "full"])));
+  await clerk.put("mails/@jobs/job-1", "{");
+  const mails = clerk.queue("mails");
+  const failsAgain = mails.work((job) => job.fail("again"), { onError() {} });
+  assertMatch(await run("queue retry mails --all", 1), /^39\nCannot retry 1 of the jobs, such as "job-1"/);
+  await mails.drained();
+  await failsAgain.close();
+  await run("queue remove mails job-1");
+  assertEquals(await run("queue retry --all --json mails"), '{"queue":"mails","retried":39}');
+  assertEquals(await mails.counts(), { waiting: 39, delayed: 0, running: 0, failed: 0 });
+  assertEquals(await run("queue retry mails --all"), "0");
+  assertMatch(await run("queue retry mails job-2 --all", 2), /queue retry <name> --all/);
+  assertMatch(await run("queue remove mails --all", 2), /only queue retry takes --all/);
+});
+
 Deno.test("queue failed prints one line for each job, whatever the job contains", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();

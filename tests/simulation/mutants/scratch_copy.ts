@@ -4,6 +4,7 @@
  * @module
  */
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
+import { releasedBundle } from "../queues/released.ts";
 
 /** The repository root. */
 const root = new URL("../../../", import.meta.url);
@@ -58,6 +59,8 @@ export class ScratchCopy implements AsyncDisposable {
       await Deno.mkdir(path.slice(0, path.lastIndexOf("/")), { recursive: true });
       await Deno.writeTextFile(path, text);
     }
+    await Deno.mkdir(`${directory}/${releasedBundle.slice(0, releasedBundle.lastIndexOf("/"))}`, { recursive: true });
+    await Deno.copyFile(new URL(releasedBundle, root), `${directory}/${releasedBundle}`);
     return new ScratchCopy(directory, sources);
   }
 

@@ -6,7 +6,7 @@
 import { Violation } from "../checks/violation.ts";
 import { type AnyClerk, queueName } from "./store.ts";
 
-/** What the clients know about one call of `add`. The job's data is its number. */
+/** What the clients know about one try to add a job. The job's data is its number. */
 export interface JobHistory {
   readonly number: number;
   readonly id: string;
@@ -14,11 +14,15 @@ export interface JobHistory {
   removed: boolean | "unknown";
   /** Whether a handler has returned without calling `complete`, which leaves no trace in the store. */
   hasReturned: boolean;
+  /** Whether `fail` has returned true, and no call of `retry` can have undone that. */
+  mustStayFailed: boolean;
   /** The result of each call of `complete`. The call appends its position to {@link doneKey}. */
   readonly completions: (boolean | "unknown")[];
 }
 
 export const attempts = 3;
+/** The error that handlers pass to `fail`. */
+export const hopeless = "hopeless";
 export const keyPrefix = `${queueName}/@`;
 
 export const addedKey = ({ number }: JobHistory): string => `${queueName}added/${number}`;
@@ -48,7 +52,8 @@ export async function checkLayout(clerk: AnyClerk): Promise<void> {
 export async function checkOutcomes(clerk: AnyClerk, jobs: readonly JobHistory[]): Promise<void> {
   const failed = new Set<unknown>();
   for await (const job of clerk.queue(queueName).failed()) {
-    if (job.attempts !== attempts) throw new Violation("jobs", `${job.id} has failed after ${job.attempts} attempts`);
+    const isEarly = job.attempts !== attempts && job.error !== hopeless;
+    if (isEarly) throw new Violation("jobs", `${job.id} has failed after ${job.attempts} attempts`);
     failed.add(job.data);
   }
   await Promise.all(jobs.map(async (job) => {
@@ -62,6 +67,7 @@ export async function checkOutcomes(clerk: AnyClerk, jobs: readonly JobHistory[]
 function problemOf(job: JobHistory, adds: number, commits: readonly number[], hasFailed: boolean): string | null {
   if (adds > 1 || job.added === (adds === 0)) return `the writes of add() have committed ${adds} times`;
   if (job.completions.some((result, at) => result === !commits.includes(at))) return "complete() gave a wrong result";
+  if (job.mustStayFailed && !hasFailed && job.removed === false) return "a job has gone on after fail()";
   const ends = commits.length + Number(hasFailed) + Number(job.removed === true);
   if (ends > adds) return `a job has ended ${ends} times`;
   const mayHaveEnded = job.hasReturned || job.removed === "unknown";

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { ClerkError, type QueueJob, type QueueWorker, step } from "../../../kv/mod.ts";
+import { ClerkError, type QueueWorker, type RunningJob, step } from "../../../kv/mod.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import type { Counters } from "../reports/counters.ts";
-import { addedKey, attempts, doneKey, type JobHistory } from "./checks.ts";
+import { addedKey, attempts, doneKey, hopeless, type JobHistory } from "./checks.ts";
 import { type AnyClerk, queueName } from "./store.ts";
 
 const jobTimeoutMs = 2_000;
@@ -22,9 +22,12 @@ const expectedCodes = new Set(["timeout", "unknown", "lockLost"]);
 
 export class Programs {
   readonly jobs: JobHistory[] = [];
+  /** The ids that were passed to `retry`. */
+  readonly #retried = new Set<string>();
   readonly #simulation: Simulation;
   readonly #counters: Counters;
   readonly #random: SeededRandom;
+  #longJob = Promise.withResolvers<void>();
 
   constructor(simulation: Simulation, counters: Counters) {
     this.#simulation = simulation;
@@ -45,7 +48,17 @@ export class Programs {
     }
     if (random.chance(0.8)) return;
     const failed = await Array.fromAsync(queue.failed());
-    if (failed.length > 0) await orUnknown(queue.retry(random.pick(failed).id));
+    if (failed.length === 0) return;
+    const { id } = random.pick(failed);
+    this.#retried.add(id);
+    for (const job of this.jobs) if (job.id === id) job.mustStayFailed = false;
+    await orUnknown(queue.retry(id));
+  }
+
+  /** Resolves when a worker of this release starts a job that takes a while. */
+  nextLongJob(): Promise<void> {
+    this.#longJob = Promise.withResolvers();
+    return this.#longJob.promise;
   }
 
   work(clerk: AnyClerk): QueueWorker {
@@ -60,15 +73,21 @@ export class Programs {
     });
   }
 
+  #newJob(reusedId = this.#random.pick(reusedIds)): JobHistory {
+    const number = this.jobs.length;
+    const id = this.#random.chance(0.25) ? reusedId : `job/${number}`;
+    const outcomes = { removed: false, hasReturned: false, mustStayFailed: false, completions: [] };
+    const job: JobHistory = { number, id, added: "unknown", ...outcomes };
+    this.jobs.push(job);
+    return job;
+  }
+
   async #add(clerk: AnyClerk): Promise<void> {
     const random = this.#random;
-    const number = this.jobs.length;
-    const id = random.chance(0.25) ? random.pick(reusedIds) : `job/${number}`;
-    const job: JobHistory = { number, id, added: "unknown", removed: false, hasReturned: false, completions: [] };
-    this.jobs.push(job);
-    const adding = clerk.queue(queueName).add(number, {
-      id,
-      delayMs: random.pick([0, 0, 0, 50, 1_500]),
+    const job = this.#newJob();
+    const adding = clerk.queue(queueName).add(job.number, {
+      id: job.id,
+      delayMs: random.pick([0, 0, -1, 50, 1_500]),
       compare: random.chance(0.05) ? [falseComparison] : [],
       then: [step.increment(addedKey(job))],
     });
@@ -76,28 +95,63 @@ export class Programs {
   }
 
   /** It ignores the job's signal, as a careless handler would. */
-  async #handle({ clock }: AnyClerk, { id, data, attempt, complete }: QueueJob<number>): Promise<void> {
+  async #handle(clerk: AnyClerk, running: RunningJob<number>): Promise<void> {
+    const { id, data, attempt, signal } = running;
     const random = this.#random;
     const job = this.jobs[data];
     if (job?.id !== id || attempt > attempts) throw new Violation("jobs", `attempt ${attempt} at ${id} has ${data}`);
-    await sleep(clock, random.chance(0.05) ? jobTimeoutMs + random.between(-5, 300) : random.pick([0, 0, 20, 600]));
+    signal.addEventListener("abort", () => {
+      if (signal.reason.code === "closed") this.#counters.add("job handed back");
+    });
+    const workMs = random.chance(0.05) ? jobTimeoutMs + random.between(-5, 300) : random.pick([0, 0, 20, 600]);
+    if (workMs >= 600 && "postpone" in running) this.#longJob.resolve();
+    await sleep(clerk.clock, workMs);
     if (random.chance(0.2)) throw new Error("planned");
     if (random.chance(0.1)) {
       job.hasReturned = true;
       return;
     }
-    await Promise.all(Array.from({ length: random.pick([1, 1, 1, 2]) }, async () => {
-      const position = job.completions.push("unknown") - 1;
-      const compare = random.pick([[], [], [], [{ key: addedKey(job), value: "1" }], [falseComparison]]);
-      const then = [step.append(doneKey(job), `${position};`)];
-      job.completions[position] = await complete({ compare, then });
-    }));
+    const complete = () => this.#complete(clerk, running, job);
+    const endings = [complete, complete, complete, complete];
+    if ("postpone" in running) endings.push(() => this.#postpone(running), () => this.#fail(running, job));
+    else this.#counters.add("job run by an earlier release");
+    await Promise.all(Array.from({ length: random.pick([1, 1, 1, 2]) }, () => random.pick(endings)()));
+  }
+
+  async #complete(clerk: AnyClerk, running: RunningJob<number>, job: JobHistory): Promise<void> {
+    const random = this.#random;
+    const position = job.completions.push("unknown") - 1;
+    const compare = random.pick([[], [], [], [{ key: addedKey(job), value: "1" }], [falseComparison]]);
+    const then = [step.append(doneKey(job), `${position};`)];
+    const queue = clerk.queue(queueName);
+    if (!("prepare" in queue && random.chance(0.3))) {
+      job.completions[position] = await running.complete({ compare, then });
+      return;
+    }
+    const next = this.#newJob(reusedIds.includes(job.id) ? job.id : undefined);
+    const adding = queue.prepare(next.number, { id: next.id, delayMs: random.pick([0, 50]) });
+    next.added = await running.complete({
+      compare: [...compare, ...adding.compare],
+      then: [...then, ...adding.then, step.increment(addedKey(next))],
+    });
+    job.completions[position] = next.added;
+    if (next.added) this.#counters.add("job added by a completion");
+  }
+
+  async #postpone({ postpone }: RunningJob): Promise<void> {
+    if (await postpone(this.#random.pick([0, 50, 1_500]))) this.#counters.add("job postponed");
+  }
+
+  async #fail({ fail }: RunningJob, job: JobHistory): Promise<void> {
+    if (!await fail(new Error(hopeless))) return;
+    this.#counters.add("job failed by its handler");
+    job.mustStayFailed = !this.#retried.has(job.id);
   }
 
   #onError(error: unknown): void {
     if (String(error).includes("its worker died")) this.#counters.add("job taken from a dead worker");
     if (error instanceof ClerkError && expectedCodes.has(error.code)) return;
-    if (!/^Error: (planned|A comparison)/.test(String(error))) this.#simulation.scheduler.fail(error);
+    if (!/^Error: (planned|hopeless|A comparison)/.test(String(error))) this.#simulation.scheduler.fail(error);
   }
 }
 

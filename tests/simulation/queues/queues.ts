@@ -1,7 +1,8 @@
 /**
  * Programs add, run, retry and remove jobs, while workers and nodes are killed, paused and cut off, clocks are wrong, and
  * the queue's shard moves. Every added job must end as completed, failed or removed, its writes must commit once, and
- * no key may be left behind.
+ * no key may be left behind. Jobs are also handed back, postponed, given up and chained. With an odd seed, one worker is
+ * of release 0.12.0.
  *
  * @module
  */
@@ -14,7 +15,8 @@ import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { checkLayout, checkOutcomes, keyPrefix } from "./checks.ts";
 import { Programs } from "./programs.ts";
-import { type AnyClerk, queueName, QueueStore } from "./store.ts";
+import { releasedClients } from "./released.ts";
+import { type AnyClerk, type Clients, queueName, QueueStore } from "./store.ts";
 
 const workerNames = ["w1", "w2", "w3"];
 const producerNames = ["p1", "p2"];
@@ -33,9 +35,12 @@ class Queues implements Scenario {
   readonly #store: QueueStore;
   readonly #programs: Programs;
   readonly #workers = new Map<string, QueueWorker>();
+  /** The clients of the last worker, if it is of an earlier release. */
+  readonly #released: Clients | undefined;
   #hasHealed = false;
 
-  constructor(seed: number, { record = false }: RunOptions, isSharded: boolean) {
+  constructor(seed: number, { record = false }: RunOptions, isSharded: boolean, released: Clients | undefined) {
+    this.#released = released;
     this.simulation = new Simulation({ seed: `queues ${seed} ${isSharded}`, record });
     this.#random = this.simulation.random.stream("plan");
     this.#store = new QueueStore(this.simulation, 3, isSharded);
@@ -100,6 +105,7 @@ class Queues implements Scenario {
       kill,
       kill,
       () => redeploy(worker()),
+      () => this.#redeployAll(),
       () => this.#pause(worker()),
       () => this.#cutOff(worker()),
       () => this.#loseReplies(worker()),
@@ -114,6 +120,16 @@ class Queues implements Scenario {
       return () => Promise.all(restarts.map((restart) => restart()));
     };
     return [() => kill(store.leader), killAll, () => this.#pause(store.leader), () => this.#cutOff(store.leader)];
+  }
+
+  /** The grace periods are shorter than a job that has just started. */
+  #redeployAll(): () => unknown {
+    const redeploy = async (name: string): Promise<void> => {
+      await this.#close(name, this.#random.pick([0, 10, 300]));
+      this.#startWorker(name);
+    };
+    const redeployed = this.#programs.nextLongJob().then(() => Promise.all(workerNames.map(redeploy)));
+    return () => redeployed;
   }
 
   #kill(name: string, restart: (name: string) => unknown): () => unknown {
@@ -149,11 +165,12 @@ class Queues implements Scenario {
   }
 
   #startWorker(name: string): void {
-    this.#workers.set(name, this.#programs.work(this.#store.clerk(name)));
+    const clients = name === workerNames.at(-1) ? this.#released : undefined;
+    this.#workers.set(name, this.#programs.work(this.#store.clerk(name, undefined, clients)));
   }
 
-  async #close(name: string): Promise<void> {
-    if (await settlesWithin(this.simulation, this.#workers.get(name)!.close(), waitLimitMs)) return;
+  async #close(name: string, graceMs?: number): Promise<void> {
+    if (await settlesWithin(this.simulation, this.#workers.get(name)!.close({ graceMs }), waitLimitMs)) return;
     throw new Violation("liveness", `${name} has not closed within ${waitLimitMs} ms`);
   }
 
@@ -190,6 +207,7 @@ class Queues implements Scenario {
 }
 
 /** Runs the queue scenario for a seed. Failures of the system under test are reported, not thrown. */
-export function runQueues(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  return runScenario(seed, options, new Queues(seed, options, isSharded));
+export async function runQueues(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
+  const released = seed % 2 === 1 ? await releasedClients() : undefined;
+  return await runScenario(seed, options, new Queues(seed, options, isSharded, released));
 }

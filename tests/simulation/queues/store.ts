@@ -15,6 +15,12 @@ import { SimulatedCluster } from "../../support/simulated_cluster.ts";
 
 export type AnyClerk = Clerk | ShardClerk;
 
+/** The client classes of a release. */
+export interface Clients {
+  readonly Clerk: typeof Clerk;
+  readonly ShardClerk: typeof ShardClerk;
+}
+
 /** The name of the queue, and the hash tag of the keys that its jobs write. */
 export const queueName = "{q}";
 
@@ -57,10 +63,11 @@ export class QueueStore {
   }
 
   /** Returns a new client that runs on `machine`. */
-  clerk(machine: string, token?: string): AnyClerk {
+  clerk(machine: string, token?: string, clients: Clients = { Clerk, ShardClerk }): AnyClerk {
     const { network, clock, random } = this.cluster.platform(machine);
     const options = { network, clock, random, token, timeoutMs: Infinity };
-    return this.isSharded ? new ShardClerk(this.#controllers, options) : new Clerk(this.cluster.addresses, options);
+    if (this.isSharded) return new clients.ShardClerk(this.#controllers, options);
+    return new clients.Clerk(this.cluster.addresses, options);
   }
 
   /** Moves the queue to the other group, and waits until it has arrived. */

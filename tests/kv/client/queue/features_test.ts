@@ -9,20 +9,12 @@ import { dataDir, RecoveryHosts } from "../../../simulation/recoveries/machines.
 import { until } from "../../../support/until.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { inWorld } from "../../shards/in_world.ts";
-import { assertBetween, fail, inQueueWorld, never, numbers, test, testBoth, type World } from "./world.ts";
-
-/** Fills the store to its last byte. */
-async function fill({ clerk, queue }: World): Promise<void> {
-  for (let bytes = 2 ** 19; bytes >= 1; bytes /= 2) {
-    await clerk.append("{q}filler", "x".repeat(bytes)).catch(({ code }) => assertEquals(code, "storeFull"));
-  }
-  assertEquals((await assertRejects(() => queue.add(0), ClerkError)).code, "storeFull");
-}
+import { assertBetween, fail, inQueueWorld, never, numbers, test, testBoth } from "./world.ts";
 
 testBoth("in a full store, a job survives its worker, is retried, fails and completes", async (world, simulation) => {
   await world.add("a");
   await world.queue.add(0, { id: "é", delayMs: 3_600_000 });
-  await fill(world);
+  await world.fill();
   world.work(never, { leaseMs: 500 }, "dies");
   await world.started(1);
   simulation.process("dies").kill();
@@ -44,7 +36,7 @@ test("workers that have started in a full store share the jobs once it has space
   const machines = ["w1", "w2", "w3", "w4"];
   const claims = world.calls("txn", machines);
   await world.add(...numbers(150).map((at) => `${at} of 150`));
-  await fill(world);
+  await world.fill();
   for (const machine of machines) world.work(() => simulation.sleep(20), {}, machine);
   await world.drained();
   assertBetween(claims.length / 150, 1, 1.3);

@@ -1,15 +1,8 @@
 /** Runs a test of a queue on one node, in virtual time. */
-import { assert, assertEquals } from "@std/assert";
-import type {
-  FailedJob,
-  JobHandler,
-  Queue,
-  QueueCounts,
-  QueueJob,
-  QueueWorker,
-  WorkOptions,
-} from "../../../../kv/mod.ts";
-import { Simulation } from "../../../../raft/testing/mod.ts";
+import { assert, assertEquals, assertRejects } from "@std/assert";
+import { ClerkError } from "../../../../kv/mod.ts";
+import type { FailedJob, Queue, QueueCounts, QueueWorker, RunningJob, WorkOptions } from "../../../../kv/mod.ts";
+import { Simulation, type SimulationOptions } from "../../../../raft/testing/mod.ts";
 import { type AnyClerk, queueName, QueueStore } from "../../../simulation/queues/store.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
@@ -32,7 +25,7 @@ export class World {
   readonly clerk: AnyClerk;
   readonly queue: Queue;
   /** The attempts that the workers have started. */
-  readonly runs: (QueueJob & { readonly atMs: number; readonly machine: string })[] = [];
+  readonly runs: (RunningJob & { readonly atMs: number; readonly machine: string })[] = [];
   /** What they have passed to `onError`, as "ID: MESSAGE", or "worker: MESSAGE". */
   readonly errors: string[] = [];
   readonly #clerks = new Map<string, AnyClerk>();
@@ -59,7 +52,7 @@ export class World {
     await Promise.all(ids.map((id) => this.queue.add(id, { id: String(id) })));
   }
 
-  work(handler: JobHandler = () => {}, options: WorkOptions = {}, machine = "w1"): QueueWorker {
+  work(handler: (job: RunningJob) => unknown = () => {}, options: WorkOptions = {}, machine = "w1"): QueueWorker {
     const onError: WorkOptions["onError"] = (error, job) =>
       this.errors.push(`${job?.id ?? "worker"}: ${(error as Error)?.message}`);
     return this.clerkOn(machine).queue(queueName).work((job) => {
@@ -117,6 +110,14 @@ export class World {
     return Object.fromEntries(entries.map(({ key, value }) => [key.slice(prefix.length), value]));
   }
 
+  /** Fills the store to its last byte, if less than `freeBytes`, a power of two, is free. */
+  async fill(freeBytes = 2 ** 20): Promise<void> {
+    for (let bytes = freeBytes / 2; bytes >= 1; bytes /= 2) {
+      await this.clerk.append("{q}filler", "x".repeat(bytes)).catch(({ code }) => assertEquals(code, "storeFull"));
+    }
+    assertEquals((await assertRejects(() => this.queue.add(0), ClerkError)).code, "storeFull");
+  }
+
   failed(): Promise<FailedJob[]> {
     return Array.fromAsync(this.queue.failed());
   }
@@ -128,8 +129,12 @@ export class World {
 
 type Body = (world: World, simulation: Simulation) => Promise<void>;
 
-export async function inQueueWorld(body: Body, isSharded = false): Promise<void> {
-  using simulation = new Simulation({ seed: 1 });
+export async function inQueueWorld(
+  body: Body,
+  isSharded = false,
+  options: Partial<SimulationOptions> = {},
+): Promise<void> {
+  using simulation = new Simulation({ seed: 1, ...options });
   await simulation.run(async () => {
     const store = new QueueStore(simulation, 1, isSharded);
     await store.start();
