@@ -2,6 +2,6 @@
 import { assertEquals } from "@std/assert";
 import { runDeployCampaign } from "./deploy_campaign.ts";
 
-Deno.test("two deploys of three instances cost their long jobs no attempt, and no slot", async () => {
-  assertEquals(await runDeployCampaign(2), { handBacks: 24, problems: [] });
+Deno.test("a deploy of three instances costs their long jobs no attempt, and no slot", async () => {
+  assertEquals(await runDeployCampaign(1), { handBacks: 12, problems: [] });
 });

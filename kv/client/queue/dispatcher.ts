@@ -4,16 +4,18 @@
  * A slot is taken from the claim until the handler ends. The outcome is recorded afterwards, so that it shares a log
  * entry with the next claim. A worker therefore has at most twice as many claims as slots.
  *
- * The loop sleeps only in `slots.changed()`, and checks its condition again whenever it wakes. **Whoever changes such a
- * condition must wake the loop**, in the same turn:
+ * The loop has no timer of its own, except for the pause after an error. It waits in `slots.changed()`, and then checks
+ * its condition again. So **whoever changes such a condition must wake the loop**, in the same turn:
  *
  * ```text
- * it waits for      which changes when                                                 so that calls
- * a job to try      the queue changes, or a job is due or may be stolen (`Backlog`);   #wake()
- *                   a claim or a read fails; the slot for suspects becomes free
- * capacity, or the  a handler ends; a claim leaves `#active`                           slots.notify()
- * end of its jobs
- * its stop          the worker is closed; the lock is lost                             slots.notify()
+ * the loop waits for    whoever                                          calls
+ * a job to try          sees the queue change, or a job become due or    #wake()
+ *                       free to steal (`backlog.ts`)
+ *                       has a claim or a read fail                       #wake()
+ *                       frees the slot for suspects, in any worker       #wake()
+ * capacity, or the      ends a handler, or removes a claim from          slots.notify()
+ * end of its jobs       `#active`
+ * its stop              closes the worker, or loses the lock             slots.notify()
  * ```
  *
  * `#wake()` also clears `#isIdle`, which makes the loop read the queue. That flag is set *before* a read, so a wake-up

@@ -24,11 +24,16 @@ testBoth("drained() waits for waiting, due and running jobs, but not for the oth
   await world.assertCounts({ delayed: 1, failed: 1 });
 });
 
-test("drained() misses no job while that changes its state", async (world) => {
-  await world.add("a");
-  world.work((job) => job.complete(world.runs.length < 150 ? world.queue.prepare(0) : {}), { concurrency: 2 });
-  await world.queue.drained();
-  assertEquals(world.runs.length, 150);
+test("drained() does not miss a due job that is claimed between its reads", async (world, simulation) => {
+  await world.queue.add(0, { delayMs: 1 });
+  await simulation.sleep(10);
+  world.intercept("app", "txn", async (call) => {
+    world.work(never);
+    await world.started(1);
+    return call();
+  });
+  assert(!await settlesWithin(simulation, world.queue.drained(), 1_000));
+  await world.assertCounts({ running: 1 });
 });
 
 testBoth("drained() ends at an abort, a timeout or a close, and then makes no call", async (world, simulation) => {
@@ -67,7 +72,7 @@ test(
   async (world, simulation) => {
     const { cluster } = world.store;
     const { network, clock, random } = cluster.platform("operator");
-    const connection = { network, clock, random, timeoutMs: 5_000 };
+    const connection = { network, clock, random, token: undefined, timeoutMs: 5_000 };
     const rights = { read: true, write: true };
     const admin = await addToken(cluster.addresses, connection, {
       name: "admin",

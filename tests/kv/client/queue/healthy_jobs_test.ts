@@ -40,6 +40,28 @@ for (const outageMs of [12_000, 21_000, 95_000]) {
     }));
 }
 
+test("a sweep gives a worker whose lock is free a moment to reconnect", async (world, simulation) => {
+  await world.add("a");
+  world.work(() => simulation.network.disconnect("w1", "hold"), { attempts: 1 });
+  await world.started(1);
+  world.intercept("sweeps", "lockState", async (call) => {
+    const state = await call() as { token: number };
+    if (state.token === 0) simulation.clock.after(100, () => simulation.network.reconnect("w1"));
+    return state;
+  });
+  world.work(never, { attempts: 1 }, "sweeps");
+  await world.drained();
+  assertEquals(await world.failed(), []);
+});
+
+test("during an outage, the completion of a finished job is nearly always in flight", async (world, simulation) => {
+  await world.add("a");
+  const writes = world.calls("transaction");
+  world.work(() => world.store.cluster.kill("n1"), { leaseMs: 1_000 });
+  await simulation.sleep(22_000);
+  assertBetween(writes.filter((text) => text.includes("@running/")).length, 20, 22);
+});
+
 test("a worker stores a finished job before it sweeps its own former claims", async (world, simulation) => {
   const gate = Promise.withResolvers<void>();
   world.intercept(
@@ -88,11 +110,10 @@ test("a close ends a complete() that waits for the end of an outage", async (wor
 test(
   "a job that was claimed, but not started before the lock was lost, keeps its attempt",
   async (world, simulation) => {
-    let isFirst = true;
+    let claims = 0;
     world.intercept("w1", "txn", async (call) => {
       const result = await call();
-      if (!isFirst) return result;
-      isFirst = false;
+      if (++claims > 1) return result;
       simulation.network.disconnect("w1");
       await simulation.sleep(600);
       simulation.network.reconnect("w1");
@@ -101,7 +122,7 @@ test(
     await world.add("a");
     world.work(undefined, { leaseMs: 500, attempts: 1 });
     await world.drained();
-    assertEquals(world.attempts, ["a#1"]);
+    assertEquals([claims, world.attempts], [2, ["a#1"]]);
   },
 );
 
