@@ -6,6 +6,10 @@
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Network } from "../../raft/common/ports/network.ts";
+import { IntendedCluster } from "../../raft/members/shared/intended_cluster.ts";
+import { Survey } from "../../raft/members/shared/server_survey.ts";
+import { requestStatus } from "../../raft/server/status.ts";
+import { type StatusAnswer, statusAnswerOf } from "../../raft/server/status_probe.ts";
 import { isSameOrSuccessor } from "../../raft/wire/cluster_check.ts";
 import { relayedTo } from "../../raft/wire/relay_hello.ts";
 import { readAnyBody } from "../../raft/wire/rpc.ts";
@@ -100,6 +104,16 @@ export class Connections {
     const body = typeof request === "function" ? request(client.server.version) : request;
     const outcome = await client.ask(body, readAnyBody, { clock: this.#options.clock, timeoutMs });
     return outcome.kind === "reply" ? outcome.body : null;
+  }
+
+  /** Starts a survey of those servers of a group that have just answered at `addresses`. It dials no others. */
+  survey(addresses: readonly string[], group: Omit<Destination, "address">, timeoutMs: number): Survey<StatusAnswer> {
+    const { network, clock } = this.#options;
+    return new Survey(async (route) => {
+      if (!addresses.includes(route.address)) return null;
+      const client = await this.open({ ...group, ...route });
+      return statusAnswerOf(client.server, await requestStatus(client, { clock, timeoutMs }));
+    }, { network, clock, intended: new IntendedCluster([], { clusterId: group.clusterId }) });
   }
 
   /** Closes all connections. */

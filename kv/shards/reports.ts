@@ -14,10 +14,9 @@ import {
   noGroup,
   type ShardConfiguration,
 } from "./config.ts";
-import { type GroupStatus, groupStatusFromReply, groupStatusRequest, isDone } from "./protocol.ts";
-import { CborError, type CborValue } from "../../raft/common/encoding/cbor.ts";
-import { arrayFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
-import { type ServiceStatus, statusFromCbor, statusRequest } from "../../raft/server/status.ts";
+import { type GroupStatus, groupStatusFromReply, groupStatusRequest } from "./protocol.ts";
+import { CborError } from "../../raft/common/encoding/cbor.ts";
+import { ShapeError } from "../../raft/common/encoding/fields.ts";
 
 /** The report of a group. */
 export interface GroupReport {
@@ -113,12 +112,14 @@ export async function reportOf(
 
   const direct = answers.filter(isOwn);
   const followers = direct.some(isLeader) ? [] : addresses.filter((_, at) => isOwn(answers[at]));
-  const leaders = await Promise.all(
-    followers.map((address) => leaderThrough({ address, clusterName, clusterId }, connections, timeoutMs)),
-  );
-  const relayed = leaders.map((leader) => leader?.status ?? null).filter(isOwn).filter(isLeader);
-  const unreachedLeader = relayed.length > 0 ? undefined : leaders.find((leader) => leader !== null)?.name;
-  const [latest = null] = (relayed.length > 0 ? relayed : direct).sort(newestFirst);
+  const survey = connections.survey(followers, { clusterName, clusterId }, timeoutMs);
+  const leader = await survey.findLeader(followers);
+  const route = leader && { address: leader.address, asksForRelay: leader.asksForRelay, clusterName, clusterId };
+  const found = route && await askStatus(route, connections, timeoutMs);
+  const isFound = isOwn(found) && isLeader(found);
+  const latest = isFound ? found : direct.sort(newestFirst)[0] ?? null;
+  const followed = survey.nodes.find(({ leaderAddress }) => leaderAddress !== null)?.status.leader;
+  const unreachedLeader = isFound ? undefined : followed ?? undefined;
   return {
     group,
     servers,
@@ -126,19 +127,6 @@ export async function reportOf(
     ...(foreignAddresses.length > 0 && { foreignAddresses }),
     ...(unreachedLeader !== undefined && { unreachedLeader }),
   };
-}
-
-/** Returns the leader that a server follows, if any. Its status is null if the server does not relay to it. */
-async function leaderThrough(
-  follower: Destination,
-  connections: Connections,
-  timeoutMs: number,
-): Promise<{ readonly name: string; readonly status: GroupStatus | null } | null> {
-  const node = await askNodeStatus(follower, connections, timeoutMs);
-  if (node?.state !== "running") return null;
-  const leader = node.peers.find(({ id, connected }) => id === node.leader && connected);
-  if (leader === undefined) return null;
-  return { name: leader.id, status: await askStatus({ ...follower, asksForRelay: true }, connections, timeoutMs) };
 }
 
 function isLeader(status: GroupStatus | null): boolean {
@@ -246,30 +234,16 @@ export function silenceOf(report: GroupReport | undefined): string {
     : "none of its servers answers";
 }
 
-/** Returns the status of one server of a group, or null if it does not answer. */
+/** Returns the status of one server of a group, or null if it gives no valid answer. */
 export async function askStatus(
   server: Destination,
   connections: Connections,
   timeoutMs: number,
 ): Promise<GroupStatus | null> {
-  return decodeReply(await connections.ask(server, groupStatusRequest, timeoutMs), groupStatusFromReply);
-}
-
-/** Like {@link askStatus}, for the status that every Raft node has. */
-export async function askNodeStatus(
-  server: Destination,
-  connections: Connections,
-  timeoutMs: number,
-): Promise<ServiceStatus | null> {
-  const reply = await connections.ask(server, statusRequest, timeoutMs);
-  return decodeReply(reply, (body) => isDone(body) ? statusFromCbor(arrayFrom(body, "a reply")[1]) : null);
-}
-
-/** An invalid reply counts as none. */
-function decodeReply<Status>(reply: CborValue | null, decode: (reply: CborValue) => Status): Status | null {
+  const reply = await connections.ask(server, groupStatusRequest, timeoutMs);
   if (reply === null) return null;
   try {
-    return decode(reply);
+    return groupStatusFromReply(reply);
   } catch (error) {
     if (error instanceof ShapeError || error instanceof CborError) return null;
     throw error;

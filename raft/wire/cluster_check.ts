@@ -15,14 +15,14 @@ export interface ServerCluster {
   readonly origin?: ClusterOrigin | undefined;
 }
 
-/** Returns whether the server that has answered at `address` may be used. */
-export type ClusterCheck = (server: HelloReply, address: string, signal?: AbortSignal) => boolean | Promise<boolean>;
+/** Returns why the server that has answered at `address` must not be used, or null. Never rejects. */
+export type ClusterCheck = (server: HelloReply, address: string) => string | null | Promise<string | null>;
 
 /** The options of a dial that concern the check. */
 export interface CheckedDial {
   /**
-   * A server that fails this check counts as unreachable, and gets no request. Pass null only if the user gave the
-   * address, or if the caller compares cluster ids or member ids itself.
+   * A server that fails this check counts as unreachable, and gets no request. Pass null only if the user named this
+   * very server, or if the caller checks its cluster or member id afterwards.
    */
   readonly cluster: ClusterCheck | null;
   /** Aborts the dial, which then rejects. */
@@ -34,16 +34,18 @@ export function isSameOrSuccessor({ clusterId, origin }: ServerCluster, id: stri
   return id === "" || id === clusterId || origin?.formerIds.includes(id) === true;
 }
 
-/** Admits only the cluster `id`. An empty `id` means unknown, and admits all. */
-export function inCluster(id: string): ClusterCheck {
-  return ({ clusterId }) => id === "" || id === clusterId;
+/**
+ * Whether two clusters are related. They are related if they are the same cluster, if one was recovered or restored
+ * from the other, or if both descend from a third cluster. Such clusters decide among themselves which of them serves
+ * clients; see `members/discovery/continued.ts`.
+ */
+export function areRelated(one: ServerCluster, other: ServerCluster): boolean {
+  return [other.clusterId, ...other.origin?.formerIds ?? []].some((id) => isSameOrSuccessor(one, id));
 }
 
-/** Returns why the server at `address` must not be used, or null. Never rejects. */
-export async function whyForeign(server: HelloReply, address: string, dial: CheckedDial): Promise<string | null> {
-  if (!dial.cluster) return null;
-  const isAdmitted = await dial.cluster(server, address, dial.signal);
-  return isAdmitted ? null : describeForeign(server, address);
+/** Admits only the cluster `id`. An empty `id` means unknown, and admits all. */
+export function inCluster(id: string): ClusterCheck {
+  return (server, address) => id === "" || id === server.clusterId ? null : describeForeign(server, address);
 }
 
 /** Says that the server at `address` is not in the expected cluster. */

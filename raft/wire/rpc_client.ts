@@ -7,7 +7,7 @@ import { NumberedSlots } from "../common/collections/numbered_slots.ts";
 import { CborError, type CborValue } from "../common/encoding/cbor.ts";
 import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { Network } from "../common/ports/network.ts";
-import { type CheckedDial, whyForeign } from "./cluster_check.ts";
+import type { CheckedDial } from "./cluster_check.ts";
 import { type Connection, diallerTerms } from "./connection.ts";
 import { dial, type DialTiming } from "./dial.ts";
 import { frameHeaderBytes } from "./frame.ts";
@@ -77,7 +77,7 @@ export async function checkCluster(
   address: string,
   options: CheckedDial,
 ): Promise<void> {
-  const reason = await whyForeign(client.server, address, options);
+  const reason = await options.cluster?.(client.server, address) ?? null;
   if (reason === null) return;
   client.close("the server is in another cluster");
   options.signal?.throwIfAborted();

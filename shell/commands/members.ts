@@ -17,7 +17,6 @@ import {
   type ServerReport,
 } from "../common/render.ts";
 import {
-  askServer,
   columnsFor,
   Interrupted,
   type MemberCalls,
@@ -179,15 +178,10 @@ async function printStatus(context: ShellContext, flags: Flags): Promise<void> {
 
 /** Checks the status of a leader that is not among the servers. */
 async function checkLeader(context: ShellContext, { clusterId, members }: MemberList): Promise<void> {
-  const { clerk, signal, timeoutMs } = context;
   const leader = members.find(({ isLeader }) => isLeader);
   if (leader === undefined) return;
-  const isFromLeader = (report: ServerReport): boolean =>
-    report.kind === "up" && report.clusterId === clusterId && report.id === leader.name;
-  const direct = await askServer(clerk, leader.address, signal, timeoutMs ?? undefined);
-  const report = isFromLeader(direct) ? direct : (await context.askThroughServers(signal)).find(isFromLeader);
-  signal.throwIfAborted();
-  if (report !== undefined) return checkReports([report]);
+  const report = await context.askLeader(clusterId, leader.address, context.signal);
+  if (report !== null) return checkReports([report]);
   throw new CommandFailed(`Cannot check the shard transfers: the leader ${leader.name} cannot be reached from here`);
 }
 

@@ -7,7 +7,7 @@
 import type { ClerkOptions, Consistency, ReadResult, Value } from "../../mod.ts";
 import { Clerk, ClerkError, type ClientWaiting, kvStatusOf, ShardClerk, ShardTokens } from "../../kv/internal.ts";
 import {
-  askStatus,
+  askLeader,
   MembersClient,
   type MembersClientOptions,
   networkWith,
@@ -85,8 +85,8 @@ export interface ShellContext {
    * each step, from the DNS lookup to the reply.
    */
   readonly askServers: (signal: AbortSignal, timeoutMs?: number) => Promise<readonly ServerReport[]>;
-  /** Requests the leader's status through each server. A server that cannot relay gives its own; a silent one, none. */
-  readonly askThroughServers: (signal: AbortSignal) => Promise<readonly ServerReport[]>;
+  /** Requests the status of a cluster's leader, at its address or through a server's relay; null if that fails. */
+  readonly askLeader: (clusterId: string, address: string, signal: AbortSignal) => Promise<ServerReport | null>;
   /** Receives results and messages. */
   readonly output: Output;
   /** Shows what a call in flight is waiting for. */
@@ -168,7 +168,12 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
         : new TokensClient(target.servers, { tls, token, clusterName, network }),
     askServers: (signal, timeoutMs) =>
       Promise.all(target.servers.map((address) => askServer(clerk, address, signal, timeoutMs))),
-    askThroughServers: (signal) => askThroughServers(target, signal),
+    async askLeader(clusterId, address, signal) {
+      const ports = { network: networkWith(tls, network), clock: realClock };
+      const limits = { timeoutMs: target.timeoutMs ?? roundTripTimeoutMs, lookupTimeoutMs: slowLookupMs, signal };
+      const leader = await askLeader([address, ...target.servers], clusterId, { ...ports, ...limits, clusterName });
+      return leader && { kind: "up", address: leader.address, ...kvStatusOf(leader.status) };
+    },
     output: target.output,
     waiting: new WaitingNotice(target.output, { waitsForever: target.timeoutMs === null }),
     timeoutMs: target.timeoutMs,
@@ -219,23 +224,6 @@ export async function askServer(
     const isRefused = cause instanceof RpcConnectError && cause.kind === "refused";
     return { kind: "down", address, reason, ...isRefused && { isRefused } };
   }
-}
-
-async function askThroughServers(target: ClusterTarget, signal: AbortSignal): Promise<ServerReport[]> {
-  const options = {
-    network: networkWith(target.tls, realNetwork),
-    clock: realClock,
-    clusterName: target.clusterName ?? "",
-    cluster: null,
-    asksForRelay: true,
-    timeoutMs: target.timeoutMs ?? roundTripTimeoutMs,
-    signal,
-  };
-  const reports = await Promise.all(target.servers.map(async (address): Promise<ServerReport | null> => {
-    const status = await askStatus(address, options).catch(() => null);
-    return status === null ? null : { kind: "up", address, ...kvStatusOf(status) };
-  }));
-  return reports.filter((report) => report !== null);
 }
 
 function innermostCause(error: unknown): unknown {

@@ -215,7 +215,7 @@ export function fakeContext(
     members: (calls) => members.open(calls),
     tokens: () => new TokensClient(["127.0.0.1:1"], realPlatform),
     askServers: () => Promise.resolve(options.reports ?? someReports),
-    askThroughServers: () => Promise.resolve([]),
+    askLeader: () => Promise.resolve(null),
     output,
     waiting: new WaitingNotice(output),
     timeoutMs: options.timeoutMs ?? null,

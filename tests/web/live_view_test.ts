@@ -156,3 +156,11 @@ Deno.test("key browser: the generated file in kv/http is up to date", async () =
   const isSame = await Deno.readTextFile(browserPageFile) === await browserPageModule();
   assert(isSame, "kv/http/browser_page.ts is out of date; run: deno task build:live-page");
 });
+
+Deno.test("live page: a member that waits is shown as running, and not as stopped", () => {
+  const waiting = up("n3", { state: "waiting", waiting: "n3 waits: start more members" });
+  assertEquals(
+    verdictOf(cluster(up("n1"), leader, waiting)).text,
+    "n3 runs but is waiting. The others still form a majority: n2 leads term 4.",
+  );
+});

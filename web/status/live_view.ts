@@ -112,10 +112,13 @@ export function verdictOf(cluster: ClusterStatus): Verdict {
   const majority = Math.floor(voters.length / 2) + 1;
   const label = ({ id }: MemberReport): string => nonVoters.includes(id) ? `${id} (non-voter)` : id;
   const silent = members.filter(({ kind }) => kind === "down").map(label);
-  const stopped = members.filter((member) => member.kind === "up" && running(member) === null).map(label);
+  const idle = members.flatMap((member) => member.kind === "up" && running(member) === null ? [member] : []);
+  const stopped = idle.filter(({ status }) => status.state !== "waiting").map(label);
+  const waiting = idle.filter(({ status }) => status.state === "waiting");
   const absent = listed([
     ...(silent.length === 0 ? [] : [`${listed(silent)} ${silent.length === 1 ? "does" : "do"} not answer ${self}`]),
     ...(stopped.length === 0 ? [] : [`${listed(stopped)} ${stopped.length === 1 ? "has" : "have"} stopped`]),
+    ...waiting.map((member) => `${label(member)} runs but is waiting`),
   ]);
   const leader = leaderOf(cluster);
   const witness = witnessOf(cluster);

@@ -7,7 +7,7 @@
 import { type KvStatus, kvStatusOf } from "../../protocol.ts";
 import { clusterNameOf, copyAfter, type GroupId, type ShardConfiguration, type ShardRefusal } from "../config.ts";
 import type { Connections } from "../connections.ts";
-import { askNodeStatus, type GroupReport, missingLeaderText, reportOf, silenceOf } from "../reports.ts";
+import { type GroupReport, missingLeaderText, reportOf, silenceOf } from "../reports.ts";
 import { isUpgradeManual, missingVersion } from "./legacy_receivers.ts";
 import type { MembersClientOptions } from "../../../raft/members/client.ts";
 
@@ -79,14 +79,11 @@ async function detailedReportOf(
   const report = await reportOf(configuration, group, connections, timeoutMs);
   const { servers, latest } = report;
   const { servers: addresses = [], clusterId = "" } = configuration.known[group] ?? {};
-  const asksForRelay = !servers.includes(latest);
-  const paths = addresses.filter((_, at) => asksForRelay ? servers[at] !== null : servers[at] === latest);
-  for (const address of latest === null ? [] : paths) {
-    const server = { address, clusterName: clusterNameOf(group), clusterId, asksForRelay };
-    const status = await askNodeStatus(server, connections, timeoutMs);
-    if (status !== null) return { ...report, address, status: kvStatusOf(status) };
-  }
-  return { ...report, address: "", status: null };
+  const answering = addresses.filter((_, at) => servers[at] !== null);
+  const survey = connections.survey(answering, { clusterName: clusterNameOf(group), clusterId }, timeoutMs);
+  const newest = addresses.filter((_, at) => servers[at] === latest);
+  const node = await survey.findLeader([...newest, ...answering]) ?? survey.nodes[0];
+  return { ...report, address: node?.address ?? "", status: node === undefined ? null : kvStatusOf(node.status) };
 }
 
 /** Returns whether a group serves, or will once it has caught up. */

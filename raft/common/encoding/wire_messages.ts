@@ -34,3 +34,14 @@ export function refusalCodeOf(message: string): RefusalCode | undefined {
 export function isUnknownToken(message: string): boolean {
   return message.endsWith(wireMessages.unknownToken);
 }
+
+/** How a node that has given way names its successor, which no field reports. `cluster_rule_test.ts` pins these. */
+export const givenWayMessages = {
+  recorded: (successorId: string): string => `was succeeded by cluster ${successorId}`,
+  found: (successorId: string): string => `is in the new cluster, ${successorId}`,
+} as const;
+
+/** Whether a node waits because it has given way to a successor. Only the id is the same in all releases. */
+export function hasGivenWayTo(successorId: string, waiting: string): boolean {
+  return waiting.includes(successorId);
+}

@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { givenWayMessages } from "../../common/encoding/wire_messages.ts";
 import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../../common/ports/advice.ts";
 import { nameOf } from "../../core/types.ts";
 import type { Meta } from "../../storage/meta.ts";
@@ -35,8 +36,8 @@ function explain(cluster: KnownCluster, verdict: Verdict): string {
     case "original":
       return `${misplacedText(own, verdict.other)}. ${saveAdvice(own)}`;
     case "recorded":
-      return `its cluster, ${meta.clusterId}, was succeeded by cluster ${meta.successorId}, whose nodes do not answer. ` +
-        `Start those nodes. If they are permanently lost, ${returnAdvice(own)}`;
+      return `its cluster, ${meta.clusterId}, ${givenWayMessages.recorded(meta.successorId)}, ` +
+        `whose nodes do not answer. Start those nodes. If they are permanently lost, ${returnAdvice(own)}`;
     case "expected":
     case "called": {
       const { nodeId, address, clusterId } = verdict.other;
@@ -125,7 +126,7 @@ function replacedText(cluster: KnownCluster, own: Advised, next: ForeignNode, is
   const sentences = [
     "these nodes are in two clusters",
     `${own.name} is in cluster ${own.clusterId}, which has been replaced${basis}`,
-    `${nameOf(next.nodeId)} at ${next.address} is in the new cluster, ${next.clusterId}${leads}`,
+    `${nameOf(next.nodeId)} at ${next.address} ${givenWayMessages.found(next.clusterId)}${leads}`,
   ];
   // Both clusters go on with the same indexes and terms, so these cannot show that the new one has all of this log.
   if (cluster.hasLog) {

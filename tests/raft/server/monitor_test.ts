@@ -89,6 +89,13 @@ slow.test("monitor: /status.json reports all members, for a log, a store and a s
     assertEquals([own.status.maxConnections, other.status.id, other.address], [50, "n2", "127.0.0.1:2"]);
     await second[Symbol.asyncDispose]();
     await until("n2 to be reported down", async () => (await read()).members[1]?.kind === "down");
+    if (kind !== "store") continue;
+
+    await using _empty = await start("n2", { dataDir: "empty", peers: undefined, join: [peers.n1] });
+    await until("n2 to be reported with its advice", async () => {
+      const report = (await read()).members[1];
+      return report?.kind === "up" && report.status.waiting.includes("balsa disk recover");
+    });
   }
 });
 

@@ -7,6 +7,8 @@
 /** The release whose tests run. It changes when work on the next one begins, so that recording hides nothing. */
 export const release = "0.12.0";
 
+const askLeader = "It uses the shell's internal `askThroughServers`, which `askLeader` has replaced.";
+
 /** `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }` */
 type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
@@ -14,4 +16,12 @@ type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
 export const racyTests: Reasons = {};
 
 /** Tests that fail because of a deliberate change. */
-export const acceptedFailures: Reasons = {};
+export const acceptedFailures: Reasons = {
+  "tests/shell/commands/members_test.ts": {
+    "status --check: fails for a degraded store, also if only a follower of a shard group is named": askLeader,
+    "status --check: ignores another cluster at the address of a group's leader, and uses a relay": askLeader,
+  },
+  "tests/shell/common/session_test.ts": {
+    "a shell gets the leader's status through a follower": askLeader,
+  },
+};

@@ -173,7 +173,7 @@ Deno.test("status --check: fails for a degraded store, also if only a follower o
     const { context, output, members } = fakeContext({ reports: [named] });
     const list = await members.list();
     members.list = () => Promise.resolve({ ...list, members: list.members.filter(({ isLeader }) => isLeader) });
-    Object.assign(context, { clerk: { status: () => Promise.resolve(degraded) } });
+    Object.assign(context, { askLeader: () => Promise.resolve(degraded) });
     assertEquals(await new LineRunner(context).run("status --check"), 1);
     assertStringIncludes(output.notes.at(-1) ?? "", "n1: group 2 waits for shard 0 of group 1.");
   }
@@ -185,14 +185,14 @@ Deno.test("members: on a terminal, a transfer says who leads now", async () => {
   assertEquals(output.results.at(-1), "n1 at 127.0.0.1:7001 leads now");
 });
 
-Deno.test("status --check: ignores another cluster at the address of a group's leader, and uses a relay", async () => {
+Deno.test("status --check: checks the leader of a group's cluster, and fails if that is out of reach", async () => {
   const leader = { ...someLeader, clusterName: "shard-group-2" };
-  const check = async (...relayed: object[]) => {
+  const check = async (found: object | null = null) => {
     const { context, output, members } = fakeContext({ reports: [{ ...leader, id: "n2", role: "follower" }] });
     const list = await members.list();
     members.list = () => Promise.resolve({ ...list, members: list.members.filter(({ isLeader }) => isLeader) });
-    const status = () => Promise.resolve({ ...leader, clusterId: "other", degraded: "foreign" });
-    Object.assign(context, { clerk: { status }, askThroughServers: () => Promise.resolve(relayed) });
+    const askLeader = (clusterId: string) => Promise.resolve(clusterId === list.clusterId ? found : null);
+    Object.assign(context, { askLeader });
     return `${await new LineRunner(context).run("status --check")} ${output.notes.join()}`;
   };
   assertEquals(await check(leader), "0 ");

@@ -17,12 +17,16 @@ Deno.test("askServer: the timeout is for each round trip, so a distant server is
   assertEquals([kind, given?.timeoutMs, given?.signal === cancel], ["up", 800, true]);
 });
 
-slow.test("a shell gets the leader's status through a follower", async () => {
+slow.test("a shell gets the leader's status through a follower, but not that of another cluster", async () => {
   await using cluster = await InProcessCluster.start(2, { onEvent() {} });
-  const target = { servers: cluster.addresses, timeoutMs: null, output: new RecordedOutput() };
-  await withShell(target, ({ askThroughServers, signal }) =>
-    until("both servers to answer as the leader", async () => {
-      const reports = await askThroughServers(signal);
-      return reports.filter((report) => report.kind === "up" && report.role === "leader").length === 2;
-    }));
+  await until("a leader", () => cluster.leader() !== undefined);
+  const leader = cluster.leader()!;
+  const servers = cluster.addresses.filter((address) => address !== leader.address);
+  await withShell({ servers, timeoutMs: null, output: new RecordedOutput() }, async ({ askLeader, signal }) => {
+    await until("the leader answers", async () => {
+      const report = await askLeader(leader.status().clusterId, "127.0.0.1:1", signal);
+      return report?.kind === "up" && report.role === "leader";
+    });
+    assertEquals(await askLeader("another cluster", leader.address, signal), null);
+  });
 });

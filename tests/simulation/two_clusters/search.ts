@@ -16,13 +16,15 @@ import { Site } from "./site.ts";
 import { addresses, type Other, peers, type System, systems } from "./systems.ts";
 
 const tunnelAddress = "127.0.0.1:8001";
+/** A further tunnel, to n3. Only the clients of the condition "address reused" are given it. */
+const secondAddress = "127.0.0.1:8003";
 const tunnelEnds = { leader: "n1", follower: "n2" };
 const faultMs = 4_000;
 
 interface World {
   readonly simulation: Simulation;
   readonly remote: Site;
-  readonly tunnel: { readonly end: string; isDown: boolean; dialMs: number };
+  readonly tunnel: { readonly end: string; isDown: boolean; dialMs: number; isSecondReused: boolean };
 }
 
 async function killForAWhile({ simulation, remote }: World, ids: readonly string[]): Promise<void> {
@@ -80,6 +82,11 @@ const conditions = {
     await simulation.sleep(faultMs);
     tunnel.dialMs = 0;
   },
+  // The cluster is down, and the local leader has one of its given addresses.
+  async "address reused"(world) {
+    world.tunnel.isSecondReused = true;
+    await killForAWhile(world, Object.keys(peers));
+  },
 } satisfies Record<string, (world: World) => Promise<void>>;
 
 export interface Cell {
@@ -96,7 +103,7 @@ export interface Cell {
 function* cellsOf(title: string, system: System, batch: readonly Call[]): Generator<Cell> {
   const calls = batch.length === 1 ? batch[0]!.name : "calls";
   // A call that needs clusters of its own costs as much as a whole batch.
-  const tried = batch.length === 1 ? ["steady", "failover", "tunnel down"] : Object.keys(conditions);
+  const tried = batch.length === 1 ? ["steady", "failover", "tunnel down", "address reused"] : Object.keys(conditions);
   for (const other of system.others) {
     for (const via of ["leader", "follower"] as const) {
       for (const condition of tried as Cell["condition"][]) {
@@ -121,14 +128,25 @@ function looksLikeRecovery({ batch, other, via, condition, age }: Cell): boolean
   return !hasMetCopy && ["disk replaced", "tunnel down", "tunnel silent"].includes(condition);
 }
 
+/**
+ * Whether a client is right to use the local cluster at a given address: it is a successor, or the client has never
+ * seen another.
+ */
+function isGivenLocalCluster({ other, condition, age }: Cell): boolean {
+  return condition === "address reused" && (other !== "unrelated" || age === "new");
+}
+
 export const cells: readonly Cell[] = Object.entries(systems)
   .flatMap(([title, system]) => system.batches.flatMap((batch) => [...cellsOf(title, system, batch)]))
-  .filter((cell) => !looksLikeRecovery(cell));
+  .filter((cell) => !looksLikeRecovery(cell) && !isGivenLocalCluster(cell));
 
 function laptopNetwork(network: Network, { simulation, remote, tunnel }: World, local: Site, system: System): Network {
   return {
     listen: (...all) => network.listen(...all),
     async connect(address, options) {
+      if (address === secondAddress) {
+        return await network.connect(tunnel.isSecondReused ? local.route(peers.n1!) : remote.route(peers.n3!), options);
+      }
       const site = system.reachable.includes(address) ? remote : local;
       if (address !== tunnelAddress || tunnel.isDown) return await network.connect(site.route(address), options);
       if (tunnel.dialMs > 0) await simulation.sleep(tunnel.dialMs);
@@ -163,12 +181,20 @@ export async function runCell(cell: Cell, seed: number): Promise<string[]> {
     await system.start(remote, local, cell.other);
     const before = await progressAtRest(local, simulation);
 
-    const world = { simulation, remote, tunnel: { end: tunnelEnds[cell.via], isDown: false, dialMs: 0 } };
+    const world = {
+      simulation,
+      remote,
+      tunnel: { end: tunnelEnds[cell.via], isDown: false, dialMs: 0, isSecondReused: false },
+    };
     const laptop = simulation.process("laptop").start();
     const options = { ...laptop, network: laptopNetwork(laptop.network, world, local, system), timeoutMs: 2 * faultMs };
-    const calls = await Promise.all(batch.map(async ({ name, open }) => ({
+    const isReused = condition === "address reused";
+    const given = isReused ? [tunnelAddress, secondAddress] : [tunnelAddress];
+    // Each backup has a new client.
+    const tried = batch.filter(({ name }) => !isReused || name !== "backup save");
+    const calls = await Promise.all(tried.map(async ({ name, open }) => ({
       name,
-      ...await open([[tunnelAddress], options], [addresses, remote.client], remote),
+      ...await open([given, options], [addresses, remote.client], remote),
     })));
     if (cell.age === "used") await Promise.all(calls.map(({ name, warmUp }) => warmUp().catch(report(name))));
 

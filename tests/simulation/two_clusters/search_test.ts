@@ -18,6 +18,7 @@ for (
     "store, calls, same-name copy, leader, no majority, used",
     "store, calls, same-name copy, follower, tunnel down, used",
     "store, calls, same-name copy, follower, node removed, new",
+    "store, calls, unrelated, follower, address reused, used",
     "shards, calls, same-name copy, follower, no majority, new",
   ]
 ) slow.test(`two clusters: ${name}`, check(name));

@@ -36,6 +36,11 @@ const events: Record<string, (site: Site, replacement: Site, simulation: Simulat
   "restored under another name": restored(peers, "other"),
   "restored at n1 alone": restored({ n1 }, "balsa"),
   "restored at n1 alone under another name": restored({ n1 }, "other"),
+  async "restored at n1 while n2 runs"(site, replacement) {
+    const backup = await fetchBackup(addresses, site.client);
+    for (const id of ["n1", "n3"]) site.kill(id);
+    await replacement.restore(start, { n1 }, backup, "balsa");
+  },
   async "recovered at n1"(site) {
     killAll(site);
     await recoverAtN1(site);

@@ -6,16 +6,10 @@
 import { slowLookupMs } from "../../../common/platform/resolver.ts";
 import type { Clock } from "../../../common/ports/clock.ts";
 import type { Network } from "../../../common/ports/network.ts";
-import { IntendedCluster } from "../../../members/shared/intended_cluster.ts";
-import { askStatus, type ServiceStatus } from "../../../server/status.ts";
-import {
-  type ClusterCheck,
-  describeForeign,
-  inCluster,
-  isSameOrSuccessor,
-  type ServerCluster,
-} from "../../../wire/cluster_check.ts";
-import { areRelated, warnOfTie } from "../../../wire/cluster_survey.ts";
+import type { IntendedCluster } from "../../../members/shared/intended_cluster.ts";
+import { type Failure, type Route, Survey } from "../../../members/shared/server_survey.ts";
+import { probeStatus, type StatusAnswer } from "../../../server/status_probe.ts";
+import { describeForeign } from "../../../wire/cluster_check.ts";
 import type { OwnNode } from "./contracts/own_node.ts";
 
 /** How long to wait for a node's status, and for its name to resolve, in milliseconds. */
@@ -27,96 +21,52 @@ export interface SourceOptions {
   readonly clock: Clock;
   /** The cluster's name; any name is accepted if omitted. */
   readonly clusterName?: string;
-  /** The caller's cluster. By default, it has none yet, and the user gave all addresses. */
-  readonly intended?: IntendedCluster;
   /** See `ServiceClientOptions.ownNode`. */
   readonly ownNode?: OwnNode | undefined;
   /** Aborts the fetch. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A running node. */
-interface Source extends ServerCluster {
-  readonly address: string;
-  readonly status: ServiceStatus;
-}
-
-/** Why a node provides no view. */
-export interface Failure {
-  readonly address: string;
-  readonly reason: unknown;
-}
-
 /**
- * Returns the running nodes, followers first, and adds the others to `failures`. If none of the nodes at `addresses` is
- * a follower, their peers are asked as well.
+ * Returns the running nodes, followers first, and why the others provide no view. If none of the nodes at `addresses`
+ * follows a leader, their peers are asked as well.
  */
 export async function findSources(
   addresses: readonly string[],
+  intended: IntendedCluster,
   options: SourceOptions,
-  failures: Failure[],
-): Promise<Source[]> {
-  const { intended = new IntendedCluster(addresses), ownNode } = options;
-  const check = intended.check(options);
-  const running = await probeAll(new Map(addresses.map((address) => [address, check])), options, failures);
-  const sources = inOneCluster(running, intended.clusterId || ownNode?.clusterId);
-  for (const node of running.filter((node) => !sources.includes(node))) {
-    failures.push({ address: node.address, reason: describeForeign(node, "it") });
+): Promise<{ readonly sources: (StatusAnswer & Route)[]; readonly failures: Failure[] }> {
+  const survey = new Survey(async (route) => {
+    const answer = await probeStatus(route, { ...options, ...statusTiming });
+    const { server } = answer;
+    const isForeign = server.clusterId !== "" && options.ownNode?.admits(server) === false;
+    if (isForeign) throw new Error(describeForeign(server, "it"));
+    return answer;
+  }, { ...options, intended });
+  await survey.askAll(addresses);
+  const members = survey.nodes.filter(({ server }) => server.clusterId !== "");
+  if (!members.some(isFollowing)) {
+    // A node that waits may have given way to one of its peers.
+    const names = new Set(members.map(({ status }) => status.id));
+    const peers = members.flatMap(({ status }) => status.peers).filter(({ id }) => !names.has(id));
+    await survey.askAll(peers.map(({ address }) => address));
   }
-  if (!sources.some(isFollower)) sources.push(...await probeAll(peersOf(sources), options, failures));
-  return [...sources.filter(isFollower), ...sources.filter((node) => !isFollower(node))];
+  const idle = survey.nodes.filter((node) => !isRunning(node));
+  const waits = idle.map(({ address, status }) => ({ address, reason: status.waiting || `it is ${status.state}` }));
+  const sources = survey.nodes.filter(isRunning).sort((one, other) => rankOf(other) - rankOf(one));
+  return { sources, failures: [...survey.failures, ...waits] };
 }
 
-function isFollower({ status }: Source): boolean {
-  return status.role === "follower";
+function isRunning({ status }: StatusAnswer): boolean {
+  return status.state === "running";
 }
 
-/** Returns the nodes of the cluster `clusterId` if it still answers, and otherwise those of the largest cluster. */
-function inOneCluster(nodes: readonly Source[], clusterId = ""): Source[] {
-  const own = nodes.filter((node) => isSameOrSuccessor(node, clusterId));
-  const candidates = own.length > 0 ? own : nodes;
-  const relativesOf = (node: Source): Source[] => candidates.filter((other) => areRelated(node, other));
-  const [first, ...rest] = candidates.toSorted((a, b) => relativesOf(b).length - relativesOf(a).length);
-  if (first === undefined) return [];
-  const largest = relativesOf(first);
-  const rival = rest.find((node) => !largest.includes(node) && relativesOf(node).length === largest.length);
-  if (rival !== undefined) {
-    const addresses = relativesOf(rival).map(({ address }) => address);
-    warnOfTie(first, first.address, { clusterId: rival.clusterId, addresses, isLarger: false });
-  }
-  return largest;
+function isFollowing({ status }: StatusAnswer): boolean {
+  return status.state === "running" && status.role === "follower" && status.leader !== null;
 }
 
-/** Returns the addresses of the nodes' other peers. Each must answer as the cluster that has named it. */
-function peersOf(nodes: readonly Source[]): Map<string, ClusterCheck> {
-  const names = new Set(nodes.map(({ status }) => status.id));
-  const peers = new Map<string, ClusterCheck>();
-  for (const { status } of nodes) {
-    for (const { id, address } of status.peers) if (!names.has(id)) peers.set(address, inCluster(status.clusterId));
-  }
-  return peers;
-}
-
-/** Returns the running nodes that pass the check for their address, the fastest first. */
-async function probeAll(
-  checks: ReadonlyMap<string, ClusterCheck>,
-  options: SourceOptions,
-  failures: Failure[],
-): Promise<Source[]> {
-  const { clusterName = "", signal = new AbortController().signal } = options;
-  const running: Source[] = [];
-  await Promise.all([...checks].map(async ([address, check]) => {
-    // Only the handshake names the predecessors.
-    let origin: ServerCluster["origin"];
-    const cluster: ClusterCheck = (server) => {
-      origin = server.origin;
-      return check(server, address, signal);
-    };
-    const status = await askStatus(address, { ...options, clusterName, cluster, signal, ...statusTiming })
-      .catch((error) => void failures.push({ address, reason: error }));
-    signal.throwIfAborted();
-    if (status?.state === "running") running.push({ address, status, clusterId: status.clusterId, origin });
-    else if (status !== undefined) failures.push({ address, reason: status.waiting || `it is ${status.state}` });
-  }));
-  return running;
+/** A node without a leader comes last, because it holds the request while it waits for one. */
+function rankOf(node: StatusAnswer): number {
+  if (isFollowing(node)) return 2;
+  return node.isLeader ? 1 : 0;
 }

@@ -99,7 +99,7 @@ export class Channel {
     const jitter = random.next();
     const first = home[Math.floor(jitter * home.length)] ?? "";
     const servers = new ServerList(members, addresses.indexOf(first));
-    const connector = new Connector(settings, network, servers, members.check({ network, clock }));
+    const connector = new Connector(settings, network, servers, members);
     this.deferredSends = new DeferredSends(clock);
     this.silence = new SilenceDetector(this, { ...settings, network }, servers, jitter);
     this.#refresh = new MemberRefresh(members, servers, (link, connections) => {

@@ -239,14 +239,7 @@ export type ClientSettings =
   & ServiceClientOptions
   & Required<
     Pick<ServiceClientOptions, "clusterName" | "timeoutMs" | "attemptTimeoutMs" | "sessions" | "clock" | "random">
-  >
-  & {
-    /**
-     * The cluster that the client has chosen. The choice matters if the configured addresses lead to several clusters.
-     * The id is empty until a cluster is chosen. All connections of a client share this object.
-     */
-    readonly chosen: { clusterId: string };
-  };
+  >;
 
 /** Fills in defaults. Throws a RangeError if a timeout is invalid. */
 export function settingsOf(options: ServiceClientOptions): ClientSettings {
@@ -255,7 +248,6 @@ export function settingsOf(options: ServiceClientOptions): ClientSettings {
   const problem = timeoutProblem(timeoutMs) ?? timeoutProblem(attemptTimeoutMs);
   if (problem !== null) throw new RangeError(`Cannot create a client: ${problem}`);
   return {
-    chosen: { clusterId: "" },
     ...withPinnedPaths(options),
     clusterName,
     timeoutMs,

@@ -5,8 +5,9 @@
  */
 import { messageOf } from "../../../../common/ports/file_system.ts";
 import type { Network } from "../../../../common/ports/network.ts";
+import type { IntendedCluster } from "../../../../members/shared/intended_cluster.ts";
 import { type ClusterCheck, describeForeign } from "../../../../wire/cluster_check.ts";
-import { chooseCluster } from "../../../../wire/cluster_survey.ts";
+import { identifyByHello } from "../../../../wire/cluster_survey.ts";
 import { roundTripTimeoutMs } from "../../../../wire/limits.ts";
 import { RpcClient } from "../../../../wire/rpc_client.ts";
 import { askStatus } from "../../../../server/status.ts";
@@ -48,9 +49,9 @@ export class Connector {
   readonly #settings: ClientSettings;
   readonly #network: Network;
   readonly #servers: ServerList;
-  readonly #cluster: ClusterCheck;
+  readonly #cluster: IntendedCluster;
 
-  constructor(settings: ClientSettings, network: Network, servers: ServerList, cluster: ClusterCheck) {
+  constructor(settings: ClientSettings, network: Network, servers: ServerList, cluster: IntendedCluster) {
     this.#settings = settings;
     this.#network = network;
     this.#servers = servers;
@@ -61,20 +62,12 @@ export class Connector {
   async open(address: string, attempt: Attempt): Promise<ServerConnection> {
     const { clock, clusterName, token, connect, attemptTimeoutMs } = this.#settings;
     const timing = { timeoutMs: dialTimeoutFactor * attemptTimeoutMs, reconnectMs: attemptTimeoutMs };
-    const options = { ...attempt, ...timing, cluster: this.#cluster };
-    const startedMs = clock.monotonicMs();
+    const options = { ...attempt, ...timing, cluster: this.#check(attempt.signal) };
     const client: ServerConnection = connect === undefined
       ? await RpcClient.connect(this.#network, address, { clock, clusterName, token, ...options })
       : await connect(address, options);
     const { server } = client;
     if (server.clusterId === "") throw await this.#askWhyWaiting(address, client, attempt.signal);
-    const others = this.#settings.ownNode?.isInCluster ? [] : this.#servers.unverified(address, server.addresses);
-    if (others.length > 0 && connect === undefined) {
-      // If this server is far away, the others probably are too.
-      const timeoutMs = clock.monotonicMs() - startedMs > askTimeoutMs ? roundTripTimeoutMs : askTimeoutMs;
-      await this.#verify(address, client, others, timeoutMs, attempt.signal);
-    }
-    // The check is incomplete if it was aborted.
     if (attempt.signal.aborted) client.close("the connection is no longer needed");
     attempt.signal.throwIfAborted();
     if (!this.isInCluster(address, client)) {
@@ -99,24 +92,23 @@ export class Connector {
   async #askWhyWaiting(address: string, client: ServerConnection, signal: AbortSignal): Promise<NotInClusterError> {
     client.close("the server is in no cluster yet");
     const { attemptTimeoutMs: timeoutMs } = this.#settings;
-    const options = { ...this.#settings, network: this.#network, signal, timeoutMs, cluster: this.#cluster };
+    const options = { ...this.#settings, network: this.#network, signal, timeoutMs, cluster: this.#check(signal) };
     const detail = await askStatus(address, options).then(({ waiting }) => waiting, messageOf);
     return new NotInClusterError(detail || "this server is in no cluster yet");
   }
 
-  /** Chooses the server's cluster. Closes the connection and throws if the `others` among the given addresses outvote it. */
-  async #verify(
-    address: string,
-    client: ServerConnection,
-    others: readonly string[],
-    timeoutMs: number,
-    signal: AbortSignal,
-  ): Promise<void> {
-    const { clock, clusterName, chosen } = this.#settings;
-    const survey = { others, chosen, network: this.#network, clock, clusterName, timeoutMs, signal };
-    const reason = await chooseCluster(client.server, address, survey);
-    if (reason === null) return;
-    client.close("the server is in another cluster");
-    throw new Error(reason);
+  /** Returns the check for a dial that starts now. */
+  #check(signal: AbortSignal): ClusterCheck {
+    const { clock, clusterName, connect, ownNode } = this.#settings;
+    const ports = { network: this.#network, clock, signal };
+    const startedMs = clock.monotonicMs();
+    return (server, address) => {
+      // If this server is far away, the others probably are too.
+      const timeoutMs = clock.monotonicMs() - startedMs > askTimeoutMs ? roundTripTimeoutMs : askTimeoutMs;
+      // An embedded client's node chooses among the given addresses, and so does a `connect` function.
+      const isChosen = ownNode?.isInCluster === true || connect !== undefined;
+      const identify = isChosen ? null : identifyByHello({ ...ports, clusterName, timeoutMs });
+      return this.#cluster.whyRefused(address, server, { ...ports, identify, members: server.addresses });
+    };
   }
 }

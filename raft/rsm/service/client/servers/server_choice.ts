@@ -2,13 +2,12 @@
  * Chooses which server a client tries.
  *
  * The *given* servers are those whose addresses the application passed to the client. A *round* is one pass over the
- * servers in search of the leader. A *successor* is a cluster that was recovered or restored from the data of another
- * cluster, its *predecessor*.
+ * servers in search of the leader.
  *
  * @module
  */
 import { IntendedCluster } from "../../../../members/shared/intended_cluster.ts";
-import { isSameOrSuccessor, type ServerCluster } from "../../../../wire/cluster_check.ts";
+import type { ServerCluster } from "../../../../wire/cluster_check.ts";
 
 /**
  * One in this many rounds is a *full* round, which also tries the servers that other rounds leave out. Because of the
@@ -30,12 +29,6 @@ export class KnownMembers extends IntendedCluster {
   reported: readonly string[] = [];
   /** The non-voters among them. They never lead, and many of them may be down in a working cluster. */
   nonVoters: readonly string[] = [];
-  /** Whether a server of the cluster has answered while in contact with a leader. */
-  isConfirmed = false;
-  /** The predecessors of each known cluster, by cluster id. */
-  readonly formerIds: Map<string, readonly string[]> = new Map();
-  /** Maps each given server that belongs to another cluster to the id of that cluster. */
-  readonly foreign: Map<string, string> = new Map();
   /** Servers that could not be reached at the last attempt. */
   readonly unreachable: Set<string> = new Set();
   /**
@@ -52,14 +45,9 @@ export class KnownMembers extends IntendedCluster {
     this.isComplete = isComplete;
   }
 
-  /** Makes `clusterId` the client's cluster. Warns if it does not continue the one that has answered so far. */
-  enter(clusterId: string): void {
-    const former = this.clusterId;
-    this.clusterId = clusterId;
-    if (!this.isConfirmed || former === clusterId) return;
-    // A client of shards warns about its controller, which decides on the groups.
-    if (this.isComplete) return;
-    if (!this.formerIds.get(clusterId)?.includes(former)) this.warnOfReplacement(former);
+  /** A client of shards warns about its controller, which decides on the groups. */
+  protected override warnOfReplacement(former: string): void {
+    if (!this.isComplete) super.warnOfReplacement(former);
   }
 
   /** Whether the client lives in one of the given servers. */
@@ -122,20 +110,6 @@ export class ServerList {
     return this.#round(false).length;
   }
 
-  /**
-   * Returns the servers whose cluster id the client should check before it uses the server at `address`. `members` is
-   * the member list that this server reports.
-   *
-   * If a given server is missing from `members`, the given servers may belong to different clusters. The result is then
-   * all given servers except `address`. The result is empty if no given server is missing, or if the client's cluster
-   * is already confirmed (`KnownMembers.isConfirmed`).
-   */
-  unverified(address: string, members: readonly string[]): readonly string[] {
-    if (this.#known.isConfirmed) return [];
-    const others = [...new Set(this.#known.given)].filter((other) => other !== address);
-    return others.every((other) => members.includes(other)) ? [] : others;
-  }
-
   /** Returns the next server to try. */
   next(): string {
     if (this.#untried.length === 0) {
@@ -178,24 +152,9 @@ export class ServerList {
     if (tookMs > refusalMs) this.#known.skipped.add(address);
   }
 
-  /**
-   * Whether the client may use the server at `address`. Once a cluster has answered, the client sticks to it. This
-   * matters because the given addresses can lead to two clusters, if nodes of a former cluster are still running. The
-   * client moves on to a successor of its cluster, but never back to a predecessor. It moves to an unrelated cluster
-   * only if all given servers belong to that cluster, which means that the client's cluster was replaced.
-   */
+  /** See {@link IntendedCluster.stillAdmits}. */
   isInCluster(address: string, server: ServerCluster): boolean {
-    const { clusterId, origin } = server;
-    const isGiven = this.#known.given.includes(address);
-    const own = this.#known.clusterId;
-    this.#known.formerIds.set(clusterId, origin?.formerIds ?? []);
-    if (own === clusterId) this.#known.foreign.delete(address);
-    if (isSameOrSuccessor(server, own)) return true;
-    // A server that is not in a cluster serves no calls, but it can tell the client why it is waiting.
-    if (!this.#known.isConfirmed || clusterId === "") return isGiven;
-    if (!isGiven || this.#isPredecessor(clusterId)) return false;
-    this.#known.foreign.set(address, clusterId);
-    return this.#known.given.every((one) => this.#known.foreign.get(one) === clusterId);
+    return this.#known.stillAdmits(address, server);
   }
 
   /**
@@ -203,7 +162,7 @@ export class ServerList {
    * the cluster, and its list may be outdated. The last `nonVoterCount` addresses belong to non-voters.
    */
   addMembers(clusterId: string, addresses: readonly string[], nonVoterCount = 0): void {
-    if (this.#known.clusterId === "") this.#known.clusterId = clusterId;
+    this.#known.meet(clusterId);
     if (this.#known.clusterId !== clusterId) return;
     this.#known.reported = [...new Set([...this.#known.reported, ...addresses])];
     const unlisted = this.#known.nonVoters.filter((address) => !addresses.includes(address));
@@ -215,27 +174,16 @@ export class ServerList {
    * with a leader.
    */
   settle(clusterId: string): void {
-    if (this.#isPredecessor(clusterId)) return;
-    this.#known.enter(clusterId);
-    this.#known.isConfirmed = true;
+    this.#known.confirm(clusterId);
   }
 
   /** Replaces the members with those reported by a server in contact with a leader. An empty list has no effect. */
   setMembers(clusterId: string, addresses: readonly string[]): void {
-    if (addresses.length === 0 || this.#isPredecessor(clusterId)) return;
-    this.#known.enter(clusterId);
+    if (addresses.length === 0 || !this.#known.enter(clusterId)) return;
     const former = this.#known.reported.filter((address) => !addresses.includes(address));
     const known = [...this.#known.given, ...addresses];
     this.#known.skipped = new Set([...this.#known.skipped, ...former].filter((address) => known.includes(address)));
     this.#known.reported = addresses;
-  }
-
-  /**
-   * Whether `clusterId` is a predecessor of the client's confirmed cluster. A channel may still be connected to the
-   * predecessor after another channel has moved on to the successor.
-   */
-  #isPredecessor(clusterId: string): boolean {
-    return this.#known.isConfirmed && this.#known.formerIds.get(this.#known.clusterId)?.includes(clusterId) === true;
   }
 
   #round(isFull: boolean): string[] {

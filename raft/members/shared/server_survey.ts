@@ -1,0 +1,151 @@
+/**
+ * Asks servers for their status, and finds their leader, directly or through a relay. A survey asks on each route once,
+ * so a caller that retries starts a new one. Calls to the state machine have their own search, `LeaderSearch`.
+ *
+ * @module
+ */
+import type { Clock } from "../../common/ports/clock.ts";
+import type { Network } from "../../common/ports/network.ts";
+import { type Identify, identifyByHello } from "../../wire/cluster_survey.ts";
+import type { HelloReply } from "../../wire/hello.ts";
+import { roundTripTimeoutMs } from "../../wire/limits.ts";
+import type { IntendedCluster } from "./intended_cluster.ts";
+
+/** How a server is reached. */
+export interface Route {
+  readonly address: string;
+  /** Whether the server at `address` should relay the connection to its leader. */
+  readonly asksForRelay: boolean;
+}
+
+/** What a survey needs to know of a server's status. */
+export interface Answer {
+  readonly server: HelloReply;
+  readonly isLeader: boolean;
+  /** The address of the leader that it follows; null if there is none. */
+  readonly leaderAddress: string | null;
+  /** The addresses of the members that may lead. Each frozen non-voter would delay a search by a timeout. */
+  readonly voters: readonly string[];
+  /** The addresses of all members. */
+  readonly members: readonly string[];
+  /** Why it waits; empty if it does not. */
+  readonly waiting: string;
+}
+
+/** Asks one server. If that gives no status, it rejects with the reason, or returns null if none is worth reporting. */
+export type Probe<Status extends Answer> = (route: Route) => Promise<Status | null>;
+
+/** Why a server is of no use. */
+export interface Failure {
+  readonly address: string;
+  readonly reason: unknown;
+}
+
+/** The options of a {@link Survey}. */
+interface SurveyOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** The cluster's name; any name is accepted if omitted. */
+  readonly clusterName?: string | undefined;
+  readonly signal?: AbortSignal | undefined;
+  /** Decides which servers count. */
+  readonly intended: IntendedCluster;
+}
+
+/** One pass over the servers of a cluster. */
+export class Survey<Status extends Answer> {
+  /** The servers of the intended cluster that have answered. */
+  readonly nodes: (Status & Route)[] = [];
+  readonly failures: Failure[] = [];
+  readonly #probe: Probe<Status>;
+  readonly #options: SurveyOptions;
+  readonly #asked = new Set<string>();
+
+  constructor(probe: Probe<Status>, options: SurveyOptions) {
+    this.#probe = probe;
+    this.#options = options;
+  }
+
+  /** Asks servers concurrently, and adds them to {@link nodes}: those with a leader first, and then the fastest. */
+  async askAll(addresses: readonly string[]): Promise<void> {
+    const answers: (Status & Route)[] = [];
+    await Promise.all(addresses.map(async (address) => {
+      const node = await this.#ask({ address, asksForRelay: false });
+      if (node !== null) answers.push(node);
+    }));
+    const identify: Identify = (address) =>
+      Promise.resolve(answers.find((node) => node.address === address)?.server ?? { clusterId: "" });
+    // In a tie, the first cluster wins. Counting needs no dial here, so no member list makes it unnecessary.
+    for (const node of answers.toSorted(withLeaderFirst)) await this.#admit(node, identify, []);
+  }
+
+  /**
+   * Asks one server after another, and follows their referrals. If that does not reach the leader, asks its followers
+   * for a relay. `first` is the route on which the caller has last found it.
+   */
+  async findLeader(addresses: readonly string[], first?: Route): Promise<(Status & Route) | null> {
+    const direct = (address: string): Route => ({ address, asksForRelay: false });
+    const routes = [...first === undefined ? [] : [first], ...addresses.map(direct)];
+    const relays: Route[] = [];
+    const { network, clock, clusterName = "", signal } = this.#options;
+    const identify = identifyByHello({ network, clock, clusterName, signal, timeoutMs: roundTripTimeoutMs });
+    for (let route = routes.shift(); route !== undefined; route = routes.shift() ?? relays.shift()) {
+      const node = await this.#ask(route);
+      if (node === null || !await this.#admit(node, identify, node.members)) continue;
+      if (node.isLeader) return node;
+      if (route.asksForRelay) continue;
+      if (node.leaderAddress !== null) {
+        routes.unshift(direct(node.leaderAddress));
+        relays.push({ address: node.address, asksForRelay: true });
+      } else {
+        // Other members may know a leader.
+        routes.push(...node.voters.map(direct));
+        this.failures.push({ address: node.address, reason: describeLeaderless(node) });
+      }
+    }
+    return null;
+  }
+
+  async #ask(route: Route): Promise<(Status & Route) | null> {
+    const { address, asksForRelay } = route;
+    const { intended, signal } = this.#options;
+    const key = `${address} ${asksForRelay}`;
+    // Earlier releases could write an empty address into the log.
+    if (address === "" || this.#asked.has(key)) return null;
+    this.#asked.add(key);
+    const status = await this.#probe(route).catch((reason) => {
+      this.failures.push({ address, reason });
+      return null;
+    });
+    signal?.throwIfAborted();
+    if (status === null) return null;
+    intended.observe(address, status.server);
+    return { ...status, ...route };
+  }
+
+  async #admit(node: Status & Route, identify: Identify, members: readonly string[]): Promise<boolean> {
+    const { address, server } = node;
+    const { intended, network, clock, signal } = this.#options;
+    const isVouchedFor = this.nodes.some((other) => other.server.clusterId === server.clusterId);
+    const inquiry = { network, clock, signal, identify, members, isVouchedFor };
+    const reason = await intended.whyRefused(address, server, inquiry);
+    signal?.throwIfAborted();
+    if (reason !== null) {
+      this.failures.push({ address, reason });
+      return false;
+    }
+    intended.meet(server.clusterId);
+    this.nodes.push(node);
+    return true;
+  }
+}
+
+function withLeaderFirst(one: Answer, other: Answer): number {
+  const hasLeader = ({ isLeader, leaderAddress }: Answer): boolean => isLeader || leaderAddress !== null;
+  return Number(hasLeader(other)) - Number(hasLeader(one));
+}
+
+function describeLeaderless({ address, server, waiting }: Answer & Route): string {
+  const state = server.clusterId === "" ? "is in no cluster yet" : "follows no leader";
+  return waiting === "" ? `${address} ${state}` : `${address} ${state} (${waiting})`;
+}
