@@ -1,6 +1,6 @@
 /**
- * Asks servers for their status, and finds their leader, directly or through a relay. A survey asks on each route once,
- * so a caller that retries starts a new one. Calls to the state machine have their own search, `LeaderSearch`.
+ * Asks servers for their status, and finds their leader, directly or through a relay. A survey does not retry, so a
+ * caller that does starts a new one. Calls to the state machine have their own search, `LeaderSearch`.
  *
  * @module
  */
@@ -59,7 +59,8 @@ export class Survey<Status extends Answer> {
   readonly failures: Failure[] = [];
   readonly #probe: Probe<Status>;
   readonly #options: SurveyOptions;
-  readonly #asked = new Set<string>();
+  /** The keys of the routes that were asked, each with the cluster that was refused there, or null. */
+  readonly #asked = new Map<string, string | null>();
 
   constructor(probe: Probe<Status>, options: SurveyOptions) {
     this.#probe = probe;
@@ -107,12 +108,14 @@ export class Survey<Status extends Answer> {
   }
 
   async #ask(route: Route): Promise<(Status & Route) | null> {
-    const { address, asksForRelay } = route;
+    const { address } = route;
     const { intended, signal } = this.#options;
-    const key = `${address} ${asksForRelay}`;
+    const refusedId = this.#asked.get(keyOf(route));
+    // A server that was refused gets another chance once a given address has chosen its cluster.
+    const isOpen = refusedId === undefined || this.#hasAdmitted(refusedId);
     // Earlier releases could write an empty address into the log.
-    if (address === "" || this.#asked.has(key)) return null;
-    this.#asked.add(key);
+    if (address === "" || !isOpen) return null;
+    this.#asked.set(keyOf(route), null);
     const status = await this.#probe(route).catch((reason) => {
       this.failures.push({ address, reason });
       return null;
@@ -126,18 +129,26 @@ export class Survey<Status extends Answer> {
   async #admit(node: Status & Route, identify: Identify, members: readonly string[]): Promise<boolean> {
     const { address, server } = node;
     const { intended, network, clock, signal } = this.#options;
-    const isVouchedFor = this.nodes.some((other) => other.server.clusterId === server.clusterId);
-    const inquiry = { network, clock, signal, identify, members, isVouchedFor };
+    const inquiry = { network, clock, signal, identify, members, isVouchedFor: this.#hasAdmitted(server.clusterId) };
     const reason = await intended.whyRefused(address, server, inquiry);
     signal?.throwIfAborted();
     if (reason !== null) {
       this.failures.push({ address, reason });
+      this.#asked.set(keyOf(node), server.clusterId);
       return false;
     }
     intended.meet(server.clusterId);
     this.nodes.push(node);
     return true;
   }
+
+  #hasAdmitted(clusterId: string | null): boolean {
+    return this.nodes.some(({ server }) => server.clusterId === clusterId);
+  }
+}
+
+function keyOf({ address, asksForRelay }: Route): string {
+  return `${address} ${asksForRelay}`;
 }
 
 function withLeaderFirst(one: Answer, other: Answer): number {

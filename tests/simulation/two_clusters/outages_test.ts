@@ -2,9 +2,12 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { type Clerk, MembersClient } from "../../../mod.ts";
 import { recoveryMark } from "../../../raft/common/encoding/origin_codec.ts";
+import { IntendedCluster } from "../../../raft/members/shared/intended_cluster.ts";
 import { recoverDataDirectory } from "../../../raft/mod.ts";
+import { findSources } from "../../../raft/rsm/service/client/view_sources.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
+import { cut } from "../../support/relays.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { captureWarnings } from "../../support/warnings.ts";
@@ -99,6 +102,44 @@ slow.test("outage: an operator's client returns to the original cluster with a w
     assertEquals((await members.list()).clusterId, clusterId);
     assertEquals(warnings.lines.length, 1);
     await assertRejects(() => exported(clerk), Error, "is in another cluster");
+  }));
+
+slow.test("outage: an operator's client follows a replacement through a node that does not relay", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  using warnings = captureWarnings();
+  const cluster = new KvCluster(simulation, { size: 1, onEvent() {} });
+  const nonVoter = cluster.address("n2");
+  const bootstrap = async (dataDir: string): Promise<string> => {
+    for (const id of ["n1", "n2"]) cluster.kill(id);
+    await cluster.start("n1", { dataDir });
+    await cluster.start("n2", { dataDir, join: cluster.addresses });
+    await new MembersClient(cluster.addresses, cluster.platform()).add("n2", nonVoter, { voter: false });
+    return cluster.server("n1").status().clusterId;
+  };
+  await simulation.run(async () => {
+    const members = new MembersClient([nonVoter], { ...cluster.platform(), timeoutMs: 1_000 });
+    for (const dataDir of ["/former", "/new"]) {
+      const clusterId = await bootstrap(dataDir);
+      assertEquals((await members.list()).clusterId, clusterId);
+    }
+    assertEquals(warnings.lines.length, 1);
+  });
+});
+
+slow.test("outage: a view comes from the leader, and not from a faster node that is cut off from it", () =>
+  inCluster(async (cluster) => {
+    const { network } = cluster.simulation;
+    await new MembersClient(cluster.addresses, cluster.platform()).lead("n1");
+    cut(cluster.simulation, "n3", ["n1", "n2"], "drop");
+    await cluster.until("n3 has no leader", () => cluster.server("n3").status().leader === null);
+    network.block("client", "n2", "reset");
+    network.setLinkLatency("n1", "client", { minMs: 20, maxMs: 20 });
+    const { sources } = await findSources(
+      cluster.addresses,
+      new IntendedCluster(cluster.addresses),
+      cluster.platform(),
+    );
+    assertEquals(sources.map(({ status }) => status.id), ["n1", "n3"]);
   }));
 
 for (const release of ["this release", "0.12"]) {
