@@ -60,7 +60,7 @@ export const tokenCommands: readonly ShellCommand[] = [
     arguments: "<name>",
     description: "Revoke a token immediately",
     run: (context, _flags, [name = ""]) =>
-      call(context, async (tokens, limits) => {
+      change(context, async (tokens, limits) => {
         if ((await tokens.remove(name, limits)).length === 0) context.output.note(noTokensNote);
       }),
   },
@@ -83,7 +83,7 @@ async function addToken(context: ShellContext, flags: Flags, [name = ""]: readon
   // A signal's default action would end the process with the only copy of the secret.
   using termination = new Termination();
   try {
-    await call(context, async (tokens, limits) => {
+    await change(context, async (tokens, limits) => {
       const signal = AbortSignal.any([context.signal, termination.signal]);
       output.result(await tokens.add(token, { ...limits, signal }).catch((error) => printUnconfirmed(context, error)));
       output.note("This token will not be shown again. Pass it to commands in BALSA_TOKEN or with --token");
@@ -131,20 +131,25 @@ const noTokensNote = "There are no tokens: every client that can connect has ful
 const lostTokenAdvice = "If no admin token is left, repeat this with a node's certificate and no token. If the nodes " +
   "have no certificates, first restart them with those of `balsa tls init`";
 
-async function call(
-  context: ShellContext,
-  act: (tokens: TokenCalls, limits: Parameters<TokenCalls["list"]>[0]) => Promise<void>,
-): Promise<void> {
+type TokenAction = (tokens: TokenCalls, limits: Parameters<TokenCalls["list"]>[0]) => Promise<void>;
+
+/** Like {@link call}, for a call that changes the tokens. */
+function change(context: ShellContext, act: TokenAction): Promise<void> {
+  return call(context, (tokens, limits) =>
+    act(tokens, limits).catch((error) => {
+      // This may be a refusal too: a change of the tokens can forbid its own retry.
+      if (!isOutcomeUnknown(error)) throw error;
+      if (context.signal.aborted) throw new Interrupted("Interrupted; the change may still take effect", exitUnknown);
+      throw new CommandFailed(error.message, exitUnknown);
+    }));
+}
+
+async function call(context: ShellContext, act: TokenAction): Promise<void> {
   const { signal, timeoutMs } = context;
   await using tokens = context.tokens();
   try {
     await act(tokens, { signal, timeoutMs: timeoutMs ?? defaultTimeoutMs });
   } catch (error) {
-    if (isOutcomeUnknown(error)) {
-      // This may be a refusal too: a change of the tokens can forbid its own retry.
-      if (signal.aborted) throw new Interrupted("Interrupted; the change may still take effect", exitUnknown);
-      throw new CommandFailed(error.message, exitUnknown);
-    }
     if (!isForbidden(error)) throw error;
     const advice = isPrompt(context) ? reopenAdvice(context) : "Pass an admin token in BALSA_TOKEN or with --token";
     throw new CommandFailed(`${error.message}\n${advice}. ${lostTokenAdvice}`);

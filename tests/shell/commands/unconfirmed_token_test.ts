@@ -25,7 +25,8 @@ async function withLostReply(
   await using stack = new AsyncDisposableStack();
   const dataDir = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
   const server = stack.use(await KvServer.start({ listen: "127.0.0.1:0", dataDir, onEvent() {} }));
-  await stack.use(new Clerk([server.address])).get("k");
+  // A read may finish before the new leader's own entries, which the proxy would take for the command's.
+  await stack.use(new Clerk([server.address])).put("k", "v");
   await prepare(server.address);
   let isLost = false;
   const proxy = createServer((near) => {
@@ -86,6 +87,16 @@ Deno.test("token add: after Ctrl-C at the prompt, prints the token with a warnin
       assertEquals([await new LineRunner(context).run(add), context.isLeaving], [3, false]);
     });
     await assertPrintedWithWarning(scene);
+  });
+});
+
+Deno.test("token list: after Ctrl-C, does not claim that a change may take effect", () => {
+  const interrupt = new AbortController();
+  return withLostReply(() => interrupt.abort(), async ({ proxy, output }) => {
+    await withShell({ servers: [proxy], timeoutMs: null, output }, async (context) => {
+      context.signal = interrupt.signal;
+      assertEquals(await new LineRunner(context).run("token list"), 1);
+    });
   });
 });
 
