@@ -13,6 +13,7 @@ import type { MembersClientOptions } from "../../../raft/members/client.ts";
 
 /** A shard's change of owner. */
 interface Move {
+  readonly shard: number;
   readonly from: GroupId;
   readonly to: GroupId;
 }
@@ -64,8 +65,8 @@ export async function receiverRefusal(
 }
 
 /** Returns the moves whose receivers must be checked. */
-function checkedMoves(before: ShardConfiguration, next: ShardConfiguration): Move[] {
-  const moves = next.shards.map((to, shard) => ({ from: copyAfter(before, shard)?.group ?? to, to }));
+export function checkedMoves(before: ShardConfiguration, next: ShardConfiguration): Move[] {
+  const moves = next.shards.map((to, shard) => ({ shard, from: copyAfter(before, shard)?.group ?? to, to }));
   // A group that joined with `asksServers: false` has no cluster id, and need not be running.
   return moves.filter(({ from, to }) => from !== to && next.known[to]?.clusterId);
 }

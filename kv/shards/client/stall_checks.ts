@@ -4,10 +4,11 @@
  *
  * @module
  */
-import { clusterNameOf, copyAfter, type GroupId, groupsOf, type ShardConfiguration } from "../config.ts";
+import { clusterNameOf, type GroupId, groupsOf, type ShardConfiguration } from "../config.ts";
 import { Connections } from "../connections.ts";
 import { type GroupTimes, groupTimesFromReply, groupTimesRequest, type ShardTime } from "../protocol.ts";
 import { type Stall, stallOf, stallText } from "../stalls.ts";
+import { checkedMoves } from "./receivers.ts";
 import { warnAbout } from "../../../raft/common/arguments.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { Network } from "../../../raft/common/ports/network.ts";
@@ -48,10 +49,7 @@ export async function stallsOfChange(
   connections: Connections,
   asking: Asking,
 ): Promise<Stall[]> {
-  const moves = next.shards
-    .map((to, shard) => ({ shard, from: copyAfter(before, shard)?.group ?? to, to }))
-    // A group that joined with `asksServers: false` has no cluster id, and need not be running.
-    .filter(({ from, to }) => from !== to && next.known[to]?.clusterId);
+  const moves = checkedMoves(before, next);
   const groups = new Set(moves.flatMap(({ from, to }) => [from, to]));
   const readings = await readingsOf([...groups], next, connections, asking);
 

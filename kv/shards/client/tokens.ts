@@ -59,7 +59,10 @@ export class ShardTokens implements AsyncDisposable {
     return made.text;
   }
 
-  /** Revokes a token, including on connections that already use it. Returns the remaining tokens. */
+  /**
+   * Revokes a token, including on connections that already use it. Returns the remaining tokens. A timeout, an abort or
+   * a close may end only the wait for the groups: the error's message then says that the token is removed.
+   */
   async remove(name: string, options: CallOptions = {}): Promise<readonly Token[]> {
     const attempt = `Cannot remove the token ${quote(name)}`;
     const configuration = await this.#change(attempt, { kind: "remove", name }, options);

@@ -192,6 +192,17 @@ test("silent if the former owner answers much later than the receiver", {}, asyn
   await scene.assertNeverReported();
 });
 
+test("a shard that has not yet reached its owner can be moved on", { groups: [1, 2, 3] }, async (scene) => {
+  const { world } = scene;
+  await scene.join();
+  const controller = world.controller();
+  await controller.settled(numberOf(await controller.join(world.groups(3))));
+  world.kill("g1-1");
+  numberOf(await controller.move(0, 2));
+  numberOf(await controller.move(0, 3));
+  assertEquals(scene.printed, []);
+});
+
 test("servers of earlier releases, which refuse the request, do not hold up a move", {}, async (scene) => {
   const { handle } = GroupService.prototype;
   using _old = stub(GroupService.prototype, "handle", function (this: GroupService, request, respond, ...rest) {

@@ -33,6 +33,17 @@ Deno.test("members: after an abort, no call of a used client dials", async () =>
   });
 });
 
+Deno.test("members: remove() resolves when the member has left", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { onEvent() {} });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    const members = new MembersClient(cluster.addresses, { ...cluster.platform(), timeoutMs: 3_000 });
+    await members.remove("n3");
+    assertEquals((await members.list()).members.map(({ name }) => name), ["n1", "n2"]);
+  });
+});
+
 const refused: MemberReply = { kind: "refused", reason: "no", round: 0, leader: "" };
 const busy: MemberReply = { kind: "busy", reason: "later" };
 const calls = {
