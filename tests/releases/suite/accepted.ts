@@ -8,6 +8,7 @@
 export const release = "0.12.0";
 
 const askLeader = "It uses the shell's internal `askThroughServers`, which `askLeader` has replaced.";
+const deadWorkersJob = "It expects no report, and `onError` now gets the job of a dead worker.";
 
 /** `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }` */
 type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -17,6 +18,14 @@ export const racyTests: Reasons = {};
 
 /** Tests that fail because of a deliberate change. */
 export const acceptedFailures: Reasons = {
+  "tests/kv/client/queue/input_test.ts": {
+    "queue: bad data, ids and options change nothing":
+      "It expects an error for a negative `delayMs`, which counts as zero.",
+  },
+  "tests/kv/client/queue/worker_test.ts": {
+    "queue: a later worker fails the attempts of dead ones, and deletes their keys": deadWorkersJob,
+    "sharded queue: a later worker fails the attempts of dead ones, and deletes their keys": deadWorkersJob,
+  },
   "tests/shell/commands/members_test.ts": {
     "status --check: fails for a degraded store, also if only a follower of a shard group is named": askLeader,
     "status --check: ignores another cluster at the address of a group's leader, and uses a relay": askLeader,
