@@ -6,6 +6,12 @@
  * follow at once, and announcing every commit would cost a lone writer 15 % more CPU time. So a token bucket limits
  * the notices. Safety does not depend on them, and the next heartbeat makes up for a lost one.
  *
+ * A commit is announced only if somebody on the follower can be waiting for it:
+ *
+ * - A reader waits for its read index. That notice is sent even if the bucket is empty.
+ * - A proposer or a watcher waits for the outcome of a proposal. A no-op is not a proposal, but its commit decides the
+ *   proposals of all earlier leaders, even those that are not in this leader's log. A cluster's first no-op decides none.
+ *
  * @module
  */
 import type { LogIndex } from "./types.ts";
@@ -16,11 +22,17 @@ const maxBurst = 4;
 /** The commit index that one follower has been sent, and the budget for notices to it. */
 export class CommitNotices {
   #sentIndex: LogIndex = 0;
+  #readIndex: LogIndex = 0;
   #tokens = maxBurst;
 
   /** How far the latest AppendEntries lets the follower commit. */
   get sentIndex(): LogIndex {
     return this.#sentIndex;
+  }
+
+  /** The highest read index that the follower has been sent. */
+  get readIndex(): LogIndex {
+    return this.#readIndex;
   }
 
   /** Whether a notice may be sent now. */
@@ -33,9 +45,14 @@ export class CommitNotices {
     this.#sentIndex = Math.min(leaderCommit, lastNew);
   }
 
-  /** Pays for one notice. */
+  /** Records a ReadIndexReply. */
+  readAnswered(index: LogIndex): void {
+    this.#readIndex = Math.max(this.#readIndex, index);
+  }
+
+  /** Pays for one notice. A reader's notice leaves no debt. */
   spend(): void {
-    this.#tokens -= 1;
+    this.#tokens = Math.max(this.#tokens - 1, 0);
   }
 
   /** Each tick allows one more notice. */

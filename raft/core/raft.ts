@@ -15,7 +15,7 @@ import { unreachable } from "./invariant.ts";
 import * as leader from "./leader.ts";
 import { leaseIndex, wantLease } from "./lease.ts";
 import type { ReadableLog } from "./log.ts";
-import type { Message, ProposalOutcome, RaftEvent, ReadIndex } from "./message.ts";
+import type { Message, ProposalOutcome, RaftEvent } from "./message.ts";
 import type { ProgressState } from "./progress.ts";
 import type { Ready } from "./ready.ts";
 import { type InitialState, RaftState } from "./state.ts";
@@ -255,7 +255,7 @@ export class Raft {
       case "TimeoutNow":
         return follower.handleTimeoutNow(state, message);
       case "ReadIndex":
-        return this.#readFor(message);
+        return leader.handleReadIndex(state, message);
       case "ReadIndexReply":
         return state.effects.answerRead({ kind: "ready", context: message.context, index: message.index });
       default:
@@ -310,14 +310,6 @@ export class Raft {
     if (leadership !== null) leadership.reads.add({ from: null, context });
     else if (leader !== null) effects.send({ ...this.#state.headerTo(leader), type: "ReadIndex", context });
     else effects.answerRead({ kind: "refused", context });
-  }
-
-  /**
-   * Handles a follower's ReadIndex. A node that is not the leader does not reply, and the follower retries with the
-   * next leader.
-   */
-  #readFor(message: ReadIndex): void {
-    this.#state.leadership?.reads.add({ from: message.from, context: message.context });
   }
 }
 
