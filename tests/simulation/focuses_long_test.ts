@@ -8,6 +8,7 @@ import { passingRun } from "./passing_run.ts";
 Deno.test("a focused run injects the faults of its focus, and passes", async () => {
   const expected: Readonly<Record<typeof focusNames[number], CounterName>> = {
     coups: "leader deposed without noticing",
+    minorities: "follower left with a deposed leader",
     elections: "candidate muted",
     absences: "node down for a long time",
     stragglers: "frames delayed",

@@ -8,6 +8,7 @@ import { electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import type { DiskProfile } from "../../../raft/testing/mod.ts";
 import type { StepListener } from "../checks/monitor.ts";
 import type { NemesisContext } from "./nemesis_context.ts";
+import type { Link } from "./partitions.ts";
 import type { Recovery } from "./recovery.ts";
 
 /**
@@ -17,6 +18,10 @@ import type { Recovery } from "./recovery.ts";
  *
  * Sometimes the TimeoutNow is delayed instead. It then arrives after the leader has aborted the transfer and really
  * does still lead. In this case the transferee's messages to the leader are delayed as long as the TimeoutNow.
+ *
+ * Sometimes the leader keeps a *companion*: a follower that stays in touch with it, and hears the others late. If they
+ * are a quorum without it, it hears them as late as the leader does. Otherwise it lags by less than a heartbeat, so that
+ * it follows the new leader before the old one finds out.
  */
 export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): void {
   const { simulation, plan, cluster, monitor, readers, counters, random } = context;
@@ -30,17 +35,25 @@ export function deposeUnnoticed(context: NemesisContext, recovery: Recovery): vo
   const isTimeoutNowLate = random.chance(0.3);
   const minMs = timeoutMs * (isTimeoutNowLate ? random.between(1.1, 1.6) : random.between(0.3, 1.5));
   const late = { minMs, maxMs: isTimeoutNowLate ? minMs : minMs + timeoutMs * random.next() };
-  const links: readonly (readonly [from: NodeId, to: NodeId])[] = isTimeoutNowLate
+  const hasCompanion = !isTimeoutNowLate && others.length >= 2 && random.chance(0.4);
+  const companion = hasCompanion ? random.pick(others.filter((id) => id !== transferee)) : null;
+  const majority = others.filter((id) => id !== companion);
+  const lagMs = plan.timing.heartbeatTicks * plan.timing.tickMs * random.between(0.05, 0.3);
+  const companionLate = 2 * majority.length > cluster.ids.length ? late : { minMs: lagMs, maxMs: lagMs };
+  const companionLinks = companion === null ? [] : majority.map((other): Link => [other, companion]);
+  const links: readonly Link[] = isTimeoutNowLate
     ? [[leader, transferee], [transferee, leader]]
-    : others.map((other) => [other, leader]);
+    : majority.map((other) => [other, leader]);
   const listener: StepListener = ({ name, state }) => {
     if (name !== leader || state.leadership?.transfer?.timeoutNowSent !== true) return;
     monitor.stepListener = null;
     for (const [from, to] of links) simulation.network.setLinkLatency(from, to, late);
+    for (const [from, to] of companionLinks) simulation.network.setLinkLatency(from, to, companionLate);
     counters.add(isTimeoutNowLate ? "TimeoutNow delayed" : "leader deposed without noticing");
-    readers.doubt(leader);
+    if (hasCompanion) counters.add("follower left with a deposed leader");
+    readers.doubt(companion ?? leader);
     recovery.later(2 * timeoutMs, 4 * timeoutMs, () => {
-      for (const [from, to] of links) simulation.network.setLinkLatency(from, to, null);
+      for (const [from, to] of [...links, ...companionLinks]) simulation.network.setLinkLatency(from, to, null);
     });
   };
   monitor.stepListener = listener;

@@ -272,6 +272,40 @@ export const coreMutants: readonly Mutant[] = [
     focus: "coups",
   },
   {
+    name: "read-confirmed-by-any-follower",
+    origin: "a follower's ReadIndex confirms the leader only if the two nodes are a quorum",
+    file: "raft/core/leader.ts",
+    find: "hasQuorum(log.configuration, (member) => member === config.id || member === from);",
+    replace: "hasQuorum(log.configuration, (member) => member === config.id || from !== config.id);",
+    whyItMatters: "a follower that is partitioned together with a deposed leader serves stale reads",
+    focus: "minorities",
+    provokes: ["linearizability"],
+  },
+  {
+    name: "read-confirmed-in-any-term",
+    origin: "a follower's ReadIndex confirms the leader only if it carries the leader's term",
+    file: "raft/core/leader.ts",
+    find: "const isSameTerm = term === state.currentTerm;",
+    replace: "const isSameTerm = term >= 0;",
+    // Alone, that edit is harmless: only a later term is dangerous, and a follower sends that to no deposed leader.
+    // So here followers ask all members, and the terms of the request and its reply are compared nowhere else.
+    also: [{
+      file: "raft/core/raft.ts",
+      find: "    if (waitsForVote(message, state)) return;\n",
+      replace: '    if (message.type.startsWith("ReadIndex")) return this.#dispatch(message);\n' +
+        "    if (waitsForVote(message, state)) return;\n",
+    }, {
+      file: "raft/core/raft.ts",
+      find: 'else if (leader !== null) effects.send({ ...this.#state.headerTo(leader), type: "ReadIndex", context });',
+      replace: "else if (leader !== null) {\n" +
+        'for (const to of this.#state.others) effects.send({ ...this.#state.headerTo(to), type: "ReadIndex", context });\n' +
+        "}",
+    }],
+    whyItMatters: "a deposed leader gives an old index to a follower of its successor",
+    focus: "minorities",
+    provokes: ["linearizability"],
+  },
+  {
     name: "read-context-used-again",
     origin: "etcd 20418",
     knownBug: 4,

@@ -28,6 +28,7 @@ export const faultNames = [
   "leader cut off during a membership change",
   "membership change in a minority partition",
   "leader deposed without noticing",
+  "follower left with a deposed leader",
   "TimeoutNow delayed",
   "candidate muted",
   "all connected followers restarted",
