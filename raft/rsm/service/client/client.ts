@@ -7,6 +7,8 @@
  *                        │   └───────────── retry ──────────────┘
  *                        └─> CallTimeouts ─> error
  *
+ * A client that lives in a node first tries to read that node's state at once (`direct_reads.ts`).
+ *
  * An unanswered batch is resent, byte for byte, to the next leader. `session_manager.ts` says when that is safe.
  *
  * A node may hold a long-poll query until the node has an answer; a watch is a series of such queries. The client keeps
@@ -35,6 +37,8 @@ import {
   settingsOf,
   timeoutProblem,
 } from "./contracts/options.ts";
+import type { DirectReader } from "./contracts/own_node.ts";
+import { DirectReads } from "./direct_reads.ts";
 import { PendingCalls } from "./requests/pending_calls.ts";
 import { directRoutes, type Route, type Routes } from "./channels/route.ts";
 import { Sender } from "./requests/sender.ts";
@@ -48,6 +52,8 @@ export interface Routing {
   readonly routes?: Routes | undefined;
   /** The addresses of the node that the client lives in. */
   readonly ownAddresses?: readonly string[] | undefined;
+  /** Reads the state of that node within the call. */
+  readonly directReader?: DirectReader | undefined;
   /** Default: "calls". */
   readonly purpose?: Purpose;
 }
@@ -63,6 +69,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
   readonly #pending: PendingCalls;
   readonly #timeouts: CallTimeouts;
   readonly #sender: Sender<Command, Result, Query, Answer>;
+  readonly #directReads: DirectReads<Query, Answer> | undefined;
   /** A separate client for {@link wait}; created on first use. */
   #longPollClient: ServiceClient<Command, Result, Query, Answer> | null = null;
   /** See {@link urgentClient}. */
@@ -76,7 +83,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     protocol: Protocol<Command, Result, Query, Answer>,
     options: ServiceClientOptions,
   ) {
-    const { routes, ownAddresses, purpose = "calls" } = options as Routing;
+    const { routes, ownAddresses, directReader, purpose = "calls" } = options as Routing;
     if (routes === undefined) expectAddresses(addresses);
     const settings = settingsOf(options);
     const sessions = new SessionManager(settings.sessions);
@@ -95,6 +102,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const context = { settings, sessions, pending, route: this.#route, release: this.#release };
     this.#timeouts = new CallTimeouts(context, () => this.#sender.schedule());
     this.#sender = new Sender(context, this.#timeouts, protocol);
+    this.#directReads = directReader && new DirectReads(directReader, protocol, settings, this.#route);
   }
 
   /**
@@ -156,7 +164,14 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     options: ServiceReadOptions = {},
     convert?: (answer: Answer, query: Query) => unknown,
   ): Promise<unknown> {
-    return this.#call(options.consistency ?? "linearizable", this.#protocol.query, query, options, convert);
+    const consistency = options.consistency ?? "linearizable";
+    const answer = this.#isClosed ? undefined : this.#directReads?.tryRead(query, consistency, options);
+    if (answer === undefined) return this.#call(consistency, this.#protocol.query, query, options, convert);
+    try {
+      return Promise.resolve(convert === undefined ? answer : convert(answer, query));
+    } catch (error) {
+      return Promise.reject(error);
+    }
   }
 
   /**
@@ -214,7 +229,12 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
 
   /** Creates a sub-client. It uses another channel of the same link. */
   #newPart(purpose: Purpose): ServiceClient<Command, Result, Query, Answer> {
-    const options: ClientSettings & Routing = { ...this.#options, routes: this.#routes, purpose };
+    const options: ClientSettings & Routing = {
+      ...this.#options,
+      routes: this.#routes,
+      directReader: undefined,
+      purpose,
+    };
     return new ServiceClient([], this.#protocol, options);
   }
 
@@ -238,6 +258,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         call.fail("aborted", "its signal was aborted", signal.reason);
       };
       const batch = this.#pending.queue.batchFor(kind, isLong, isUrgent);
+      let commandsAtStart = 0;
       const call = new Call(batch, item, sinceMs, timeoutMs, (outcome, isRepeated) => {
         if (onAbort !== null) signal?.removeEventListener("abort", onAbort);
         this.#pending.callSettled();
@@ -245,7 +266,9 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
         // when the last query ends, or its timer would keep the process alive.
         if (this.#pending.count === 0 && kind === "wait") this.#timeouts.scanner.stop();
         // The first check saves successful calls the slower, custom `instanceof` of CallError.
-        if (outcome instanceof Error && outcome instanceof CallError) {
+        const isFailure = outcome instanceof Error && outcome instanceof CallError;
+        this.#directReads?.callSettled(kind, commandsAtStart, !isFailure);
+        if (isFailure) {
           const { explain = withNewStack } = this.#options;
           return resolve(rejectInCaller(() => explain(outcome, item)));
         }
@@ -261,6 +284,7 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
       const problem = batch.add(call, shape, item, maxCallBytes);
       if (problem !== null) return reject(this.#error("notDone", "invalid", problem, item));
       this.#pending.callAdded(nowMs);
+      commandsAtStart = this.#directReads?.callStarted(kind) ?? 0;
       if (signal?.aborted) return onAbort?.();
       if (onAbort !== null) signal?.addEventListener("abort", onAbort, { once: true });
       if (call.deadlineMs <= nowMs) return this.#timeouts.timeOut(call, nowMs);

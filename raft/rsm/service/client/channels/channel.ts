@@ -166,7 +166,16 @@ export class Channel {
     this.group.channels.get("calls")?.staleReads.answered(link, batch, nowMs);
     if (!this.rules.needsLeader) return this.#polled(link, batch, nowMs);
     if (batch.kind === "commands" && link === this.#current) this.group.relays.wrote(link);
-    if (batch.kind !== "stale") return;
+    if (batch.kind === "stale") this.#afterStaleRead(link, nowMs);
+  }
+
+  /** Records a direct read. Like a reply, it drives the refresh of the members and the check for a stuck server. */
+  answeredDirectly(link: Link, isStale: boolean, nowMs: number): void {
+    this.#refresh.requestIfDue(link, nowMs);
+    if (isStale) this.#afterStaleRead(link, nowMs);
+  }
+
+  #afterStaleRead(link: Link, nowMs: number): void {
     this.homing.afterStaleRead(link, nowMs, (other) => {
       if (link === this.staleReads.link) this.staleReads.leave();
       else this.leave(link, other);

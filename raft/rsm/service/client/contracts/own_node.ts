@@ -4,6 +4,11 @@
  *
  * @module
  */
+import type { TlsOptions } from "../../../../common/platform/tls_files.ts";
+import type { Clock } from "../../../../common/ports/clock.ts";
+import type { Network } from "../../../../common/ports/network.ts";
+import type { Caller } from "../../../../wire/rpc_server.ts";
+import type { Consistency } from "../../../machine/replicated_state_machine.ts";
 import { isSameOrSuccessor, type ServerCluster } from "../../../../wire/cluster_check.ts";
 
 /** What an embedded client knows about its node. */
@@ -12,6 +17,30 @@ interface NodeFacts {
   /** Empty until the node is in a cluster. */
   readonly clusterId: string;
   readonly failure: Error | null;
+}
+
+/** How a client connects. */
+export interface Connecting {
+  readonly network: Network | undefined;
+  readonly clock: Clock;
+  readonly tls: TlsOptions | undefined;
+  readonly token: string | undefined;
+}
+
+/** A node's side of `direct_reads.ts`. */
+export interface DirectServer {
+  /** Returns who a client is on its connection to this node; null if it must not bypass that connection. */
+  callerOf(client: Connecting): Caller | null;
+  /** See `RaftNode.isReadableAtOnce`. */
+  isReadable(consistency: Consistency): boolean;
+  /** Call it right after {@link isReadable}. Returns the caller's own copy; undefined instead of waiting or refusing. */
+  read(caller: Caller, query: unknown, consistency: Consistency): unknown;
+}
+
+/** A {@link DirectServer}, for one caller. */
+export interface DirectReader extends Pick<DirectServer, "isReadable"> {
+  readonly memberId: string;
+  read(query: unknown, consistency: Consistency): unknown;
 }
 
 /**
@@ -24,6 +53,8 @@ export class OwnNode {
   #source: (() => NodeFacts) | NodeFacts;
   /** The cluster that answered while the node was in none. */
   #expectedId = "";
+  /** Null once the node is closed, so that its clients do not keep its state in memory. */
+  #directServer: DirectServer | null = null;
   #isGone = false;
   readonly #goneListeners = new Set<() => void>();
 
@@ -58,9 +89,26 @@ export class OwnNode {
     return this.#expectedId !== "" && isSameOrSuccessor(server, this.#expectedId);
   }
 
+  /** Lets clients read within the call, until the node is closed. */
+  serveDirectly(server: DirectServer): void {
+    this.#directServer = server;
+  }
+
+  /** Returns the reader for a client; undefined if all its reads must take the ordinary path. */
+  directReaderFor(client: Connecting): DirectReader | undefined {
+    const caller = this.#directServer?.callerOf(client) ?? null;
+    if (caller === null) return undefined;
+    return {
+      memberId: this.#facts.memberId,
+      isReadable: (consistency) => this.#directServer?.isReadable(consistency) === true,
+      read: (query, consistency) => this.#directServer?.read(caller, query, consistency),
+    };
+  }
+
   /** Called when the node has stopped for good, before it releases its port. */
   close(): void {
     this.#source = this.#facts;
+    this.#directServer = null;
   }
 
   /**

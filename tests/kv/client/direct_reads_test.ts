@@ -1,0 +1,256 @@
+/** A node answers its own Clerk within the call, with the ordinary path's result, or steps aside. */
+import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { type Clerk, KvServer, MembersClient, TokensClient } from "../../../mod.ts";
+import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
+import { assertCode } from "../assert_code.ts";
+
+interface World {
+  readonly simulation: Simulation;
+  readonly cluster: KvCluster;
+  /** The leader, and its Clerk, which has put "color". */
+  readonly server: KvServer;
+  readonly clerk: Clerk;
+}
+
+async function inWorld(size: number, test: (world: World) => Promise<void>): Promise<void> {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, { size });
+    await cluster.startAll();
+    await cluster.until("a leader", () => cluster.leader() !== null);
+    const server = cluster.server(cluster.leader() ?? "");
+    const clerk = server.clerk();
+    await clerk.put("color", "blue");
+    await test({ simulation, cluster, server, clerk });
+  }, { timeoutMs: 300_000 });
+}
+
+/** Asserts how many reads a server answers within `call`, and returns the call's result. */
+function counting<Result>(expected: number, server: KvServer, call: () => Result): Result {
+  const before = server.service.status().calls ?? 0;
+  const result = call();
+  assertEquals((server.service.status().calls ?? 0) - before, expected, "direct reads");
+  return result;
+}
+
+const direct = <Result>(server: KvServer, call: () => Result): Result => counting(1, server, call);
+const ordinary = <Result>(server: KvServer, call: () => Result): Result => counting(0, server, call);
+const stale = { consistency: "stale" } as const;
+const lease = { consistency: "lease" } as const;
+
+for (const isPacked of [false, true]) {
+  Deno.test(`direct reads: results equal a remote Clerk's, and belong to the caller; packed: ${isPacked}`, async () => {
+    using _ = overrideThresholds((name) => isPacked && name === "kvEntry.smallStoreKeys" ? 0 : undefined);
+    await inWorld(1, async ({ cluster, server, clerk }) => {
+      await clerk.put("text", "\ufeffgrün");
+      await clerk.put("bytes", new Uint8Array([1, 2, 3]));
+      const remote = cluster.client();
+      const calls: ((clerk: Clerk) => Promise<unknown>)[] = [
+        (clerk) => clerk.getWithVersion("text"),
+        (clerk) => clerk.getWithVersion("missing", lease),
+        (clerk) => clerk.getValue("bytes", stale),
+        (clerk) => clerk.getMany(["bytes", "missing", "text"]),
+        (clerk) => clerk.range({ limit: 2 }),
+        (clerk) => clerk.list(),
+        (clerk) => clerk.count(),
+        (clerk) => clerk.sizes(),
+      ];
+      for (const call of calls) {
+        const expected = await call(remote);
+        for (let round = 0; round < 2; round++) {
+          const found = await direct(server, () => call(clerk));
+          assertEquals(Deno.inspect(found, { depth: 9 }), Deno.inspect(expected, { depth: 9 }));
+          overwrite(found);
+        }
+      }
+    });
+  });
+}
+
+/** Changes everything that a caller can change, and checks that bytes have their buffer to themselves. */
+function overwrite(result: unknown): void {
+  if (result instanceof Uint8Array) return assertEquals(result.fill(0).buffer.byteLength, result.length);
+  if (typeof result !== "object" || result === null) return;
+  for (const [name, value] of Object.entries(result)) {
+    overwrite(value);
+    assert(Reflect.set(result, name, "overwritten"));
+  }
+}
+
+Deno.test("direct reads: errors are those of the ordinary path", () =>
+  inWorld(1, async ({ server, clerk }) => {
+    await assertCode(ordinary(server, () => clerk.get("")), "invalid");
+    await assertCode(ordinary(server, () => clerk.get("\ud800")), "invalid");
+    await assertCode(ordinary(server, () => clerk.range({ limit: 0 })), "invalid");
+    await assertCode(ordinary(server, () => clerk.get("color", { timeoutMs: 0 })), "invalid");
+    await assertCode(ordinary(server, () => clerk.get("color", { signal: AbortSignal.abort() })), "aborted");
+    const late = { timeoutMs: 5, sinceMs: clerk.clock.monotonicMs() - 5 };
+    await assertCode(ordinary(server, () => clerk.get("color", late)), "timeout");
+    const huge = Array.from({ length: 1_000 }, () => "k".repeat(2_000));
+    await assertCode(ordinary(server, () => clerk.getMany(huge)), "invalid");
+    await assertCode(direct(server, () => clerk.getBytes("color")), "wrongType");
+    const closing = clerk.close();
+    await assertCode(ordinary(server, () => clerk.get("color")), "closed");
+    await closing;
+  }));
+
+Deno.test("direct reads: a node that has failed or is closed answers nothing", async () => {
+  for (const stop of [(server: KvServer) => server.close(), (server: KvServer) => server.service.node.fail("a test")]) {
+    await inWorld(1, async ({ server, clerk }) => {
+      await stop(server);
+      await assertCode(ordinary(server, () => clerk.get("color", { ...stale, timeoutMs: 100 })), "timeout");
+    });
+  }
+});
+
+Deno.test("direct reads: a read overtakes neither an unawaited write nor an earlier read", () =>
+  inWorld(1, async ({ server, clerk }) => {
+    const write = clerk.put("color", "red");
+    const first = ordinary(server, () => clerk.get("color"));
+    await first;
+    // The node has the write by now, so a slow disk does not keep reads from being direct.
+    await direct(server, () => clerk.get("color"));
+    await write;
+    assertEquals(await direct(server, () => clerk.get("color")), "red");
+
+    const order: number[] = [];
+    const huge = Array.from({ length: 100 }, () => "k".repeat(1_000));
+    await Promise.all([
+      ordinary(server, () => clerk.getMany(huge)).then(() => order.push(1)),
+      ordinary(server, () => clerk.getMany(["color"])).then(() => order.push(2)),
+    ]);
+    assertEquals(order, [1, 2]);
+  }));
+
+Deno.test("direct reads: an expired key is missing before the log has deleted it", () =>
+  inWorld(1, async ({ simulation, server, clerk }) => {
+    for (const options of [{}, stale]) {
+      await clerk.put("code", "1234", { ttlMs: 60_000 });
+      assertEquals(await direct(server, () => clerk.get("code", options)), "1234");
+      simulation.process("n1").time.jumpWall(61_000);
+      assertEquals(await ordinary(server, () => clerk.get("code", options)), "");
+    }
+  }));
+
+Deno.test("direct reads: a token's prefix applies, and its removal at once", () =>
+  inWorld(1, async ({ cluster, server, clerk }) => {
+    let secrets = 0;
+    using _ = stub(crypto, "getRandomValues", (bytes) => bytes.fill(++secrets));
+    const rights = { read: true, write: true, admin: true, prefix: null };
+    const token = await new TokensClient(cluster.addresses, cluster.platform()).add({ name: "root", ...rights });
+    await assertCode(ordinary(server, () => clerk.get("color")), "forbidden");
+    const tokens = new TokensClient(cluster.addresses, { ...cluster.platform(), token });
+    const app = server.clerk({ token: await tokens.add({ name: "app", ...rights, admin: false, prefix: "c" }) });
+    await app.get("color");
+    assertEquals(await direct(server, () => app.get("color")), "blue");
+    await assertCode(ordinary(server, () => app.get("other")), "forbidden");
+    await tokens.remove("app");
+    await assertCode(ordinary(server, () => app.get("color")), "forbidden");
+  }));
+
+Deno.test("direct reads: they are counted and traced like other reads", () =>
+  inWorld(1, async ({ server }) => {
+    const spans: string[] = [];
+    const span = (name: string) => ({ setAttribute() {}, setStatus() {}, end: () => void spans.push(name) });
+    const clerk = server.clerk({ tracer: { startSpan: span } });
+    await ordinary(server, () => clerk.get("color"));
+    const timedReads = (): number => server.service.metrics?.instruments.reads.counts.reduce((a, b) => a + b) ?? 0;
+    const before = timedReads();
+    await direct(server, () => clerk.get("color"));
+    assertEquals(timedReads(), before + 1);
+    assertEquals(spans, ["get balsa", "get balsa"]);
+  }));
+
+Deno.test("direct reads: a Clerk with a network of its own sends every call through it", () =>
+  inWorld(1, async ({ cluster, server }) => {
+    const clerk = server.clerk({ network: cluster.platform().network });
+    await clerk.get("color");
+    await ordinary(server, () => clerk.get("color"));
+  }));
+
+Deno.test("direct reads: a loop lets timers run, even if it takes no time", () =>
+  inWorld(1, async ({ clerk }) => {
+    let isDue = false;
+    clerk.clock.after(2, () => isDue = true);
+    for (let reads = 0; !isDue; reads++) {
+      assert(reads < 100_000, "the timer is starved");
+      await clerk.get("color");
+    }
+  }));
+
+Deno.test("direct reads: the first read after a pause is direct", () =>
+  inWorld(1, async ({ simulation, server, clerk }) => {
+    for (let round = 0; round < 3; round++) {
+      await simulation.sleep(50);
+      await direct(server, () => clerk.get("color"));
+    }
+  }));
+
+slow.test("direct reads: a sole voter stops answering at once when it gets a second voter, and resumes", () =>
+  inWorld(1, async ({ cluster, server, clerk }) => {
+    await direct(server, () => clerk.get("color"));
+    await cluster.start("n2", { join: cluster.addresses });
+    const members = new MembersClient(cluster.addresses, cluster.platform());
+    await members.add("n2", cluster.address("n2"));
+    await cluster.until("two voters", () => server.service.node.status().configuration.voters.length === 2);
+    assertEquals(await ordinary(server, () => clerk.get("color")), "blue");
+    await members.remove("n2");
+    await cluster.until("one voter", () => server.service.node.isReadableAtOnce("linearizable"));
+    assertEquals(await direct(server, () => clerk.get("color")), "blue");
+  }));
+
+slow.test("direct reads: a leader answers at once only while it has its lease", () =>
+  inWorld(3, async ({ simulation, cluster, server, clerk }) => {
+    await ordinary(server, () => clerk.get("color", lease));
+    await simulation.sleep(200);
+    assertEquals(await direct(server, () => clerk.get("color", lease)), "blue");
+    await ordinary(server, () => clerk.get("color"));
+    const leader = simulation.process(cluster.leader() ?? "");
+    leader.pause();
+    await cluster.client().put("color", "red");
+    leader.resume();
+    assertEquals(await ordinary(server, () => clerk.get("color", lease)), "red");
+  }));
+
+slow.test("direct reads: a follower's stale reads see the Clerk's writes, and leave a node that is cut off", () =>
+  inWorld(3, async ({ simulation, cluster }) => {
+    const [name = "", other = ""] = cluster.ids.filter((id) => id !== cluster.leader());
+    const server = cluster.server(name);
+    const clerk = server.clerk();
+    for (const color of ["red", "green"]) {
+      await clerk.put("color", color);
+      assertEquals(await ordinary(server, () => clerk.get("color", stale)), color);
+      assertEquals(await direct(server, () => clerk.get("color", stale)), color);
+    }
+    const leader = cluster.leader() ?? "";
+    simulation.network.block(name, leader);
+    simulation.network.block(leader, name);
+    await cluster.client("client", {}, [cluster.address(other)]).put("color", "black");
+    await cluster.until("another node answers", async () => await clerk.get("color", stale) === "black", 20_000);
+  }));
+
+Deno.test("direct reads: the host's own work between reads counts towards a turn", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  for (let round = 0; round < 3; round++) {
+    await clerk.get("color");
+    for (const endMs = performance.now() + 2; performance.now() < endMs;);
+    if (round > 0) await ordinary(server, () => clerk.get("color"));
+  }
+});
+
+Deno.test("direct reads: after a long turn, the next read waits for the event loop, which polls the sockets", () =>
+  inWorld(1, async ({ simulation, server, clerk }) => {
+    await simulation.sleep(50);
+    await direct(server, () => clerk.get("color"));
+    const host = simulation.process("n1");
+    host.pause();
+    await simulation.sleep(10);
+    host.resume();
+    await simulation.sleep(10);
+    await ordinary(server, () => clerk.get("color"));
+  }));
