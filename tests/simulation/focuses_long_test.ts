@@ -34,6 +34,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     clocks: "wall clock jump",
     removals: "member removed",
     addresses: "node started at another address",
+    embedded: "direct read on a sole voter",
     distances: "run between distant nodes",
     locks: "lock passed on by a release",
     queues: "job taken from a dead worker",

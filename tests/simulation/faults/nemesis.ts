@@ -17,7 +17,7 @@ import {
   restartConnectedFollowers,
 } from "./leader_faults.ts";
 import { crashPolicies, maxRecoveryTimeouts, type NemesisContext } from "./nemesis_context.ts";
-import { changeMembers, changeMembersInMinority, transferLeadership } from "./operator.ts";
+import { changeMembers, changeMembersInMinority, toggleSoleVoter, transferLeadership } from "./operator.ts";
 import { flapLinks, inflictPartition } from "./partitions.ts";
 import type { Recovery } from "./recovery.ts";
 import { momentOf } from "./step_crashes.ts";
@@ -142,6 +142,7 @@ export class Nemesis implements Recovery {
       { ratePerMinute: faults.diskErrors, run: onNode((id) => failDisk(context, this, id)) },
       { ratePerMinute: faults.transfers, run: () => transferLeadership(context) },
       { ratePerMinute: faults.memberships, run: () => changeMembers(context, this) },
+      { ratePerMinute: faults.soleVoters ?? 0, run: () => toggleSoleVoter(context) },
       { ratePerMinute: faults.absences, run: onNode((id) => this.#sendAway(id)) },
       { ratePerMinute: faults.coups, run: () => deposeUnnoticed(context, this) },
       { ratePerMinute: faults.failedElections, run: () => disruptElections(context, this) },

@@ -30,6 +30,18 @@ export function changeMembers(context: NemesisContext, recovery: Recovery): void
   else if (random.chance(0.3)) recovery.later(5, 500, () => askForMembers(context));
 }
 
+/** Makes the leader the sole voter. If it already is, makes all nodes voters. */
+export function toggleSoleVoter({ cluster, monitor }: NemesisContext): void {
+  const leader = cluster.leader() ?? "";
+  const node = cluster.server(leader)?.service.node;
+  const current = monitor.viewOf(leader)?.state.log.configuration;
+  if (node === undefined || current === undefined) return;
+  const ids = withoutNonVoters(current, cluster.ids.flatMap((name) => cluster.memberOf(name) ?? []));
+  const learners = node.isSoleVoter ? [] : ids.filter((id) => id !== node.id);
+  const voters = ids.filter((id) => !learners.includes(id));
+  node.changeConfiguration(membershipOf(cluster, current, voters, learners), () => {});
+}
+
 /** Requests a random membership from the leader. Returns that leader, or undefined if no request was made. */
 function askForMembers({ cluster, monitor, random }: NemesisContext): NodeId | undefined {
   const leader = cluster.leader();

@@ -114,6 +114,8 @@ export const rareNames = [
   "entry of an earlier term committed",
   "reads refused on stepping down",
   "read answered by lease",
+  "direct read on a sole voter",
+  "direct read by lease",
   "lease read fell back after lease expiry",
   "repeated write answered from the session table",
   "writes executed by one command",

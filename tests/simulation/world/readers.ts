@@ -7,16 +7,20 @@
  * read from that leader continuously, while a *rival* client writes through the other nodes so that a stale read
  * becomes visible.
  *
+ * In some runs, half of these calls go through the node's embedded Clerk, which the node may answer within the call.
+ *
  * @module
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
+import type { KvServer } from "../../../kv/kv_server.ts";
 import type { NodeId } from "../../../raft/core/types.ts";
 import { electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { SwarmCluster } from "./cluster.ts";
 import type { SwarmPlan } from "../plans/swarm_plan.ts";
+import type { Counters } from "../reports/counters.ts";
 import type { Workload } from "./workload.ts";
 
 /** Timeout of a read, in milliseconds. */
@@ -32,11 +36,13 @@ export interface ReadersContext {
   readonly cluster: SwarmCluster;
   /** Provides the keys and records the history. */
   readonly workload: Workload;
+  readonly counters: Counters;
 }
 
 export class Readers {
   readonly #context: ReadersContext;
   readonly #random: SeededRandom;
+  readonly #embeddedClerks = new WeakMap<KvServer, Clerk>();
   #inDoubt = false;
 
   constructor(context: ReadersContext) {
@@ -112,6 +118,7 @@ export class Readers {
     const server = cluster.server(id);
     const process = cluster.process(id);
     if (server === undefined || process.state !== "running") return;
+    if (plan.hasEmbeddedClerks && this.#random.chance(0.5)) return this.#callEmbedded(id, server);
     const { lives } = process;
     const key = workload.drawKey(this.#random);
     const call = workload.beginRead(key, `of ${id}`);
@@ -123,5 +130,23 @@ export class Readers {
     }, () => {
       if (isSameLife()) call.fail();
     });
+  }
+
+  #callEmbedded(id: NodeId, server: KvServer): void {
+    const { plan, workload, counters } = this.#context;
+    const clerk = this.#embeddedClerks.get(server) ?? server.clerk({ timeoutMs: readTimeoutMs });
+    this.#embeddedClerks.set(server, clerk);
+    const key = workload.drawKey(this.#random);
+    const onError = (error: unknown): void => {
+      if (!(error instanceof ClerkError)) workload.failed(id, error);
+    };
+    // A write makes the Clerk follow the leader, where it stays. So most Clerks of followers must only read.
+    const mayWrite = !workload.isStopped && server.service.node.leader === server.service.node.id;
+    if (mayWrite && this.#random.chance(0.05)) return void workload.write(clerk, "append", key, 0).catch(onError);
+    const consistency = this.#random.chance(plan.leaseReads) ? "lease" : "linearizable";
+    const { calls } = server.service.status();
+    workload.get(clerk, key, { consistency }).catch(onError);
+    if (server.service.status().calls === calls) return;
+    counters.add(consistency === "lease" ? "direct read by lease" : "direct read on a sole voter");
   }
 }
