@@ -33,6 +33,7 @@ function tableOfStore(clerk: Clerk | ShardClerk): Table {
       "scan": clerk.scan(),
       "scan with a signal": clerk.scan({ signal: new AbortController().signal }),
       "scanJson": clerk.scanJson(),
+      "Queue.failed": clerk.queue("queues/{quiet}").failed(),
       "Keyv's iterator": keyv.iterator(),
       ...clerk instanceof Clerk && { "snapshot": clerk.snapshot(), "leases": clerk.leases() },
     },

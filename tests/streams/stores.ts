@@ -74,7 +74,7 @@ export function withPlainStore(test: (store: Store<Clerk>) => Promise<void>): Pr
 /** Runs a test with a sharded store of two groups. */
 export function withShardedStore(test: (store: Store<ShardClerk>) => Promise<void>): Promise<void> {
   return simulate(async (simulation) => {
-    const world = new ShardedWorld(simulation, { groups: [1, 2], servers: 1, shardCount: 4 });
+    const world = new ShardedWorld(simulation, { groups: [1, 2], servers: 1, shardCount: 4, hashTags: true });
     world.startAll();
     await world.controller().join(world.groups(1, 2));
     const { network, clock, random } = simulation.process("client").start();

@@ -62,6 +62,7 @@ import { serialize } from "../json.ts";
 import { closedError } from "../lifetime.ts";
 import type { CallOptions, KeyAndVersion, Page, Transaction } from "../options.ts";
 import { step } from "../step.ts";
+import { cancellable, withSignal } from "../../../raft/common/ports/cancellable.ts";
 
 /** How many failed jobs are read at a time. Each can have 1 MiB. */
 const failedPageJobs = 32;
@@ -174,8 +175,13 @@ export class Queue<Data = unknown> {
   }
 
   /** Yields the failed jobs, ordered by id. They stay until {@link retry} or {@link remove}. */
-  async *failed(options: CallOptions = {}): AsyncIterableIterator<FailedJob<Data>> {
-    checks.call.assert("failed()", options);
+  failed(options: CallOptions = {}): AsyncIterableIterator<FailedJob<Data>> {
+    return cancellable((ended) => this.#failedJobs(options, ended));
+  }
+
+  async *#failedJobs(given: CallOptions, ended: AbortSignal): AsyncGenerator<FailedJob<Data>> {
+    checks.call.assert("failed()", given);
+    const options = withSignal(given, ended);
     const prefix = this.#keys.failed;
     let cursor: string | null = null;
     do {
