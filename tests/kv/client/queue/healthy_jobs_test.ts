@@ -178,6 +178,26 @@ testBoth("onError gets the job of a dead worker, which it cannot complete", asyn
   assertEquals([signal.reason.code, await complete({ then })], ["lockLost", false]);
 });
 
+test(
+  "a dead worker's job without a record is kept as failed, and does not stop the sweep",
+  async (world, simulation) => {
+    await world.add("broken", "healthy");
+    world.work(never, { leaseMs: 500, concurrency: 2 }, "dies");
+    await world.started(2);
+    simulation.process("dies").kill();
+    await world.clerk.delete("{q}/@jobs/broken");
+    world.work(undefined, { leaseMs: 500, backoffMs: 0 });
+    await world.drained();
+    const error = "its worker died or lost its lease";
+    assertEquals(await world.failed(), [{ id: "broken", data: undefined, attempts: 1, error }]);
+    assertEquals(world.attempts.slice(2), ["healthy#2"]);
+    assertEquals(world.errors.toSorted(), [
+      `healthy: An attempt at job "healthy" has failed: ${error}`,
+      `worker: An attempt at job "broken" has failed: ${error}`,
+    ]);
+  },
+);
+
 /** In these tests, `countWork(1000 * ms)` blocks the event loop. */
 const costly = { cost: { unitMs: 0.001, maxTurnUnits: Infinity } };
 

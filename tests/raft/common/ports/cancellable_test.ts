@@ -1,4 +1,5 @@
 import { assert, assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
+import { getEventListeners, getMaxListeners } from "node:events";
 import { cancellable, untilAborted, withSignal } from "../../../../raft/common/ports/cancellable.ts";
 
 /** Returns a generator that yields 1 and then runs `rest`, and its signal. */
@@ -40,6 +41,12 @@ Deno.test("withSignal: follows a native signal, and ignores a null one", () => {
   caller.abort("why");
   assertEquals(signal.reason, "why");
   assertStrictEquals(withSignal({ signal: null as never }, ended).signal, ended);
+});
+
+Deno.test("withSignal: gives Node no cause to warn of too many listeners, on either signal", () => {
+  const caller = new AbortController().signal;
+  const { signal } = withSignal({ signal: caller }, new AbortController().signal);
+  assertEquals([getEventListeners(caller, "abort").length, getMaxListeners(signal)], [0, Infinity]);
 });
 
 Deno.test("withSignal: follows a polyfill's signal, and removes its listener at the end", () => {
