@@ -107,8 +107,8 @@ export interface WorkOptions<Data = unknown> {
   /** An attempt fails, and frees its slot, after this many milliseconds; 15 minutes by default. May be Infinity. */
   readonly jobTimeoutMs?: number | undefined;
   /**
-   * Receives the error of each failed attempt, also of a dead worker's that this worker finds. Without a job, it receives
-   * the worker's own errors. By default, they are logged.
+   * Receives the error of each failed attempt, also of a dead worker's that this worker finds. So an attempt that loses
+   * its lease may be reported twice. Without a job, it receives the worker's own errors. By default, they are logged.
    */
   readonly onError?: ((error: unknown, job?: QueueJob<Data>) => unknown) | undefined;
 }
@@ -262,7 +262,7 @@ function delayProblem(name: string, delayMs: number): string | null {
 }
 
 /** Checks the argument of `close`, and returns its grace period. As a listener, `close` gets a signal's name or an event. */
-export function graceOf(options: CloseWorkerOptions | undefined): number {
+export function graceOf(options: CloseWorkerOptions): number {
   if (typeof options === "number") warnAbout("number for close", "close() ignores a number; give { graceMs }");
   if (!isRecord(options)) return Infinity;
   closeCheck.assert("close()", options);

@@ -43,6 +43,7 @@ import {
   dueProblem,
   type FailedJob,
   idProblem,
+  type JobHandler,
   nameProblem,
   prepareCheck,
   type PreparedJob,
@@ -143,6 +144,10 @@ export class Queue<Data = unknown> {
    * Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. Returning
    * completes the job, and throwing fails the attempt.
    */
+  // Without `& object`, TypeScript would refuse a stand-in for a queue whose `work` takes only a `JobHandler`.
+  work(handler: ((job: RunningJob<Data>) => unknown) & object, options?: WorkOptions<Data>): QueueWorker;
+  /** The same, for a handler that neither postpones nor fails its job, and that a test may call with its own job. */
+  work(handler: JobHandler<Data>, options?: WorkOptions<Data>): QueueWorker;
   work(handler: (job: RunningJob<Data>) => unknown, options: WorkOptions<Data> = {}): QueueWorker {
     const { lifetime } = this.#clerk;
     if (lifetime.hasEnded || lifetime.server?.isGone) throw closedError("start the worker");

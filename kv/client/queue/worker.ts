@@ -53,7 +53,8 @@ export class QueueWorker implements AsyncDisposable {
    * even an idle worker needs up to `leaseMs` to close.
    */
   close(): Promise<void>;
-  async close(options?: CloseWorkerOptions): Promise<void> {
+  // The default keeps `close.length` at 0: test runners pass a callback to a hook that declares a parameter.
+  async close(options: CloseWorkerOptions = {}): Promise<void> {
     const { clerk, grace } = this.#context;
     const graceMs = graceOf(options);
     this.#closing.abort();

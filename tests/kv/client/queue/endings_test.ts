@@ -1,6 +1,6 @@
 /** Hand-backs, postponements and failures. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { ClerkError, type JobHandler, type QueueJob, step } from "../../../../kv/mod.ts";
+import { ClerkError, type QueueJob, step } from "../../../../kv/mod.ts";
 import { settlesWithin } from "../../../simulation/checks/healing_context.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { assertBetween, fail, never, numbers, test, testBoth } from "./world.ts";
@@ -106,17 +106,6 @@ test("close() works as a listener, and refuses a bad grace period", async (world
   assertEquals([await world.stored(), warnings.lines], [{}, []]);
   await worker.close(5_000 as never);
   assertMatch(warnings.lines.join(), /give { graceMs }/);
-});
-
-test("a program can still build a job by hand, and pass it to its handler", async (world) => {
-  const seen: unknown[] = [];
-  const handler: JobHandler = ({ data }) => seen.push(data);
-  const { signal } = new AbortController();
-  handler({ id: "1", data: "by hand", attempt: 1, signal, complete: () => Promise.resolve(true) });
-  await world.add("a");
-  world.queue.work(handler);
-  await world.drained();
-  assertEquals(seen, ["by hand", "a"]);
 });
 
 testBoth("postpone() waits as long as it is told, and costs no attempt", async (world) => {

@@ -1,0 +1,48 @@
+/** Programs from before `postpone`, `fail` and `graceMs` still type check, and work. */
+import { assertEquals } from "@std/assert";
+import type { JobHandler, Queue, QueueJob } from "../../../../kv/mod.ts";
+import { test } from "./world.ts";
+
+const { signal } = new AbortController();
+const handBuilt: QueueJob = { id: "1", data: "by hand", attempt: 1, signal, complete: () => Promise.resolve(true) };
+
+test("a JobHandler takes a hand-built job, and an inline handler gets a RunningJob", async (world) => {
+  const seen: unknown[] = [];
+  // @ts-expect-error A hand-built job need not have this member.
+  const handler: JobHandler = (job) => seen.push(typeof job.postpone);
+  handler(handBuilt);
+  await world.add("a");
+  world.queue.work((job) => seen.push(typeof job.postpone));
+  await world.drained();
+  assertEquals(seen, ["undefined", "function"]);
+});
+
+test("a stand-in for a queue can still take a JobHandler", async (world) => {
+  const seen: unknown[] = [];
+  const standIn: Pick<Queue, "work"> = {
+    work(handler: JobHandler) {
+      handler(handBuilt);
+      return world.queue.work(handler);
+    },
+  };
+  await world.add("a");
+  standIn.work(({ data }) => seen.push(data));
+  await world.drained();
+  assertEquals(seen, ["by hand", "a"]);
+});
+
+test("a handler that a spy on work() has captured still takes a hand-built job", async (world) => {
+  const seen: unknown[] = [];
+  const call: Parameters<Queue["work"]> = [({ data }) => seen.push(data)];
+  call[0](handBuilt);
+  await world.add("a");
+  world.queue.work(...call);
+  await world.drained();
+  assertEquals(seen, ["by hand", "a"]);
+});
+
+// Mocha and Jest pass a `done` callback to a hook that declares a parameter, and then refuse its promise.
+test("close() declares no parameter, so that it can be a test runner's hook", async (world) => {
+  await using worker = world.work();
+  assertEquals(worker.close.bind(worker).length, 0);
+});
