@@ -10,6 +10,7 @@ import type { KeyCalls } from "../key_calls.ts";
 import type { CallOptions, TransactionComparison, TransactionWrite } from "../options.ts";
 import { maxKeyTtlMs, maxLeaseMs, maxValueBytes, minLeaseMs } from "../../limits.ts";
 import { isRecord, type OptionsCheck, warnAbout } from "../../../raft/common/arguments.ts";
+import type { Clock } from "../../../raft/common/ports/clock.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
 import { describeNumber, describeType, integerProblem, textProblem } from "../../../raft/common/encoding/fields.ts";
 
@@ -174,10 +175,15 @@ const foreignJobOptions = {
   backoffMs: forWorker,
 };
 
-export const addCheck: OptionsCheck<AddJobOptions> = checkOf<AddJobOptions>(
-  { ...writesKinds, ...callKinds, ...jobKinds },
-  { rejected: { ...noElse, ...foreignJobOptions } },
-);
+/** Returns the check of `add`. Another queue's option for a start that has already come only causes a warning. */
+export function addCheckOf(clock: Clock): OptionsCheck<AddJobOptions> {
+  const hasCome = (start: unknown): boolean =>
+    start === 0 || (start instanceof Date && start.getTime() <= clock.wallMs());
+  return checkOf<AddJobOptions>({ ...writesKinds, ...callKinds, ...jobKinds }, {
+    rejected: { ...noElse, ...foreignJobOptions },
+    tolerates: (name, start) => !(name in foreignJobOptions) && hasCome(start),
+  });
+}
 
 const forTransaction = "give it to the transaction, beside those of the result";
 

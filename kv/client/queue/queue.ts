@@ -36,7 +36,7 @@ import {
   untried,
 } from "./layout.ts";
 import {
-  addCheck,
+  addCheckOf,
   type AddJobOptions,
   checkThirdArgument,
   dataProblem,
@@ -95,6 +95,7 @@ export class Queue<Data = unknown> {
   /** The queue's name, with which all its keys and locks begin. */
   readonly name: string;
   readonly #clerk: QueueClerk;
+  readonly #addCheck: ReturnType<typeof addCheckOf>;
   readonly #keys: QueueKeys;
   readonly #stamps: Stamps;
   /** When an add last read the last stamp, in monotonic milliseconds. */
@@ -109,6 +110,7 @@ export class Queue<Data = unknown> {
     refuse("open the queue", nameProblem(name));
     this.name = name;
     this.#clerk = clerk;
+    this.#addCheck = addCheckOf(clerk.clock);
     this.#keys = new QueueKeys(name);
     this.#stamps = Stamps.of(clerk);
   }
@@ -120,7 +122,7 @@ export class Queue<Data = unknown> {
    */
   async add(data: Data, options: AddJobOptions = {}): Promise<string | null> {
     checkThirdArgument("add()", arguments[2]);
-    addCheck.assert("add()", options);
+    this.#addCheck.assert("add()", options);
     const { id, delayMs, compare, then, ...limits } = options;
     const job = this.#prepare("add the job", data, id, delayMs);
     // The caller's steps come first, so that errors give their positions.

@@ -81,6 +81,13 @@ test("prepare() refuses what add() refuses, and what belongs to the transaction"
   return Promise.resolve();
 });
 
+test("a start in another queue's style that has already come is ignored with a warning", async (world) => {
+  using warnings = captureWarnings();
+  for (const options of [{ startAfter: 0 }, { runAt: new Date(0) }]) await world.queue.add({}, options as object);
+  await world.assertCounts({ waiting: 2 });
+  assertEquals(warnings.lines.filter((line) => line.endsWith('use "delayMs"')).length, 2);
+});
+
 test("a call in another queue's style is refused if the job would start too early", async (world) => {
   using warnings = captureWarnings();
   const timings = [{ delay: 5 }, { repeat: { every: 5 } }, { startAfter: 5 }, { runAt: new Date("2040-01-01") }];
