@@ -57,9 +57,19 @@ export function readKey(bytes: Uint8Array, record: number): string {
   const field = readUint16(bytes, record + keyLengthField);
   const length = field >>> 1;
   const start = record + headBytes;
-  if ((field & 1) === 0) return decodeLatin1(bytes, start, start + length);
+  if ((field & 1) === 0) return readNarrowKey(bytes, start, length);
   const units: number[] = [];
   for (let at = 0; at < length; at++) units.push(readUint16(bytes, start + 2 * at));
+  return String.fromCharCode(...units);
+}
+
+/** One array for each length of a short key, for which a loop is faster than a call of native code. */
+const shortKeyUnits = Array.from({ length: 25 }, (_, length) => Array.from({ length }, () => 0));
+
+function readNarrowKey(bytes: Uint8Array, start: number, length: number): string {
+  const units = shortKeyUnits[length];
+  if (units === undefined) return decodeLatin1(bytes, start, start + length);
+  for (let at = 0; at < length; at++) units[at] = bytes[start + at] ?? 0;
   return String.fromCharCode(...units);
 }
 
