@@ -26,6 +26,9 @@ export const acceptedFailures: Reasons = {
     "queue: a later worker fails the attempts of dead ones, and deletes their keys": deadWorkersJob,
     "sharded queue: a later worker fails the attempts of dead ones, and deletes their keys": deadWorkersJob,
   },
+  "tests/raft/core/scenarios_test.ts": {
+    "scenario read_index.txt": "It records the round of heartbeats that a follower's read no longer needs.",
+  },
   "tests/shell/commands/members_test.ts": {
     "status --check: fails for a degraded store, also if only a follower of a shard group is named": askLeader,
     "status --check: ignores another cluster at the address of a group's leader, and uses a relay": askLeader,
