@@ -48,6 +48,8 @@ for (const isPacked of [false, true]) {
     await inWorld(1, async ({ cluster, server, clerk }) => {
       await clerk.put("text", "\ufeffgrün");
       await clerk.put("bytes", new Uint8Array([1, 2, 3]));
+      await clerk.put("folder/é", "", { lease: await clerk.grantLease(60_000) });
+      await clerk.putJson("json", { list: [1, null] });
       const remote = cluster.client();
       const calls: ((clerk: Clerk) => Promise<unknown>)[] = [
         (clerk) => clerk.getWithVersion("text"),
@@ -55,7 +57,15 @@ for (const isPacked of [false, true]) {
         (clerk) => clerk.getValue("bytes", stale),
         (clerk) => clerk.getMany(["bytes", "missing", "text"]),
         (clerk) => clerk.range({ limit: 2 }),
+        (clerk) => clerk.range({ from: "bytes", to: "text", reverse: true }),
+        (clerk) => clerk.keys({ prefix: "f" }),
+        (clerk) => clerk.rangeJson({ prefix: "json" }),
+        (clerk) => clerk.getManyJson(["json", "missing"]),
+        (clerk) => clerk.ttl("text"),
+        (clerk) => clerk.lockState("free"),
+        (clerk) => clerk.timeToLive(99),
         (clerk) => clerk.list(),
+        (clerk) => clerk.list({ limit: 3 }),
         (clerk) => clerk.count(),
         (clerk) => clerk.sizes(),
       ];
@@ -96,6 +106,59 @@ Deno.test("direct reads: errors are those of the ordinary path", () =>
     const closing = clerk.close();
     await assertCode(ordinary(server, () => clerk.get("color")), "closed");
     await closing;
+  }));
+
+Deno.test("direct reads: an abort or a close right after the call still rejects it", () =>
+  inWorld(1, async ({ server, clerk }) => {
+    const abort = new AbortController();
+    const aborted = direct(server, () => clerk.get("color", { signal: abort.signal }));
+    abort.abort();
+    await assertCode(aborted, "aborted");
+    const closed = direct(server, () => clerk.get("color"));
+    await Promise.all([clerk.close(), assertCode(closed, "closed")]);
+  }));
+
+slow.test("direct reads: the reads of one Promise.all see one state, wherever the budget ends", async () => {
+  using _ = overrideThresholds((name) => name === "directReads.perTurn" ? 3 : undefined);
+  await inWorld(1, async ({ cluster, clerk }) => {
+    const writer = cluster.client();
+    await writer.txn({ then: [{ kind: "put", key: "a", value: "0" }, { kind: "put", key: "b", value: "0" }] });
+    const writing = (async () => {
+      for (let round = 1; round <= 20; round++) {
+        await writer.txn({ then: ["a", "b"].map((key) => ({ kind: "put", key, value: `${round}` })) });
+      }
+    })();
+    for (let a = "", b = ""; a !== "20";) {
+      [a, b] = await Promise.all([clerk.get("a"), clerk.get("b")]);
+      assertEquals(a, b);
+    }
+    await writing;
+  });
+});
+
+slow.test("direct reads: a burst exceeds the budget only as far as one reply would", async () => {
+  using _ = overrideThresholds((name) => name === "directReads.perTurn" ? 1 : undefined);
+  await inWorld(1, async ({ simulation, server, clerk }) => {
+    await clerk.put("large", new Uint8Array(400_000));
+    const bursts: [number, () => Promise<unknown>][] = [
+      [256, () => clerk.get("color")],
+      [3, () => clerk.getBytes("large")],
+      [1, () => clerk.sizes()],
+    ];
+    for (const [expected, read] of bursts) {
+      await simulation.sleep(50);
+      await counting(expected, server, () => Promise.all(Array.from({ length: expected + 2 }, read)));
+    }
+  });
+});
+
+slow.test("direct reads: a range that may skip many expired keys is left to the node's slices", () =>
+  inWorld(1, async ({ simulation, server, clerk }) => {
+    await Promise.all(Array.from({ length: 300 }, (_, at) => clerk.put(`session/${at}`, "", { ttlMs: 60_000 })));
+    const firstKey = async (): Promise<unknown> => (await clerk.range({ ...stale, limit: 1 })).entries[0]?.key;
+    assertEquals(await direct(server, firstKey), "color");
+    simulation.process("n1").time.jumpWall(61_000);
+    assertEquals(await ordinary(server, firstKey), "color");
   }));
 
 Deno.test("direct reads: a node that has failed or is closed answers nothing", async () => {

@@ -167,11 +167,13 @@ export class ServiceClient<Command, Result, Query, Answer> implements AsyncDispo
     const consistency = options.consistency ?? "linearizable";
     const answer = this.#isClosed ? undefined : this.#directReads?.tryRead(query, consistency, options);
     if (answer === undefined) return this.#call(consistency, this.#protocol.query, query, options, convert);
-    try {
-      return Promise.resolve(convert === undefined ? answer : convert(answer, query));
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    const { signal } = options;
+    return Promise.resolve().then(() => {
+      // An abort or a close right after the call rejects it, as on the ordinary path.
+      const isCancelled = this.#isClosed || signal?.aborted;
+      if (isCancelled) return this.#call(consistency, this.#protocol.query, query, { signal }, convert);
+      return convert === undefined ? answer : convert(answer, query);
+    });
   }
 
   /**

@@ -9,6 +9,7 @@
  * 3. A read reaches the node after the client's earlier commands, and resolves after its earlier reads.
  * 4. The answer shares nothing mutable with the state.
  * 5. A loop of reads lets timers and sockets run; see {@link TurnBudget}.
+ * 6. The end of that budget does not separate reads that the ordinary path answers from one state; see {@link Burst}.
  *
  * @module
  */
@@ -16,6 +17,7 @@ import { CborWriter } from "../../../common/encoding/cbor_writer.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import type { Clock } from "../../../common/ports/clock.ts";
 import type { Consistency } from "../../machine/replicated_state_machine.ts";
+import { replyThresholds } from "../replies.ts";
 import type { Protocol } from "../served_machine.ts";
 import type { BatchKind } from "./calls/calls.ts";
 import type { Link } from "./channels/channel.ts";
@@ -88,13 +90,42 @@ class TurnBudget {
   };
 }
 
+/**
+ * The direct reads that a client has made without an `await` between them, as in `Promise.all`. The ordinary path answers
+ * them from one state, as far as they fit into one request and one reply. So they may exceed the budget that far.
+ */
+class Burst {
+  #reads = 0;
+  #bytes = 0;
+
+  /** Whether a burst has begun, and has room for another read. */
+  get isOpen(): boolean {
+    return this.#reads > 0 && this.#reads < clientLimits.callsPerBatch && this.#bytes < replyThresholds.bytes;
+  }
+
+  /** Records a read whose answer takes up `bytes` of a reply. */
+  add(bytes: number): void {
+    if (this.#reads === 0) void Promise.resolve().then(this.#end);
+    this.#reads++;
+    this.#bytes += bytes;
+  }
+
+  readonly #end = (): void => {
+    this.#reads = 0;
+    this.#bytes = 0;
+  };
+}
+
+type QueryRules<Query, Answer> = Pick<Protocol<never, never, Query, Answer>, "query" | "answer" | "isLongQuery">;
+
 /** The direct reads of one client. */
 export class DirectReads<Query, Answer> {
   readonly #reader: DirectReader;
-  readonly #protocol: Pick<Protocol<never, never, Query, Answer>, "query">;
+  readonly #protocol: QueryRules<Query, Answer>;
   readonly #settings: ClientSettings;
   readonly #route: Route;
   readonly #budget: TurnBudget;
+  readonly #burst = new Burst();
   #writer = new CborWriter();
   /** How many commands the client has started, and how many of them it had started before a call that was answered. */
   #commands = 0;
@@ -103,7 +134,7 @@ export class DirectReads<Query, Answer> {
 
   constructor(
     reader: DirectReader,
-    protocol: Pick<Protocol<never, never, Query, Answer>, "query">,
+    protocol: QueryRules<Query, Answer>,
     settings: ClientSettings,
     route: Route,
   ) {
@@ -135,9 +166,11 @@ export class DirectReads<Query, Answer> {
     const link = this.#ownLink(consistency);
     if (link === null || !this.#reader.isReadable(consistency)) return undefined;
     const nowMs = this.#settings.clock.monotonicMs();
-    if (!this.#mayStart(options, link, nowMs) || !this.#budget.take(nowMs)) return undefined;
+    if (!this.#mayStart(options, link, nowMs)) return undefined;
+    if (!this.#budget.take(nowMs) && !this.#burst.isOpen) return undefined;
     const answer = this.#answerOf(query, consistency);
     if (answer === undefined) return undefined;
+    this.#burst.add(this.#replyBytesOf(query, answer));
     options.scope?.enter(this.#route.clusterOf(link));
     link.channel.answeredDirectly(link, consistency === "stale", nowMs);
     return answer;
@@ -157,6 +190,11 @@ export class DirectReads<Query, Answer> {
     if (timeoutProblem(timeoutMs) !== null || sinceMs + timeoutMs <= nowMs) return false;
     if (signal?.aborted) return false;
     return scope === undefined || scope.admits(this.#route.clusterOf(link));
+  }
+
+  /** A long query ends a reply. */
+  #replyBytesOf(query: Query, answer: Answer): number {
+    return this.#protocol.isLongQuery?.(query) ? Infinity : this.#protocol.answer.bytesOf?.(answer) ?? 0;
   }
 
   #answerOf(query: Query, consistency: Consistency): Answer | undefined {
