@@ -45,13 +45,14 @@ export abstract class JsonCalls {
    * await using server = await KvServer.inMemory();
    * await using clerk = server.clerk();
    *
-   * await clerk.putJson("users/1", { name: "Ada", age: 36 });
-   * const user = await clerk.getJson<{ name: string; age: number }>("users/1");
+   * type User = { name: string; age: number };
+   * await clerk.putJson<User>("users/1", { name: "Ada", age: 36 });
+   * const user = await clerk.getJson<User>("users/1");
    * console.log(user?.age); // 36
    * console.log(await clerk.getJson("users/2")); // null
    * ```
    */
-  async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<void> {
+  async putJson<Type = unknown>(key: string, value: Type, options: PutOptions = {}): Promise<void> {
     checks.put.assert("putJson()", options);
     await this.put(key, toJson(key, value), options);
   }

@@ -17,7 +17,11 @@ export interface StepBuilders {
     options?: Pick<PutOptions, "ttlMs" | "lease" | "keepTtl">,
   ): TransactionWrite;
   /** Sets a key to `value` as JSON. Serializes it at once, and throws or warns as `Clerk.putJson` does. */
-  putJson(key: string, value: unknown, options?: Pick<PutOptions, "ttlMs" | "lease" | "keepTtl">): TransactionWrite;
+  putJson<Type = unknown>(
+    key: string,
+    value: Type,
+    options?: Pick<PutOptions, "ttlMs" | "lease" | "keepTtl">,
+  ): TransactionWrite;
   /** Appends to a key's value. */
   append(key: string, value: string | Uint8Array): TransactionWrite;
   /** Deletes a key. */

@@ -37,6 +37,7 @@ export class Client {
   get size(): number {}
   list(prefix: string, options?: Options): Promise<Page<string>> {}
   close(): void {}
+  send(value: unknown, onSent: (page: Page<string>) => void): void {}
   use<Key extends string>(hooks: Readonly<Record<string, () => unknown>>, periods: { [K in Key]?: number }): void {}
 }`;
 
@@ -63,6 +64,22 @@ const edits: readonly (readonly [from: string, to: string, problem: string | nul
   ["() => unknown", "() => string", "Client.use(parameter 1)<1>(result): no longer includes unknown"],
   ["{ [K in Key]?: number }", "Record<string, 1>", "Client.use(parameter 2)<0>: no longer includes number"],
   ["{ [K in Key]?: number }", "Record<Key, number>", "Client.use(parameter 2): no longer includes mapped"],
+  [
+    "send(value: unknown",
+    "send<Type extends string>(value: Type",
+    "Client.send(parameter 1): no longer includes unknown",
+  ],
+  [
+    "send(value: unknown, onSent: (page: Page<string>) => void",
+    "send<Sent extends Base>(value: unknown, onSent: Sent extends unknown ? (page: Sent) => void : never",
+    "Client.send(parameter 2)(parameter 1).items: was removed",
+  ],
+  [
+    "send(value: unknown, onSent: (page: Page<string>) => void",
+    "send<Sent extends Page<string>>(value: unknown, onSent: Sent extends unknown ? (page: Sent) => void : never",
+    null,
+  ],
+  ["send(value: unknown", "send<Type = unknown>(value: Type", null],
   ["unknown>>", "void>> & ThisType<Base> & { [K in Key]?: unknown }", null],
   ["{ [K in Key]?: number }", "Record<string, number>", null],
   ["level?:", "limit?: number; level?:", null],

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { alternativesOf, type Api, membersOf, type Signature, type Slot, type Type } from "./types.ts";
+import { alternativesOf, type Api, membersOf, type Signature, type Slot, substitute, type Type } from "./types.ts";
 
 /** Whether programs pass values of a type in, or receive them. The flow of an exported type on its own is unknown. */
 type Flow = "in" | "out" | "unknown";
@@ -27,6 +27,13 @@ const nameOf = (type: Type): string => "name" in type ? type.name : type.kind;
 
 /** Returns what a program must tell apart before it uses a value. */
 const categoryOf = (type: Type): string => type.kind === "literal" ? type.base : nameOf(type);
+
+/** Returns the parameters of `now`. A type parameter that `old` lacks accepts whatever its constraint does. */
+function parametersOf(now: Signature, old: Signature): Slot[] {
+  const added = (now.variables ?? []).map((name, at) => [name, now.constraints[at]!] as const)
+    .slice(old.constraints.length);
+  return now.parameters.map((slot) => ({ ...slot, type: substitute(slot.type, new Map(added)) }));
+}
 
 class Comparison {
   readonly #released: Api;
@@ -128,11 +135,12 @@ class Comparison {
       : flow === "out"
       ? ["in", "out"]
       : [flow, flow];
+    const parameters = parametersOf(now, old);
     const positions = Array.from({ length: Math.max(old.parameters.length, now.parameters.length) }, (_, at) => at);
     return [
       ...this.#parts(old.constraints, now.constraints, "unknown"),
       ...positions.flatMap((at) =>
-        within(`(parameter ${at + 1})`, this.#slots(old.parameters[at], now.parameters[at], parameterFlow))
+        within(`(parameter ${at + 1})`, this.#slots(old.parameters[at], parameters[at], parameterFlow))
       ),
       ...within("(result)", this.types(old.returns, now.returns, resultFlow)),
     ];

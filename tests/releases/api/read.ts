@@ -120,6 +120,7 @@ class Converter {
   #signature({ typeParams = [], params = [], returnType, tsType }: DocNode): Signature {
     return {
       constraints: typeParams.map(({ constraint }) => this.#type(constraint)),
+      variables: typeParams.map(({ name = "" }) => name),
       parameters: params.map(({ kind, optional = false, left, tsType }) => ({
         type: this.#type(tsType ?? left?.tsType),
         isOptional: optional || kind === "assign" || kind === "rest",

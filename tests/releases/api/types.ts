@@ -13,6 +13,8 @@ export interface Slot {
 export interface Signature {
   /** The constraints of the type parameters. */
   readonly constraints: readonly Type[];
+  /** Their names. Recordings up to 0.12.0 lack them. */
+  readonly variables?: readonly string[];
   readonly parameters: readonly Slot[];
   readonly returns: Type;
 }
@@ -44,7 +46,7 @@ export interface Api {
 
 export const keyword = (name: string): Type => ({ kind: "keyword", name });
 
-function substitute(type: Type, values: ReadonlyMap<string, Type>): Type {
+export function substitute(type: Type, values: ReadonlyMap<string, Type>): Type {
   if (values.size === 0) return type;
   return JSON.parse(JSON.stringify(type), (_, part) => part?.kind === "variable" && values.get(part.name) || part);
 }
@@ -66,6 +68,8 @@ export function alternativesOf(type: Type, api: Api): Type[] {
       return resolve(substitute(definition.type, new Map(values)));
     }
     case "form": {
+      const branch = branchTakenBy(type);
+      if (branch !== null) return resolve(branch);
       const [object, key] = type.parts;
       if (type.name !== "indexedAccess" || object?.kind !== "object" || key?.kind !== "literal") return [type];
       const member = object.members[JSON.parse(key.name)];
@@ -77,6 +81,12 @@ export function alternativesOf(type: Type, api: Api): Type[] {
     default:
       return [type];
   }
+}
+
+/** Returns `Then` for `Known extends unknown ? Then : Else`, and null for any other type. */
+function branchTakenBy({ name, parts: [checked, bound, then] }: Extract<Type, { kind: "form" }>): Type | null {
+  if (name !== "conditional" || checked?.kind !== "named") return null;
+  return bound?.kind === "keyword" && bound.name === "unknown" ? then ?? null : null;
 }
 
 /** Returns what a type adds to an intersection. `ThisType` and a mapped type with `?` require nothing. */
