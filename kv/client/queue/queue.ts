@@ -43,13 +43,13 @@ import {
   dueProblem,
   type FailedJob,
   idProblem,
-  type JobHandler,
   nameProblem,
   prepareCheck,
   type PreparedJob,
   type PrepareJobOptions,
   type QueueClerk,
   type QueueCounts,
+  type QueueJob,
   refuse,
   type RunningJob,
   twinsProblem,
@@ -146,11 +146,13 @@ export class Queue<Data = unknown> {
    * Starts a worker, which passes jobs to `handler` until it or its Clerk is closed. It outlives any outage. Returning
    * completes the job, and throwing fails the attempt.
    */
-  // Without `& object`, TypeScript would refuse a stand-in for a queue whose `work` takes only a `JobHandler`.
-  work(handler: ((job: RunningJob<Data>) => unknown) & object, options?: WorkOptions<Data>): QueueWorker;
-  /** The same, for a handler that neither postpones nor fails its job, and that a test may call with its own job. */
-  work(handler: JobHandler<Data>, options?: WorkOptions<Data>): QueueWorker;
-  work(handler: (job: RunningJob<Data>) => unknown, options: WorkOptions<Data> = {}): QueueWorker {
+  // Callers get the default of `Job`. In a test's stand-in for this method, the conditional type resolves by the
+  // constraint instead, so that the test may pass a job without `postpone` and `fail`. With overloads, or with `Data` in
+  // the type parameter, a union of queues would not be callable.
+  work<Job extends QueueJob = RunningJob>(
+    handler: Job extends unknown ? (job: NoInfer<Job> & QueueJob<Data>) => unknown : never,
+    options: WorkOptions<Data> = {},
+  ): QueueWorker {
     const { lifetime } = this.#clerk;
     if (lifetime.hasEnded || lifetime.server?.isGone) throw closedError("start the worker");
     return new QueueWorker(this.#clerk, this.#keys, handler as (job: RunningJob) => unknown, options as WorkOptions);

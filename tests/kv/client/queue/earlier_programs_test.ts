@@ -31,6 +31,31 @@ test("a stand-in for a queue can still take a JobHandler", async (world) => {
   assertEquals(seen, ["by hand", "a"]);
 });
 
+test("a stand-in without annotations can still call its handler with a hand-built job", async (world) => {
+  const seen: unknown[] = [];
+  const standIn: Pick<Queue, "work"> = {
+    work(handler, options) {
+      handler(handBuilt);
+      const kept: JobHandler = handler;
+      return world.queue.work(kept, options);
+    },
+  };
+  const forwarding: Pick<Queue, "work"> = { work: (handler, options) => standIn.work(handler, options) };
+  await world.add("a");
+  forwarding.work(({ data }) => seen.push(data));
+  await world.drained();
+  assertEquals(seen, ["by hand", "a"]);
+});
+
+test("one loop can still start the workers of queues with different data", async (world) => {
+  const seen: unknown[] = [];
+  const queues = [world.queue as Queue<string> | Queue<number>];
+  await world.add("a");
+  for (const queue of queues) queue.work(({ data }) => seen.push(data satisfies string | number));
+  await world.drained();
+  assertEquals(seen, ["a"]);
+});
+
 test("a handler that a spy on work() has captured still takes a hand-built job", async (world) => {
   const seen: unknown[] = [];
   const call: Parameters<Queue["work"]> = [({ data }) => seen.push(data)];
