@@ -48,6 +48,54 @@ Deno.test("released tests: adapting or deleting a test, or adapting its harness,
   assertEquals((await runFile(checkout.path, "tests/deleted_test.ts")).failed, ["(the whole file)"]);
 });
 
+/** A repository whose only commit has these files. */
+function releaseWith(files: Record<string, string>) {
+  const directory = mkdtempDisposableSync(join(tmpdir(), "balsa-repository-"));
+  const write = (name: string, text: string) => {
+    Deno.mkdirSync(dirname(join(directory.path, name)), { recursive: true });
+    Deno.writeTextFileSync(join(directory.path, name), text);
+  };
+  for (const [name, text] of Object.entries({ "README.md": "", "docs/a": "", "examples/a": "", ...files })) {
+    write(name, text);
+  }
+  git(directory.path, "init");
+  git(directory.path, "add", "--all");
+  git(directory.path, "-c", "user.name=test", "-c", "user.email=test@example.com", "commit", "-m", "Release");
+  return { path: directory.path, write, [Symbol.dispose]: () => directory.remove() };
+}
+
+Deno.test("released tests: those of a moved module still run, and notice a change", async () => {
+  const module = (limit: number) =>
+    `${"// Git recognizes a move by its lines.\n".repeat(5)}export const limit = ${limit};\n`;
+  const test = testOf(1).replace("../mod.ts", "../old/limits.ts");
+  using repository = releaseWith({ "old/limits.ts": module(1), "tests/moved_test.ts": test });
+  using checkout = mkdtempDisposableSync(join(tmpdir(), "balsa-checkout-"));
+  Deno.removeSync(join(repository.path, "old"), { recursive: true });
+  repository.write("new/place/limits.ts", module(2));
+
+  checkOutReleasedTests(repository.path, git(repository.path, "rev-parse", "HEAD")[0], checkout.path);
+  assertEquals((await runFile(checkout.path, "tests/moved_test.ts")).failed, ["limit ... value"]);
+});
+
+Deno.test("released tests: marking a test as slow is no edit, but any change beside it is", () => {
+  const released = 'Deno.test("a b", () => {});\n\ntest("c", () => check(1));\nneeds("sh")("d", () => {});\n';
+  const marked = `import { slow } from "./slow.ts";
+    slow.test("a b", () => {});
+    slow(test)(
+      "c",
+      () => check(1),
+    );
+    slow(needs("sh"))("d", () => {});`;
+  const edits = {
+    "tests/marked_test.ts": marked,
+    "tests/number_test.ts": marked.replace("check(1)", "check(2)"),
+    "tests/space_test.ts": marked.replace("a b", "a  b"),
+  };
+  using repository = releaseWith(Object.fromEntries(Object.keys(edits).map((name) => [name, released])));
+  for (const [name, text] of Object.entries(edits)) repository.write(name, text);
+  assertEquals(selectTests(repository.path, "HEAD").edited, ["tests/number_test.ts", "tests/space_test.ts"]);
+});
+
 Deno.test("released tests: exactly the accepted ones must fail", () => {
   const result = { failed: ["first"], output: "" };
   checkFailures(result, ["first"]);

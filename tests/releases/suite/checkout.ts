@@ -4,11 +4,22 @@
  * @module
  */
 import { cpSync, existsSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join, posix } from "node:path";
 import { checkOut, git } from "../history.ts";
 
 /** Tests run the guides and the examples, so these are also taken from the release. */
 const releasedPaths = ["tests", "docs", "examples", "README.md"];
+
+/** Puts a re-export at the old path of each module that has moved, so that the tests that import it still run. */
+function mapMovedModules(commit: string, directory: string): void {
+  for (const line of git(directory, "diff", "--cached", "--find-renames", "--diff-filter=R", "--name-status", commit)) {
+    const [, from = "", to = ""] = line.split("\t");
+    if (!from.endsWith(".ts")) continue;
+    const specifier = `./${posix.relative(posix.dirname(from), to)}`;
+    Deno.mkdirSync(dirname(join(directory, from)), { recursive: true });
+    Deno.writeTextFileSync(join(directory, from), `export * from "${specifier}";\n`);
+  }
+}
 
 /** Fills the empty `directory`. */
 export function checkOutReleasedTests(repository: string, commit: string, directory: string): void {
@@ -17,6 +28,8 @@ export function checkOutReleasedTests(repository: string, commit: string, direct
   for (const path of git(repository, "ls-files", "--cached", "--others", "--exclude-standard", "--", ...exclusions)) {
     if (existsSync(join(repository, path))) cpSync(join(repository, path), join(directory, path), { recursive: true });
   }
+  git(directory, "add", "--all");
+  mapMovedModules(commit, directory);
   // Some tests clone their repository, or list its files.
   git(directory, "add", "--all");
   const author = ["-c", "user.name=test", "-c", "user.email=test@example.com"];

@@ -38,9 +38,26 @@ function dependenciesOf(repository: string, path: string): string[] {
     .filter((found) => found.startsWith("tests/"));
 }
 
+/** Removes the marks of slow tests, and the layout that `deno fmt` may change with them. Strings stay as they are. */
+function withoutSlowMarks(lines: readonly string[]): string {
+  return lines.join("\n")
+    .replace(/^import \{ slow \} from .*\n/m, "")
+    .replaceAll("slow.test(", "Deno.test(")
+    .replace(/\bslow\((\w+(?:\([^()]*\))?)\)\(/g, "$1(")
+    .replace(/("(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|`(?:\\.|[^`\\])*`)|,\s*(?=[)\]}])|\s+/g, "$1");
+}
+
+/** Whether a file has the same tests as at the commit, although other ones may be slow. CI runs them all anyway. */
+function differsOnlyInMarks(repository: string, commit: string, path: string): boolean {
+  if (!path.endsWith("_test.ts") || !existsSync(join(repository, path))) return false;
+  const current = Deno.readTextFileSync(join(repository, path)).split("\n").filter((line) => line !== "");
+  return withoutSlowMarks(current) === withoutSlowMarks(git(repository, "show", `${commit}:${path}`));
+}
+
 /** Compares the working tree with a commit. */
 export function selectTests(repository: string, commit: string): Selection {
-  const changed = git(repository, "diff", "--no-renames", "--diff-filter=a", "--name-only", commit, "--", "tests");
+  const changed = git(repository, "diff", "--no-renames", "--diff-filter=a", "--name-only", commit, "--", "tests")
+    .filter((path) => !differsOnlyInMarks(repository, commit, path));
   const tests = git(repository, "ls-tree", "-r", "--name-only", commit, "tests")
     .filter((path) => path.endsWith("_test.ts") && !repositoryTests.some((pattern) => pattern.test(path)));
 
