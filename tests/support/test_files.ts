@@ -15,8 +15,11 @@ const testFileName = /(?:^|\.|(?<!_long)_)test\.[cm]?[jt]sx?$/;
  */
 export const exitGuard = "data:text/javascript,Deno.exit = () => { throw new Error(`A test file called Deno.exit`); }";
 
+/** Whether a file has quick and slow tests. */
+export const isTestFile = (path: string): boolean => testFileName.test(basename(path));
+
 /** Returns the absolute paths of the files with quick and slow tests, at any depth. */
 export function testFilesIn(folder: string): string[] {
   const files = readdirSync(folder, { recursive: true }).map((path) => resolve(folder, String(path)));
-  return files.filter((file) => testFileName.test(basename(file)));
+  return files.filter(isTestFile);
 }

@@ -1,9 +1,11 @@
 /**
  * Gives every test a time limit, so that a hanging test fails by name instead of blocking the run. `tests/run.ts`
- * preloads this module, because Deno has no setting for a default limit. It also leaves out the quick tests for `--slow`.
+ * preloads this module, because Deno has no setting for a default limit. It also leaves out the quick tests for `--slow`,
+ * and measures them for `--over-budget`.
  *
  * @module
  */
+import { measured } from "./quick_budget.ts";
 import { skipsAsQuick, slow } from "./slow.ts";
 
 /** Several times the duration of the slowest test. A test can set its own `timeout`. */
@@ -27,8 +29,10 @@ function test(...parts: readonly Part[]): void {
   // Record the caller's location. Otherwise Deno reports this file as the location of every test.
   const caller = new Error().stack?.split("\n").slice(2).find((frame) => !frame.includes("/support/slow.ts"));
   const location = /file:.+:\d+:\d+/.exec(caller ?? "")?.[0];
-  Reflect.set(definition.fn, Symbol.for("Deno.test.location"), location);
-  register({ ...definition, name: definition.name ?? definition.fn.name });
+  const name = definition.name ?? definition.fn.name;
+  const fn = measured(name, definition.fn);
+  Reflect.set(fn, Symbol.for("Deno.test.location"), location);
+  register({ ...definition, name, fn });
 }
 
 Object.assign(Deno, { test: Object.assign(test, register) });
