@@ -314,7 +314,7 @@ slow.test("close: a ShardClerk and a ShardController", () =>
 
 type App = ReturnType<Diaries["client"]>;
 
-Deno.test("close: a client of connect()", async () => {
+slow.test("close: a client of connect()", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new Diaries(simulation, { size: 1 });

@@ -324,7 +324,7 @@ slow.test("protocol: random operations and queries of every kind survive encodin
   check(queries);
 });
 
-Deno.test("protocol: damaged results and answers are rejected or decode to valid ones", () => {
+slow.test("protocol: damaged results and answers are rejected or decode to valid ones", () => {
   const random = new SeededRandom("answers");
   let accepted = 0;
   for (let round = 0; round < scaled(10_000); round++) {

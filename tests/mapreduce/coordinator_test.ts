@@ -9,6 +9,7 @@ import type { AttemptId, Command, CommandResult, JobSpec } from "../../mapreduce
 import { type JobStatus, statusFrom } from "../../mapreduce/protocol/status.ts";
 import { decodeCbor, encodeCbor } from "../../raft/common/encoding/cbor.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
+import { slow } from "../support/slow.ts";
 
 const leaseMs = 10_000;
 
@@ -312,7 +313,7 @@ Deno.test("coordinator: the state can be restored from a snapshot even with the 
   assertEncodable(world);
 });
 
-Deno.test("coordinator: a job is refused if its parameters and tasks do not fit into a snapshot", async () => {
+slow.test("coordinator: a job is refused if its parameters and tasks do not fit into a snapshot", async () => {
   const parameters = (length: number): JobSpec["parameters"] => Array.from({ length }, (_, index) => [`${index}`, ""]);
   const largest = { maps: maxMaps, reduces: maxReduces };
   assertEncodable(started({ ...largest, parameters: parameters(2_900) }));

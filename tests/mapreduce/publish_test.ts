@@ -11,8 +11,9 @@ import { runReduceTask } from "../../mapreduce/tasks/reduce_task.ts";
 import { testNeeding } from "../support/requirements.ts";
 import { JobDirectory } from "./job_runs.ts";
 import { countingJob, MapReduceCluster } from "./in_process_cluster.ts";
+import { slow } from "../support/slow.ts";
 
-Deno.test("publish: a missing output file fails the job, and nothing is published", async () => {
+slow.test("publish: a missing output file fails the job, and nothing is published", async () => {
   await using cluster = await MapReduceCluster.open();
   const { path } = cluster.directory;
   await cluster.submit(countingJob);

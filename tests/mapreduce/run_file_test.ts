@@ -9,6 +9,7 @@ import { maxMergeFiles } from "../../mapreduce/limits.ts";
 import { fewerRuns, mergeRuns } from "../../mapreduce/tasks/merge.ts";
 import { eachValue, RunReader, RunWriter } from "../../mapreduce/tasks/run_file.ts";
 import { JobDirectory } from "./job_runs.ts";
+import { slow } from "../support/slow.ts";
 
 type Pairs = readonly (readonly [key: string, values: readonly string[]])[];
 
@@ -95,7 +96,7 @@ Deno.test("runs: a merge yields all pairs sorted by key, and pairs with equal ke
   }
 });
 
-Deno.test("runs: consecutive equal values are run-length encoded", async () => {
+slow.test("runs: consecutive equal values are run-length encoded", async () => {
   await using directory = await JobDirectory.create();
   const path = `${directory.path}/run`;
   {

@@ -10,11 +10,12 @@ import { breakingChanges } from "./api/compare.ts";
 import { readCheckout, readModules } from "./api/read.ts";
 import type { Api } from "./api/types.ts";
 import { archiveOf, comparedReleases } from "./releases.ts";
+import { slow } from "../support/slow.ts";
 
 const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
 
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
-  Deno.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
+  slow.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
     const packed = await Deno.readFile(archiveOf(name, "api.json.gz"));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");

@@ -15,7 +15,7 @@ import { releases } from "./releases.ts";
 import { address } from "./data/stages.ts";
 import { StoredData } from "./data/stored_data.ts";
 
-/** The quick run opens only the data of the last release. */
+/** The quick run opens only the three-node store of the last release. */
 const testFor = (release: string) => release === releases.at(-1)?.name ? Deno.test : slow.test;
 
 /** Verifies the entire contents of the key/value store. */
@@ -73,7 +73,7 @@ for (const { name: release } of releases) {
     });
   });
 
-  test(`data of ${release}: access tokens still work, and Deno.openKv entries are still readable`, async () => {
+  slow.test(`data of ${release}: access tokens still work, and Deno.openKv entries are still readable`, async () => {
     await using data = await StoredData.of(release);
     const tokens = await data.facts<{ reader: string; web: string }>("tokens/facts.json");
     const peers = { t1: address(4) };
@@ -102,7 +102,7 @@ for (const { name: release } of releases) {
     ]);
   });
 
-  test(`data of ${release}: a replicate() application opens with its state intact`, async () => {
+  slow.test(`data of ${release}: a replicate() application opens with its state intact`, async () => {
     await using data = await StoredData.of(release);
     const peers = { r1: address(5) };
     await using app = await replicate({
@@ -161,7 +161,7 @@ for (const { name: release } of releases) {
     assertEquals(await clerk.get("k5"), "works");
   });
 
-  test(`data of ${release}: a backup can be restored`, async () => {
+  slow.test(`data of ${release}: a backup can be restored`, async () => {
     await using data = await StoredData.of(release);
     const node = await data.restored("store.backup");
     await using _node = await KvServer.start(node);
@@ -173,9 +173,7 @@ for (const { name: release } of releases) {
 
 // These tests cover features that the first release (0.1.0-early) did not have.
 for (const { name: release } of releases.slice(1)) {
-  const test = testFor(release);
-
-  test(`data of ${release}: a deleted key continues from its old version when it is recreated`, async () => {
+  slow.test(`data of ${release}: a deleted key continues from its old version when it is recreated`, async () => {
     await using data = await StoredData.of(release);
     const node = await data.restored("store.backup");
     await using _node = await KvServer.start(node);
@@ -184,7 +182,7 @@ for (const { name: release } of releases.slice(1)) {
     assertEquals(await clerk.getWithVersion("key/00007"), { value: "recreated", version: 2 });
   });
 
-  test(`data of ${release}: a backup of a sharded store can be read`, async () => {
+  slow.test(`data of ${release}: a backup of a sharded store can be read`, async () => {
     await using data = await StoredData.of(release);
     const entries = await Array.fromAsync(entriesOfShards(await openShardsBackup(`${data.directory}/shards.backup`)));
     assertEquals(

@@ -39,12 +39,12 @@ function countNotes(world: World, pattern: RegExp): number {
   return world.tape.notes.filter(({ text }) => pattern.test(text)).length;
 }
 
-Deno.test("scene: a leader is elected, and replaced when it dies", async () => {
+slow.test("scene: a leader is elected, and replaced when it dies", async () => {
   using world = await play("election");
   assertEquals(countNotes(world, /leads term/), 2);
 });
 
-Deno.test("scene: a split vote leaves a term without a leader", async () => {
+slow.test("scene: a split vote leaves a term without a leader", async () => {
   using world = await play("split-vote");
   const candidates = framesAt(world, "Two votes for each").filter(({ role }) => role === "candidate");
   assertEquals(candidates.length, 2);
@@ -54,7 +54,7 @@ Deno.test("scene: a split vote leaves a term without a leader", async () => {
   assertEquals(countNotes(world, /leads term/), 1);
 });
 
-Deno.test("scene: after a partition the old leader discards its uncommitted entries", async () => {
+slow.test("scene: after a partition the old leader discards its uncommitted entries", async () => {
   using world = await play("partition");
   assert(countNotes(world, /discards/) >= 1);
   assertEquals(countNotes(world, /^get color: "green"/), 1);
@@ -79,13 +79,13 @@ slow.test("scene: in Figure 8, an uncommitted entry on a majority is overwritten
   }
 });
 
-Deno.test("scene: a lagging follower gets a snapshot", async () => {
+slow.test("scene: a lagging follower gets a snapshot", async () => {
   using world = await play("snapshot");
   assertEquals(countNotes(world, /has received a snapshot/), 1);
   assert(world.tape.flights.some(({ type }) => type === "InstallSnapshot"));
 });
 
-Deno.test("live: a client continues when the leader is killed, and an entry is safe once a majority has it", async () => {
+slow.test("live: a client continues when the leader is killed, and an entry is safe once a majority has it", async () => {
   using world = new World({ nodes: 5, seed: 1 });
   let writes = 0;
   await world.simulation.run(async () => {

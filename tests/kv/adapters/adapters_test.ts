@@ -46,7 +46,7 @@ Deno.test("adapters reject wrong arguments at once", () => {
   assertThrows(() => oncePerTick(clerk, "a", undefined as never), ClerkError, "job");
 });
 
-Deno.test("rateLimitStore: taking back the requests of an earlier window gives no credit", async () => {
+slow.test("rateLimitStore: taking back the requests of an earlier window gives no credit", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const store = rateLimitStore(clerk);

@@ -4,8 +4,9 @@ import { sleep } from "../../../raft/common/ports/clock.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { testBothClerks as test } from "./both_clerks.ts";
+import { slow } from "../../support/slow.ts";
 
-test("updates of one key take turns, in order, and one that fails does not disturb them", async (clerk) => {
+slow(test)("updates of one key take turns, in order, and one that fails does not disturb them", async (clerk) => {
   let attempts = 0;
   const add = (text: string, options = {}) =>
     clerk.update("k", async (old) => {
@@ -30,23 +31,26 @@ test("updates of one key take turns, in order, and one that fails does not distu
 });
 
 for (const isKeyed of [false, true]) {
-  test(`the excess of ${isKeyed ? "keyed " : ""}updates times out unexecuted, and the rest succeeds`, async (clerk) => {
-    const { clock } = clerk;
-    await clerk.put("k", "0");
-    const startMs = clock.monotonicMs();
-    for (let n = 0; n < 20; n++) await clerk.put("k", "0");
-    const putMs = (clock.monotonicMs() - startMs) / 20;
-    const calls: Promise<string>[] = [];
-    for (let n = 0; n < 200; n++) {
-      const options = { timeoutMs: Math.ceil(20 * putMs), idempotencyKey: isKeyed ? `${n}` : null };
-      calls.push(clerk.update("k", (old) => `${Number(old) + 1}`, options).then(() => "ok", ({ code }) => code));
-      await sleep(clock, putMs / 2);
-    }
-    const { ok = [], unknown = [] } = Object.groupBy(await Promise.all(calls), (outcome) => outcome);
-    // Only the last few calls may send a write too late, because no other call is left to prefer.
-    assert(ok.length >= 85 && unknown.length <= 8, `${ok.length} succeeded, ${unknown.length} unknown`);
-    assertAlmostEquals(Number(await clerk.get("k")), ok.length, unknown.length);
-  });
+  slow(test)(
+    `the excess of ${isKeyed ? "keyed " : ""}updates times out unexecuted, and the rest succeeds`,
+    async (clerk) => {
+      const { clock } = clerk;
+      await clerk.put("k", "0");
+      const startMs = clock.monotonicMs();
+      for (let n = 0; n < 20; n++) await clerk.put("k", "0");
+      const putMs = (clock.monotonicMs() - startMs) / 20;
+      const calls: Promise<string>[] = [];
+      for (let n = 0; n < 200; n++) {
+        const options = { timeoutMs: Math.ceil(20 * putMs), idempotencyKey: isKeyed ? `${n}` : null };
+        calls.push(clerk.update("k", (old) => `${Number(old) + 1}`, options).then(() => "ok", ({ code }) => code));
+        await sleep(clock, putMs / 2);
+      }
+      const { ok = [], unknown = [] } = Object.groupBy(await Promise.all(calls), (outcome) => outcome);
+      // Only the last few calls may send a write too late, because no other call is left to prefer.
+      assert(ok.length >= 85 && unknown.length <= 8, `${ok.length} succeeded, ${unknown.length} unknown`);
+      assertAlmostEquals(Number(await clerk.get("k")), ok.length, unknown.length);
+    },
+  );
 }
 
 Deno.test("a Clerk that keeps a key busy lets another Clerk update it", async () => {

@@ -3,6 +3,7 @@ import type { Clerk } from "../../../kv/client/clerk.ts";
 import { assertCode } from "../assert_code.ts";
 import { type Action, FakeCluster } from "../fake_cluster.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { slow } from "../../support/slow.ts";
 
 async function withClerk(body: (cluster: FakeCluster, clerk: Clerk) => Promise<void>): Promise<void> {
   await using cluster = await FakeCluster.start(1);
@@ -162,7 +163,7 @@ Deno.test("Clerk: failed writes reject with error codes, and invalid calls fail 
   });
 });
 
-Deno.test("Clerk: transfers under random faults preserve the total, and no page shows a partial transfer", async () => {
+slow.test("Clerk: transfers under random faults preserve the total, and no page shows a partial transfer", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const random = seededRandom(seed);
     await using cluster = await FakeCluster.start(3);

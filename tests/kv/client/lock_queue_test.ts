@@ -77,7 +77,7 @@ Deno.test("lock queue: a read-only observer of an election sees a dead leader's 
     assertEquals((await leaders.next()).value, null);
   }));
 
-Deno.test("lock queue: before the upgrade delay ends, locks work and expire without raising the cluster version", () =>
+slow.test("lock queue: before the upgrade delay ends, locks work and expire without raising the cluster version", () =>
   inCluster({ size: 1, version: lockQueuesSince - 1, upgradeAfterMs: 20_000 }, async (cluster, simulation) => {
     const [first, second] = [cluster.client("first"), cluster.client("second")];
     await first.put("k", "");

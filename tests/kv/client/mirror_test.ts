@@ -12,7 +12,7 @@ async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => P
   await simulation.run(() => test(new KvCluster(simulation), simulation), { timeoutMs: 300_000 });
 }
 
-Deno.test("mirror: follows its prefix, applies a transaction at once, and is stale only without a majority", () =>
+slow.test("mirror: follows its prefix, applies a transaction at once, and is stale only without a majority", () =>
   inCluster(async (cluster, simulation) => {
     await cluster.startAll();
     await using clerk = cluster.client();

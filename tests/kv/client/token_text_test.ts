@@ -5,6 +5,7 @@ import { saveBackup } from "../../../raft/mod.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { captureWarnings } from "../../support/warnings.ts";
+import { slow } from "../../support/slow.ts";
 
 const ops = { name: "ops", read: true, write: true, admin: true, prefix: null };
 
@@ -36,7 +37,7 @@ Deno.test("a token with a byte-order mark and a line ending works in a store's c
   await saveBackup(`${options.dataDir}.backup`, addresses, { token });
 });
 
-Deno.test("a token with a byte-order mark and a line ending works in connect()", async () => {
+slow.test("a token with a byte-order mark and a line ending works in connect()", async () => {
   await using stack = new AsyncDisposableStack();
   const machine = { state: () => ({ n: 0 }), commands: { add: (state: { n: number }) => ++state.n } };
   const listen = freeAddress();

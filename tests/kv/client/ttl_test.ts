@@ -85,7 +85,7 @@ Deno.test("Clerk: a TTL is refused while a member runs an older release, and wor
     await cluster.until("the key to expire", async () => await clerk.count() === 1);
   }));
 
-Deno.test("Clerk: below cluster version 8, increment ignores its TTL with one warning, as release 0.2.0 did", () =>
+slow.test("Clerk: below cluster version 8, increment ignores its TTL with one warning, as release 0.2.0 did", () =>
   inCluster(async (cluster) => {
     using warnings = captureWarnings();
     await Promise.all([cluster.start("n1"), cluster.start("n2"), cluster.start("n3", { version: 7 })]);

@@ -4,6 +4,7 @@ import { HttpApi } from "../../../kv/http/mod.ts";
 import { maxValueBytes } from "../../../kv/limits.ts";
 import { ClerkError } from "../../../kv/mod.ts";
 import { type ApiClient, assertSteps, eventsOf, type Step, withApi, withShardedApi } from "./client.ts";
+import { slow } from "../../support/slow.ts";
 
 const keySteps: readonly Step[] = [
   ["GET /v1/kv/a", "404 noKey"],
@@ -285,7 +286,7 @@ Deno.test("http: without a majority, the API is alive but not ready, and still h
     ]);
   }));
 
-Deno.test("http: a request that would be altered or partly ignored is rejected, and changes nothing", () =>
+slow.test("http: a request that would be altered or partly ignored is rejected, and changes nothing", () =>
   withApi({}, async (client) => {
     const cutOff = new ReadableStream({
       start: (stream) => stream.enqueue(Uint8Array.of(120)),

@@ -77,7 +77,7 @@ function collect(response: Response): { text: string; hasEnded: boolean } {
   return read;
 }
 
-Deno.test("http: a watch survives a failover, and ends when the majority is lost", () =>
+slow.test("http: a watch survives a failover, and ends when the majority is lost", () =>
   withApi({ size: 3 }, async (client, cluster, simulation) => {
     const response = await client.open("GET /v1/watch?key=a");
     assertEquals(response.headers.get("content-type"), "text/event-stream; charset=utf-8");

@@ -245,7 +245,7 @@ Deno.test("KvMachine: writes made while a snapshot is being taken do not affect 
   assertNotEquals(snapshotOf(machine), expected);
 });
 
-Deno.test("KvMachine: a snapshot preserves large values and many keys", () => {
+slow.test("KvMachine: a snapshot preserves large values and many keys", () => {
   const machine = new KvMachine();
   let sequence = 0;
   const put = (key: string, value: Value): Outcome => apply(machine, ++sequence, { kind: "put", key, value });
@@ -329,7 +329,7 @@ Deno.test("KvMachine: invalid snapshots are rejected", () => {
   }
 });
 
-Deno.test("KvMachine: a corrupt snapshot is either rejected without changing the state, or restores the same keys", () => {
+slow.test("KvMachine: a corrupt snapshot is either rejected without changing the state, or restores the same keys", () => {
   const original = machineAfter(60, 3);
   const snapshot = snapshotOf(original);
   const machine = machineAfter(20, 8);

@@ -71,7 +71,7 @@ Deno.test("TTL: a full store refuses a new TTL, but lets one be changed", () => 
   assertEquals([replica.expireAfter(199), replica.expireAfter(1), replica.keys], [0, 1, ["b"]]);
 });
 
-Deno.test("TTL: a replica that restarts from snapshots does the same as one that does not", () => {
+slow.test("TTL: a replica that restarts from snapshots does the same as one that does not", () => {
   const random = new SeededRandom("ttl");
   const replicas = [replicaWith(), replicaWith()] as const;
   const key = (): string => random.pick(["k", "é", "€", "\0"]) + random.integer(40);

@@ -9,6 +9,7 @@ import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
 import { nextValue } from "../client/watch_set_cluster.ts";
 import { withShardedApi } from "../http/client.ts";
 import { inWorld } from "../shards/in_world.ts";
+import { slow } from "../../support/slow.ts";
 
 const mebibyte = 2 ** 20;
 
@@ -37,7 +38,7 @@ Deno.test("watch memory: waiting parts and streams fill one limit to the byte, a
   assertEquals([memory.takeWaiting(partBytes.inClerk), memory.takeWaiting(1)], [true, false]);
 });
 
-Deno.test("watch memory: HTTP watches of all shards are refused or ended only while they do not fit", () => {
+slow.test("watch memory: HTTP watches of all shards are refused or ended only while they do not fit", () => {
   const capacityBytes = 400_000;
   let storeBytes = 0;
   return withShardedApi(async (client, _, simulation) => {
@@ -64,7 +65,7 @@ Deno.test("watch memory: HTTP watches of all shards are refused or ended only wh
   }, { hashTags: true, watchMemory: new WatchMemory(capacityBytes, () => storeBytes) });
 });
 
-Deno.test("watch memory: the shards of a node share one limit, and ended watches no longer count", () =>
+slow.test("watch memory: the shards of a node share one limit, and ended watches no longer count", () =>
   inWorld({ groups: [1], servers: 1, shardCount: 8 }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();
@@ -84,7 +85,7 @@ Deno.test("watch memory: the shards of a node share one limit, and ended watches
   }));
 
 for (const event of ["asks for one too many", "restarts"]) {
-  Deno.test(`watch memory: a client that ${event} keeps the watches that fit`, () =>
+  slow.test(`watch memory: a client that ${event} keeps the watches that fit`, () =>
     inWorld({ groups: [1], servers: 1, shardCount: 8 }, async (world, simulation) => {
       await world.controller().join(world.groups(1));
       const clerk = world.clerk();

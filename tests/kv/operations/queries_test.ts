@@ -6,6 +6,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { endOfPrefix, type Value } from "../../../kv/values.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
+import { slow } from "../../support/slow.ts";
 
 const everything: RangeQuery = {
   kind: "range",
@@ -123,7 +124,7 @@ Deno.test("range: a page is cut off at the byte limit, but has at least one entr
   assert(maxPageBytes === 4 * 1024 * 1024);
 });
 
-Deno.test("count: equals the number of keys in the range", () => {
+slow.test("count: equals the number of keys in the range", () => {
   const random = seededRandom(4);
   const machine = machineWith(...Array.from({ length: 3000 }, () => Math.floor(random() * 1e6).toString(36)));
   const bound = (): string => Math.floor(random() * 1e6).toString(36).slice(0, 1 + Math.floor(random() * 3));

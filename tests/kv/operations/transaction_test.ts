@@ -13,6 +13,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { emptyHash, measure } from "../../../kv/values.ts";
 import { valueOf } from "../../../kv/state/entry.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Runs a transaction without leases. */
 function transactOn(store: Store, transaction: Transaction): Outcome {
@@ -141,7 +142,7 @@ Deno.test("transaction: a deletion that is rolled back does not affect the versi
   assertEquals(store.read("new").version, 4);
 });
 
-Deno.test("transaction: random transactions are atomic, and match the same writes applied one by one", () => {
+slow.test("transaction: random transactions are atomic, and match the same writes applied one by one", () => {
   let failures = 0;
   for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);

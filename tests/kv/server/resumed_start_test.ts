@@ -69,7 +69,7 @@ async function expectAges(watch: AsyncIterator<object>, count: number): Promise<
 }
 
 for (const size of [1, 3]) {
-  test(`${size} replay nothing after a close, or a kill some seconds later`, { size }, async (context) => {
+  slow(test)(`${size} replay nothing after a close, or a kill some seconds later`, { size }, async (context) => {
     const { cluster, clerk } = context;
     await age(clerk);
     assertEquals(await restartReplays(context), false);
@@ -79,7 +79,7 @@ for (const size of [1, 3]) {
     assertEquals(await restartReplays(context), false);
   });
 
-  test(`a slow watch misses nothing when ${size} restart`, { size }, async (context) => {
+  slow(test)(`a slow watch misses nothing when ${size} restart`, { size }, async (context) => {
     using _thresholds = setThresholds({ "snapshot.defaultLogBytes": 450_000 });
     await context.cluster.stopAll();
     await context.cluster.startAll();
@@ -100,49 +100,57 @@ test("an explicit maxRaftState replays the log", { size: 1, maxRaftState: 2 ** 2
   assertEquals(await restartReplays(context), true);
 });
 
-test("a deploy with another quota and update function gives what a replay gives", { size: 1 }, async (context) => {
-  const { cluster, clerk } = context;
-  const deposit = (fee: number) => clerk.update("total", (total) => String(Number(total ?? 0) + 10 - fee));
-  const deploy = async (): Promise<object> => {
+slow(test)(
+  "a deploy with another quota and update function gives what a replay gives",
+  { size: 1 },
+  async (context) => {
+    const { cluster, clerk } = context;
+    const deposit = (fee: number) => clerk.update("total", (total) => String(Number(total ?? 0) + 10 - fee));
+    const deploy = async (): Promise<object> => {
+      await cluster.stop("n1");
+      using apply = countApplied();
+      // This quota would have refused the second of the large values.
+      await cluster.start("n1", { quotaBytes: 1024 * 1024 });
+      return { keys: await clerk.count(), total: await clerk.get("total"), hasReplayed: apply.count >= writes };
+    };
+    await deposit(0);
+    await age(clerk);
+    for (const key of ["first", "second"]) await clerk.put(key, "x".repeat(600_000));
+    await deploy();
+    await deposit(1);
+    assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: false });
     await cluster.stop("n1");
-    using apply = countApplied();
-    // This quota would have refused the second of the large values.
-    await cluster.start("n1", { quotaBytes: 1024 * 1024 });
-    return { keys: await clerk.count(), total: await clerk.get("total"), hasReplayed: apply.count >= writes };
-  };
-  await deposit(0);
-  await age(clerk);
-  for (const key of ["first", "second"]) await clerk.put(key, "x".repeat(600_000));
-  await deploy();
-  await deposit(1);
-  assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: false });
-  await cluster.stop("n1");
-  for (const name of filesOf(cluster, ".spare")) diskOf(cluster).directory(dataDir).remove(name);
-  assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: true });
-});
+    for (const name of filesOf(cluster, ".spare")) diskOf(cluster).directory(dataDir).remove(name);
+    assertEquals(await deploy(), { keys: 4, total: "19", hasReplayed: true });
+  },
+);
 
-test("a snapshot() that blocks its node lengthens the pause before the next spare", { size: 1 }, async (context) => {
-  const { cluster, clerk } = context;
-  await cluster.stop("n1");
-  cluster.kill("n1");
-  const platform = cluster.simulation.process("n1").start();
-  const { snapshot } = KvMachine.prototype;
-  let snapshots = 0;
-  using _snapshot = stub(KvMachine.prototype, "snapshot", function (this: KvMachine) {
-    snapshots++;
-    return snapshot.call(this);
-  });
-  const monotonicMs = platform.clock.monotonicMs.bind(platform.clock);
-  using _blocked = stub(platform.clock, "monotonicMs", () => monotonicMs() + snapshots * 150);
-  const { peers } = cluster;
-  await using _server = await KvServer.start({ id: "n1", listen: cluster.address("n1"), peers, dataDir, platform });
-  await age(clerk);
-  await cluster.until("the spare", () => filesOf(cluster, ".spare").length === 1);
-  await age(clerk);
-  await cluster.simulation.sleep(20_000);
-  assertEquals(snapshots, 1);
-  await cluster.until("the next spare", () => snapshots === 2, 60_000);
-});
+slow(test)(
+  "a snapshot() that blocks its node lengthens the pause before the next spare",
+  { size: 1 },
+  async (context) => {
+    const { cluster, clerk } = context;
+    await cluster.stop("n1");
+    cluster.kill("n1");
+    const platform = cluster.simulation.process("n1").start();
+    const { snapshot } = KvMachine.prototype;
+    let snapshots = 0;
+    using _snapshot = stub(KvMachine.prototype, "snapshot", function (this: KvMachine) {
+      snapshots++;
+      return snapshot.call(this);
+    });
+    const monotonicMs = platform.clock.monotonicMs.bind(platform.clock);
+    using _blocked = stub(platform.clock, "monotonicMs", () => monotonicMs() + snapshots * 150);
+    const { peers } = cluster;
+    await using _server = await KvServer.start({ id: "n1", listen: cluster.address("n1"), peers, dataDir, platform });
+    await age(clerk);
+    await cluster.until("the spare", () => filesOf(cluster, ".spare").length === 1);
+    await age(clerk);
+    await cluster.simulation.sleep(20_000);
+    assertEquals(snapshots, 1);
+    await cluster.until("the next spare", () => snapshots === 2, 60_000);
+  },
+);
 
 test("a follower that was down gets the skipped entries from the log", { size: 3 }, async (context) => {
   const { cluster, clerk, events } = context;
@@ -200,7 +208,7 @@ test("a sole voter replaces a wrong spare, although its replay is short", { size
   assertEquals(filesOf(cluster, ".spare").map((name) => wrong.includes(name)), [false]);
 });
 
-test("an idle follower with a wrong spare does not save it over and over", { size: 3 }, async (context) => {
+slow(test)("an idle follower with a wrong spare does not save it over and over", { size: 3 }, async (context) => {
   const { cluster } = context;
   await idleWithWrongSpare(context);
   await cluster.simulation.sleep(10_000);
@@ -213,7 +221,7 @@ test("an idle follower with a wrong spare does not save it over and over", { siz
   assertEquals(snapshots, 0);
 });
 
-test("a member repairs its log from the others, not from a wrong spare", { size: 3 }, async (context) => {
+slow(test)("a member repairs its log from the others, not from a wrong spare", { size: 3 }, async (context) => {
   const { cluster, events } = context;
   await idleWithWrongSpare(context);
   await cluster.stop("n1");

@@ -33,7 +33,7 @@ Deno.test("KvServer: data and sessions of a single server survive a restart", as
   assertEquals(cluster.servers.get("n1")?.status().sessions, 1, "the Clerk kept its session");
 });
 
-Deno.test("KvServer: three servers survive the loss of their leader under load, and every append is executed once", async () => {
+slow.test("KvServer: three servers survive the loss of their leader under load, and every append is executed once", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "");

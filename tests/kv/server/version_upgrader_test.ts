@@ -64,7 +64,7 @@ Deno.test("upgrade: if no delay is set, the first use of a feature switches to i
     assertEquals((await members.upgradeStatus()).clusterVersion, keyTtlsSince);
   }));
 
-Deno.test("upgrade: with an infinite delay, only finishUpgrade switches, and only if all members are upgraded", () =>
+slow.test("upgrade: with an infinite delay, only finishUpgrade switches, and only if all members are upgraded", () =>
   afterUpgrade(currentVersion - 1, Infinity, async ({ cluster, members, inUse }) => {
     await cluster.simulation.sleep(12_000);
     assertEquals([inUse(), (await members.upgradeStatus()).isManual], [[currentVersion - 1], true]);

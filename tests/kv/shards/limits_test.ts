@@ -13,6 +13,7 @@ import { firstConfiguration, maxShardCount, type ShardConfiguration } from "../.
 import { groupStatusFromReply, groupStatusReply } from "../../../kv/shards/protocol.ts";
 import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { configuration, known } from "./some_groups.ts";
+import { slow } from "../../support/slow.ts";
 
 const shards = Array.from({ length: maxShardCount }, (_, shard) => shard);
 
@@ -39,7 +40,7 @@ Deno.test("shard limits: a long gap in the configurations is filled in batches",
   assertEquals(first.map(({ number, shards }) => [number, ...shards]), [[2, 1], [3, 1]]);
 });
 
-Deno.test("shard limits: the controller refuses a configuration that groups could not apply", () => {
+slow.test("shard limits: the controller refuses a configuration that groups could not apply", () => {
   const machine = new KvMachine();
   const state = new ControllerState({
     store: () => machine.state.store,

@@ -74,7 +74,7 @@ Deno.test("a store without groups says nothing about the operator's network", ()
   assertEquals(areAllSilent([]), false);
 });
 
-Deno.test("only if no group answers, the status and giveUp() blame the operator's network", async () => {
+slow.test("only if no group answers, the status and giveUp() blame the operator's network", async () => {
   for (const reached of [[], ["g1-1"]]) {
     await inWorld({ groups: [1, 2], servers: 1, shardCount: 2 }, async (world, simulation) => {
       await world.controller().join(world.groups(1, 2));

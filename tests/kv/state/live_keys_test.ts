@@ -6,13 +6,14 @@ import { Store } from "../../../kv/state/store.ts";
 import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { workDone } from "../../../raft/common/hooks/work.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
+import { slow } from "../../support/slow.ts";
 
 const nowMs = 100;
 /** The expiry times of a key without a TTL, of expired keys, and of a key with time left. */
 const expiryTimes = [0, nowMs - 1, nowMs, nowMs, nowMs + 1];
 
 for (const size of ["normal", "tiny"] as const) {
-  Deno.test(`live keys: ranges and counts equal a filter, among runs of any length, with ${size} thresholds`, () => {
+  slow.test(`live keys: ranges and counts equal a filter, among runs of any length, with ${size} thresholds`, () => {
     using _thresholds = overrideThresholds((_name, threshold) => threshold[size]);
     const random = new SeededRandom(1);
     const store = new Store({});

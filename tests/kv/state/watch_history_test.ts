@@ -13,6 +13,7 @@ import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
+import { slow } from "../../support/slow.ts";
 
 const everything = { isPrefix: true, key: "" };
 
@@ -195,7 +196,7 @@ Deno.test("WatchHistory: a node keeps a full-size history even if it has served 
   assertEquals([false, true].map((isWatched) => 1_001 - oldestOf({}, 1_000_000, isWatched)), [2, 33]);
 });
 
-Deno.test("WatchHistory: reads stay exact while blocks are joined, indexed, undone, dropped and reused", () => {
+slow.test("WatchHistory: reads stay exact while blocks are joined, indexed, undone, dropped and reused", () => {
   using _thresholds = setThresholds({ "kvWatches.blockChanges": 16 });
   const random = new SeededRandom("blocks");
   const history = new WatchHistory({ maxEvents: 100 });

@@ -21,7 +21,7 @@ function freshNode(cluster, dataDir) {
   return { id: "n1", peers: cluster.peers, dataDir, platform: cluster.simulation.process("n1").start() };
 }
 
-testLayers(
+slow(testLayers)(
   "an import reaches all nodes, and a repeated one changes nothing",
   { forward: true },
   async ({ cluster }) => {

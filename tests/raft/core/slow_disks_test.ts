@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { Message } from "../../../raft/core/message.ts";
 import { TestCluster, type TestNode } from "./cluster.ts";
 import { answer, appendFrom, collect, makeCandidate, makeLeader, startNode } from "./single.ts";
+import { slow } from "../../support/slow.ts";
 
 const lastLog = { index: 0, term: 0 };
 const timeoutTicks = startNode().config.electionTimeoutTicks;
@@ -40,7 +41,7 @@ function writingVoter(): TestNode {
   return node;
 }
 
-Deno.test("a node does not time out while it writes its vote, and then waits as long again, within a bound", () => {
+slow.test("a node does not time out while it writes its vote, and then waits as long again, within a bound", () => {
   const waitAfter = (writeTicks: number): number => {
     const node = writingVoter();
     tick(node, writeTicks);

@@ -8,6 +8,7 @@ import { tickSlack } from "../../../raft/core/lease.ts";
 import { Ticker } from "../../../raft/node/ticker.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
+import { slow } from "../../support/slow.ts";
 
 const tickMs = 25;
 
@@ -61,7 +62,7 @@ Deno.test("a timer that is exactly two ticks late also adds only one tick", asyn
   assertEquals(ticks(), 2);
 });
 
-Deno.test("any n ticks take at least (n - 3) * tickMs; leases rely on this bound (core/lease.ts)", async () => {
+slow.test("any n ticks take at least (n - 3) * tickMs; leases rely on this bound (core/lease.ts)", async () => {
   /** Returns the times of all ticks when the clock stalls for `forMs` at each `atMs`. */
   const ticksWith = async (stalls: readonly (readonly [atMs: number, forMs: number])[]): Promise<number[]> => {
     const clock = new ManualClock();

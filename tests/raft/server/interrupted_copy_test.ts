@@ -5,6 +5,7 @@ import { segmentName } from "../../../raft/storage/file_names.ts";
 import { spareNames } from "../../../raft/storage/spare_snapshot.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 const keys = 40;
 const log = segmentName(1);
@@ -81,7 +82,7 @@ for (const [when, filesOf] of Object.entries(interruptions)) {
   });
 }
 
-test("a member, whose vote may be lost, keeps its files aside and catches up", 3, async (context) => {
+slow(test)("a member, whose vote may be lost, keeps its files aside and catches up", 3, async (context) => {
   const { cluster, copy, half } = context;
   copy(new Map([[log, half.get(log) ?? null], ["sync-marker", null]]));
   await cluster.startAll();

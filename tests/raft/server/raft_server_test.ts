@@ -18,6 +18,7 @@ import { DiskFullError, recoverDataDirectory } from "../../../raft/mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { scaled } from "../../support/scaled.ts";
 import { dataDir, SimulatedCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 const encode = (value) => new TextEncoder().encode(JSON.stringify(value));
 const decode = (bytes) => JSON.parse(new TextDecoder().decode(bytes));
@@ -364,7 +365,7 @@ for (const [Layer, own] of [[RaftServer, { apply() {} }], [ReplicatedStateMachin
   });
 }
 
-Deno.test("RaftServer: under crashes and partitions, all nodes apply one log, and reads see every acknowledged command", async () => {
+slow.test("RaftServer: under crashes and partitions, all nodes apply one log, and reads see every acknowledged command", async () => {
   for (let seed = 1; seed <= scaled(10); seed++) {
     await simulate({ seed, snapshotEvery: 7, timeoutMs: 500 }, async ({ cluster, simulation }) => {
       const { random } = cluster.platform();

@@ -7,7 +7,7 @@ import { openTiny, runWorkload } from "./full_run.ts";
 import { snapshottedLog } from "./sample_logs.ts";
 import { slow } from "../../support/slow.ts";
 
-Deno.test("a failed file operation stops the storage permanently, and loses no acknowledged data", async () => {
+slow.test("a failed file operation stops the storage permanently, and loses no acknowledged data", async () => {
   let failures = 0;
   for (let failing = 0;; failing++) {
     const fileSystem = new CrashFileSystem();

@@ -5,6 +5,7 @@
  */
 import { assertEquals, assertThrows } from "@std/assert";
 import { LogSizes } from "../../../raft/storage/log_sizes.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("log sizes track appends, replaced suffixes, snapshots and restarts", () => {
   const sizes = new LogSizes(0);
@@ -34,7 +35,7 @@ Deno.test("log sizes track appends, replaced suffixes, snapshots and restarts", 
   assertEquals([sizes.bytes, sizes.lastIndex], [0, 4]);
 });
 
-Deno.test("the sizes of a long log stay exact in total and for its newest entries, and close for the others", () => {
+slow.test("the sizes of a long log stay exact in total and for its newest entries, and close for the others", () => {
   const sizes = new LogSizes(0);
   for (let index = 1; index <= 200_000; index++) sizes.append(index, 1024);
   const kibThrough = (...indexes: number[]): number[] => indexes.map((index) => sizes.bytesThrough(index) / 1024);

@@ -11,6 +11,7 @@ import { seededRandom } from "../../support/seeded_random.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { allEntries, openQuickly, saveSpare } from "./quick_open.ts";
 import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 const inTerm = (currentTerm: number) => ({ hardState: { currentTerm, votedFor: null } });
 
@@ -38,7 +39,7 @@ async function age(fileSystem: CrashFileSystem, seed: number): Promise<number> {
   return saved;
 }
 
-Deno.test("quick start: the entries and their sizes are those of a full read", async () => {
+slow.test("quick start: the entries and their sizes are those of a full read", async () => {
   for (let seed = 1; seed <= 15; seed++) {
     const fileSystem = new CrashFileSystem();
     const index = await age(fileSystem, seed);

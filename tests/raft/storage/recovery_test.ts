@@ -11,6 +11,7 @@ import { formatVersion } from "../../../raft/storage/record.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { install, openTiny } from "./full_run.ts";
 import { batch, command, commands, describe, inChunks, pattern, snapshotAt } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 Deno.test("a torn tail is dropped and reported, and never reappears", async () => {
   const fileSystem = new CrashFileSystem();
@@ -72,7 +73,7 @@ Deno.test("a batch costs one write and one fsync, plus an unsynced write to the 
   assert(operations.slice(2).every((operation) => operation === "write sync-marker"), operations.join(", "));
 });
 
-Deno.test("with preallocation the log file rarely grows, and the filler is truncated on close and on rollover", async () => {
+slow.test("with preallocation the log file rarely grows, and the filler is truncated on close and on rollover", async () => {
   const fileSystem = new CrashFileSystem();
   const log = (number: number): Uint8Array =>
     fileSystem.snapshot().get(`wal-00000000000${number}.log`) ?? new Uint8Array(0);

@@ -9,6 +9,7 @@ import { CrashFileSystem } from "./crash_file_system.ts";
 import { waysToLosePower } from "./crash_run.ts";
 import { openTiny } from "./full_run.ts";
 import { batch, collect, commands, inChunks, pattern, sendChunk, snapshotAt, stillClock } from "./samples.ts";
+import { slow } from "../../support/slow.ts";
 
 const mebibyte = 1024 * 1024;
 
@@ -125,7 +126,7 @@ async function recover(files) {
 }
 
 for (const [way, store] of Object.entries(ways)) {
-  Deno.test(`stepped sync: a ${way} snapshot is whole or absent, whenever power fails`, async () => {
+  slow.test(`stepped sync: a ${way} snapshot is whole or absent, whenever power fails`, async () => {
     const fileSystem = new CrashFileSystem();
     const crashes = [];
     let syncs = 0;

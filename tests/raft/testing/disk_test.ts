@@ -6,6 +6,7 @@
 import { assert, assertEquals, assertNotEquals, assertRejects } from "@std/assert";
 import type { FileSystem } from "../../../raft/common/ports/file_system.ts";
 import { type CrashPolicy, instantDiskProfile, type SimulatedProcess, Simulation } from "../../../raft/testing/mod.ts";
+import { slow } from "../../support/slow.ts";
 
 const directory = "/data";
 
@@ -78,7 +79,7 @@ Deno.test("reads have the page cache's latency, unless the profile sets a read l
   });
 });
 
-Deno.test("in a power failure, synced writes survive, and unsynced writes follow the crash policy", async () => {
+slow.test("in a power failure, synced writes survive, and unsynced writes follow the crash policy", async () => {
   const synced = bytesOf(700, 1);
   assertEquals(await crashAfterWrite(1, "none"), synced);
   const all = new Uint8Array([...synced, ...bytesOf(2_000, 2)]);

@@ -15,6 +15,7 @@ import {
 } from "../../../raft/testing/mod.ts";
 import { anonymousHello, encodeHello } from "../../../raft/wire/hello.ts";
 import { networkContract } from "../common/ports/network_contract.ts";
+import { slow } from "../../support/slow.ts";
 
 function contractOn(name: string, profile: Partial<NetworkProfile>): void {
   networkContract(name, () => {
@@ -152,7 +153,7 @@ Deno.test("without faults, frames arrive in order, and the writes of one turn ar
   assertEquals(new Set(far.arrivals).size <= 4, true);
 });
 
-Deno.test("the unreliable network of MIT 6.5840 delays requests by 0 to 26 ms, and loses 10 % of requests and replies", async () => {
+slow.test("the unreliable network of MIT 6.5840 delays requests by 0 to 26 ms, and loses 10 % of requests and replies", async () => {
   let requests = 0, replies = 0;
   for (let seed = 0; seed < 60; seed++) {
     const { simulation, far, near } = await connected(seed);

@@ -46,7 +46,7 @@ slow.test("backpressure: the server stops reading at the limit of requests in fl
   client.close();
 });
 
-Deno.test("backpressure: the bytes of requests in flight are limited too", async () => {
+slow.test("backpressure: the bytes of requests in flight are limited too", async () => {
   let received = 0;
   const waiting: (() => void)[] = [];
   await using server = await EchoServer.start({

@@ -101,7 +101,7 @@ Deno.test("relay: of the requests about members, only an operator's pass", () =>
     }
   }));
 
-Deno.test("relay: a connection takes two slots, and is closed as idle only if it is not in use", () =>
+slow.test("relay: a connection takes two slots, and is closed as idle only if it is not in use", () =>
   inCluster({ maxConnections: 4 }, async ({ cluster, simulation, follower, address, connect }) => {
     const relayed = [await connect(), await connect()];
     assertEquals(relayedBy(cluster.server(follower)), 2);
@@ -124,7 +124,7 @@ Deno.test("relay: without a second slot, the node serves the client itself", () 
     assertEquals(relayedBy(cluster.server(follower)), 1);
   }));
 
-Deno.test("relay: a call's error says that the relay is at its connection limit", () =>
+slow.test("relay: a call's error says that the relay is at its connection limit", () =>
   inCluster({ maxConnections: 1 }, async ({ address, clerk }) => {
     const put = () => clerk().put("k", "v", { timeoutMs: 5_000 });
     await assertRejects(put, Error, `${address} cannot relay: it is at its connection limit`);

@@ -360,7 +360,7 @@ Deno.test("help lists the key commands", async () => {
   });
 });
 
-Deno.test("import shows a progress bar on a terminal, and measures progress in bytes read", async () => {
+slow.test("import shows a progress bar on a terminal, and measures progress in bytes read", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk();
   const { context, output } = fakeContext({ isTerminal: true, clerk });

@@ -4,6 +4,7 @@ import { complete } from "../../../shell/repl/completion.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { until } from "../../support/until.ts";
 import { fakeContext } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns a function that runs a line, checks its exit code, and returns what it prints. */
 function promptOf(clerk: Clerk, { isTerminal = false, timeoutMs = null as number | null } = {}) {
@@ -44,7 +45,7 @@ Deno.test("queue counts, lists, retries and removes jobs", async () => {
   assertEquals(await run("queue failed mails"), "");
 });
 
-Deno.test("queue retry --all retries each failed job once, and names one that it cannot read", async () => {
+slow.test("queue retry --all retries each failed job once, and names one that it cannot read", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const run = promptOf(clerk);
@@ -95,7 +96,7 @@ Deno.test("queue explains wrong usage, and times out without a server", async ()
   assertEquals(complete("queue re", [])[0], ["remove ", "retry "]);
 });
 
-Deno.test("export and import copy the jobs of each state, and each then counts once", async () => {
+slow.test("export and import copy the jobs of each state, and each then counts once", async () => {
   await using source = await KvServer.inMemory();
   await using sourceClerk = source.clerk();
   const original = sourceClerk.queue("mails");

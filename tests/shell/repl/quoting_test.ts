@@ -6,6 +6,7 @@ import { strayQuoteOf } from "../../../shell/repl/stray_quotes.ts";
 import { renderField } from "../../../shell/common/render.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { fakeContext } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 async function run(script: string): Promise<{ exitCode: number; values: unknown[]; notes: readonly string[] }> {
   const { context, output, store } = fakeContext();
@@ -22,7 +23,7 @@ const styles: readonly ((value: string) => string)[] = [
   (value) => `'${value.replaceAll("'", "'\\''").replaceAll("\r", `'"\\r"'`)}'`,
 ];
 
-Deno.test("any quoted string is stored unchanged and runs no other command, also from the history", async () => {
+slow.test("any quoted string is stored unchanged and runs no other command, also from the history", async () => {
   for (let seed = 1; seed <= 150; seed++) {
     const random = seededRandom(seed);
     const pick = (): string => fragments[Math.floor(random() * fragments.length)] ?? "";
@@ -36,7 +37,7 @@ Deno.test("any quoted string is stored unchanged and runs no other command, also
   }
 });
 
-Deno.test("no pasted line runs, whatever precedes the quote and however it is curled", async () => {
+slow.test("no pasted line runs, whatever precedes the quote and however it is curled", async () => {
   for (let seed = 1; seed <= 200; seed++) {
     const random = seededRandom(seed);
     const pick = (choices: readonly string[]): string => choices[Math.floor(random() * choices.length)] ?? "";
@@ -51,7 +52,7 @@ Deno.test("no pasted line runs, whatever precedes the quote and however it is cu
   }
 });
 
-Deno.test("skipped lines are reported once for each quote, and later lines keep their numbers", async () => {
+slow.test("skipped lines are reported once for each quote, and later lines keep their numbers", async () => {
   for (
     const [first, inner, last] of [
       ['put note\u00a0"To reset:', '\\"', '"'],

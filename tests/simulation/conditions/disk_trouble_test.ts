@@ -8,6 +8,7 @@ import { type Clerk, ClerkError, type KvServer } from "../../../kv/mod.ts";
 import { defaultTiming, electionTimeoutMs } from "../../../raft/node/contracts/timing.ts";
 import { defaultDiskProfile, type SimulatedDisk, Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 const timeoutMs = electionTimeoutMs(defaultTiming);
 
@@ -85,7 +86,7 @@ Deno.test("a single node on a full disk serves reads, rejects writes with diskFu
   });
 });
 
-Deno.test("a leader on a full disk hands over to a follower that has free space, and catches up later", async () => {
+slow.test("a leader on a full disk hands over to a follower that has free space, and catches up later", async () => {
   using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();
@@ -110,7 +111,7 @@ Deno.test("a leader on a full disk hands over to a follower that has free space,
 });
 
 for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]] as const) {
-  Deno.test(`${full} full: the leader does not change, reads continue, and writes resume once space is freed`, async () => {
+  slow.test(`${full} full: the leader does not change, reads continue, and writes resume once space is freed`, async () => {
     using world = new DiskTroubleCluster(3);
     await world.simulation.run(async () => {
       await world.startAll();
@@ -131,7 +132,7 @@ for (const [full, nodesWithSpace] of [["all disks", 0], ["all disks but one", 1]
   });
 }
 
-Deno.test("a write cut short by a full disk is not treated as corruption: the node can restart after a kill or a power cut", async () => {
+slow.test("a write cut short by a full disk is not treated as corruption: the node can restart after a kill or a power cut", async () => {
   for (
     const kill of [{ kind: "process" }, { kind: "power", disk: "all" }, { kind: "power", disk: "random" }] as const
   ) {
@@ -199,7 +200,7 @@ Deno.test("a follower's fsync that takes ten election timeouts does not delay he
   });
 });
 
-Deno.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four election timeouts", async () => {
+slow.test("a leader whose fsync takes ten election timeouts keeps sending heartbeats and hands over; writes resume within four election timeouts", async () => {
   using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();

@@ -14,7 +14,7 @@ slow.test("queue: eight workers need at most 1.2 claims for each job of a backlo
     assertBetween(claims.length / 1_500, 1, 1.2);
   }));
 
-test("eight idle workers share the jobs, with one claim for each", async (world, simulation) => {
+slow(test)("eight idle workers share the jobs, with one claim for each", async (world, simulation) => {
   const claims = world.calls("txn", eight);
   for (const machine of eight) {
     world.work(undefined, { concurrency: 8 }, machine);
@@ -59,7 +59,7 @@ test("a busy worker neither reads nor watches the jobs, and takes a share again 
   assertEquals(Object.values(await world.stored("workers/")), [""]);
 });
 
-test("a worker reads one page of a long queue, and needs two writes for each job", async (world, simulation) => {
+slow(test)("a worker reads one page of a long queue, and needs two writes for each job", async (world, simulation) => {
   await Promise.all(numbers(400).map((at) => world.queue.add(at, { delayMs: at % 2 * 60_000 })));
   const claims = world.calls("txn");
   const ends = world.calls("transaction");
@@ -93,7 +93,7 @@ test("an idle worker writes no key, and does not read the claims of living worke
   assertBetween(simulation.network.bytesSent("n1", "w1"), 0, 4_000);
 });
 
-test("workers keep their shares on a slow disk", async (world, simulation) => {
+slow(test)("workers keep their shares on a slow disk", async (world, simulation) => {
   const machines = eight.slice(0, 3);
   const claims = world.calls("txn", machines);
   await world.add(...numbers(150));

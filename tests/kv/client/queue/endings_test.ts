@@ -4,6 +4,7 @@ import { ClerkError, type QueueJob, step } from "../../../../kv/mod.ts";
 import { settlesWithin } from "../../../simulation/checks/healing_context.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { assertBetween, fail, never, numbers, test, testBoth } from "./world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const then = [step.increment("{q}done")];
 
@@ -56,7 +57,7 @@ test("a complete() that is in flight comes before a hand-back and a postponement
   assertEquals([await Promise.all(results), await world.stored(), world.errors], [[true, true, false], {}, []]);
 });
 
-test("a close with a grace period at any moment ends, and costs nothing", async (world, simulation) => {
+slow(test)("a close with a grace period at any moment ends, and costs nothing", async (world, simulation) => {
   await world.add("a", "b");
   const before = await world.stored();
   for (const afterMs of numbers(30)) {
@@ -108,7 +109,7 @@ test("close() works as a listener, and refuses a bad grace period", async (world
   assertMatch(warnings.lines.join(), /give { graceMs }/);
 });
 
-testBoth("postpone() waits as long as it is told, and costs no attempt", async (world) => {
+slow(testBoth)("postpone() waits as long as it is told, and costs no attempt", async (world) => {
   const results: boolean[] = [];
   await world.add("a");
   world.work(async ({ postpone, complete }) => {

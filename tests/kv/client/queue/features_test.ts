@@ -10,29 +10,33 @@ import { until } from "../../../support/until.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { inWorld } from "../../shards/in_world.ts";
 import { assertBetween, fail, inQueueWorld, never, numbers, test, testBoth } from "./world.ts";
+import { slow } from "../../../support/slow.ts";
 
-testBoth("in a full store, a job survives its worker, is retried, fails and completes", async (world, simulation) => {
-  await world.add("a");
-  await world.queue.add(0, { id: "é", delayMs: 3_600_000 });
-  await world.fill();
-  world.work(never, { leaseMs: 500 }, "dies");
-  await world.started(1);
-  simulation.process("dies").kill();
-  world.work(
-    ({ id, complete }) =>
-      id === "a" ? Promise.reject("é and more ".repeat(9)) : complete({ then: [step.put("{q}", "")] }),
-    { leaseMs: 500, attempts: 11, backoffMs: 0.01 },
-  );
-  await world.until(async () => (await world.failed()).length > 0);
-  assertEquals(await world.failed(), [{ id: "a", data: "a", attempts: 11, error: "? and more ? and more " }]);
-  simulation.process("w1").time.jumpWall(3_600_000);
-  await world.started(12);
-  await world.drained();
-  assert(await world.queue.remove("a"));
-  assertEquals(await world.stored("jobs/"), {});
-});
+slow(testBoth)(
+  "in a full store, a job survives its worker, is retried, fails and completes",
+  async (world, simulation) => {
+    await world.add("a");
+    await world.queue.add(0, { id: "é", delayMs: 3_600_000 });
+    await world.fill();
+    world.work(never, { leaseMs: 500 }, "dies");
+    await world.started(1);
+    simulation.process("dies").kill();
+    world.work(
+      ({ id, complete }) =>
+        id === "a" ? Promise.reject("é and more ".repeat(9)) : complete({ then: [step.put("{q}", "")] }),
+      { leaseMs: 500, attempts: 11, backoffMs: 0.01 },
+    );
+    await world.until(async () => (await world.failed()).length > 0);
+    assertEquals(await world.failed(), [{ id: "a", data: "a", attempts: 11, error: "? and more ? and more " }]);
+    simulation.process("w1").time.jumpWall(3_600_000);
+    await world.started(12);
+    await world.drained();
+    assert(await world.queue.remove("a"));
+    assertEquals(await world.stored("jobs/"), {});
+  },
+);
 
-test("workers that have started in a full store share the jobs once it has space", async (world, simulation) => {
+slow(test)("workers that have started in a full store share the jobs once it has space", async (world, simulation) => {
   const machines = ["w1", "w2", "w3", "w4"];
   const claims = world.calls("txn", machines);
   await world.add(...numbers(150).map((at) => `${at} of 150`));
@@ -42,7 +46,7 @@ test("workers that have started in a full store share the jobs once it has space
   assertBetween(claims.length / 150, 1, 1.3);
 });
 
-Deno.test("sharded queue: above the quota, a worker says why it is stuck, and can be closed", () =>
+slow.test("sharded queue: above the quota, a worker says why it is stuck, and can be closed", () =>
   inQueueWorld(async (world, simulation) => {
     // One in each group.
     for (const key of ["{q}filler", "{r}filler"]) await world.clerk.put(key, "x".repeat(600_000));

@@ -126,7 +126,7 @@ test(
   },
 );
 
-test("a job that kills its process spares the jobs of other queues", async (world, simulation) => {
+slow(test)("a job that kills its process spares the jobs of other queues", async (world, simulation) => {
   await world.clerk.queue("thumbnails").add(0, { id: "poison" });
   await world.add("healthy");
   const options = { leaseMs: 500, backoffMs: 0, onError() {} };

@@ -3,6 +3,7 @@ import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { ClerkError, type QueueJob } from "../../../../kv/mod.ts";
 import { settlesWithin } from "../../../simulation/checks/healing_context.ts";
 import { assertBetween, fail, never, numbers, test, testBoth } from "./world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const brief = { leaseMs: 500, backoffMs: 0 };
 const untilAborted = ({ signal }: QueueJob) => new Promise((resolve) => signal.addEventListener("abort", resolve));
@@ -41,16 +42,19 @@ test("close() keeps the claim of a long job, and then frees the lock", async (wo
   await world.assertCounts({});
 });
 
-test("close() at any moment ends, and leaves no claim, although each job is retried", async (world, simulation) => {
-  await world.add("a", "b");
-  for (const afterMs of numbers(20)) {
-    const worker = world.work(fail, { attempts: 9_999, backoffMs: 0 });
-    await simulation.sleep(afterMs);
-    assert(await settlesWithin(simulation, worker.close(), 100));
-    assertEquals([await world.stored("running/"), await world.stored("workers/")], [{}, {}]);
-  }
-  assert(world.runs.length > 0);
-});
+slow(test)(
+  "close() at any moment ends, and leaves no claim, although each job is retried",
+  async (world, simulation) => {
+    await world.add("a", "b");
+    for (const afterMs of numbers(20)) {
+      const worker = world.work(fail, { attempts: 9_999, backoffMs: 0 });
+      await simulation.sleep(afterMs);
+      assert(await settlesWithin(simulation, worker.close(), 100));
+      assertEquals([await world.stored("running/"), await world.stored("workers/")], [{}, {}]);
+    }
+    assert(world.runs.length > 0);
+  },
+);
 
 test("close() undoes a claim whose outcome was unknown", async (world) => {
   world.intercept("w1", "txn", (call) => Promise.resolve(call()).then(fail));

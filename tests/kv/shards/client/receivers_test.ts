@@ -63,7 +63,7 @@ Deno.test("a join that would exceed the new group's quota is refused unless forc
   });
 });
 
-Deno.test("no change of shards switches the version of a group whose upgrade is manual", async () => {
+slow.test("no change of shards switches the version of a group whose upgrade is manual", async () => {
   let version = 7;
   const versionOf = (group: number): number => group === 2 ? version : currentVersion;
   const options = { groups: [1, 2], servers: 1, shardCount: 2, versionOf, upgradeAfterMs: Infinity };

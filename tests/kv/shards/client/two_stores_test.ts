@@ -60,7 +60,7 @@ Deno.test("a new store: a watch from index 1 gets all changes, and a watch of an
     assertEquals((await next).value?.kind, "put");
   }));
 
-Deno.test("two stores: unrelated stores are both listed, and a client sticks to one of them", () =>
+slow.test("two stores: unrelated stores are both listed, and a client sticks to one of them", () =>
   onStage(async (stage) => {
     const worlds = [stage.start(1), stage.start(1)] as const;
     for (const [at, world] of worlds.entries()) {
@@ -78,7 +78,7 @@ Deno.test("two stores: unrelated stores are both listed, and a client sticks to 
     await assertRejects(() => clerk.get("store"), ClerkError);
   }));
 
-Deno.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into the new store is refused", () =>
+slow.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into the new store is refused", () =>
   onStage(async (stage) => {
     const world = stage.start(1);
     await stage.bootstrap(world);

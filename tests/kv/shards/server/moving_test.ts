@@ -7,7 +7,7 @@ import { slow } from "../../../support/slow.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
 
-Deno.test("shards: when the last group leaves, its data goes to the next group that joins", async () => {
+slow.test("shards: when the last group leaves, its data goes to the next group that joins", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -41,7 +41,7 @@ Deno.test("shards: when all groups leave in quick succession, settled() resolves
   });
 });
 
-Deno.test("shards: an unreachable server does not cost a timeout for each chunk of a shard", async () => {
+slow.test("shards: an unreachable server does not cost a timeout for each chunk of a shard", async () => {
   await inWorld({ groups: [1, 2], shardCount: 1, pieceBytes: 100 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

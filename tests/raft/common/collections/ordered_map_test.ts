@@ -62,7 +62,7 @@ Deno.test("OrderedMap: the end of a range is exclusive", () => {
   assertEquals([...map.range("b", "b")], []);
 });
 
-Deno.test("OrderedMap: keys stay sorted whether they are inserted in ascending or descending order", () => {
+slow.test("OrderedMap: keys stay sorted whether they are inserted in ascending or descending order", () => {
   const ascending = new OrderedMap<number>();
   const descending = new OrderedMap<number>();
   const model = new Map<string, number>();

@@ -9,10 +9,11 @@ import {
   valueProblem,
 } from "../../../../raft/common/encoding/fields.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { slow } from "../../../support/slow.ts";
 
 const encoder = new TextEncoder();
 
-Deno.test("fields: a string is accepted exactly when its UTF-8 size is within the limits", () => {
+slow.test("fields: a string is accepted exactly when its UTF-8 size is within the limits", () => {
   const random = new SeededRandom("texts");
   for (let round = 0; round < 20_000; round++) {
     const letters = random.pick(["a", "a\u00e4", "a\u00e4\u6c34\uffff", "\u{1f600}a\u6c34"]);

@@ -51,14 +51,17 @@ function herd(node: RaftNode, method: typeof methods[number], timeoutMs = 10_000
 }
 
 for (const method of methods) {
-  test(`a herd of ${method} is served in order, beside writes and without an election`, async (cluster, leader) => {
-    const { term } = cluster;
-    const outcomes = await onLeader(cluster, () => herd(leader, method));
-    await cluster.client().put("meanwhile", "");
-    assert(outcomes.length < numbers.length, "the write has waited for all reads");
-    const servedBefore = await new Promise((resolve) => leader.readStale(() => resolve([...outcomes]), 10_000));
-    assertEquals([servedBefore, cluster.term], [numbers, term]);
-  });
+  slow(test)(
+    `a herd of ${method} is served in order, beside writes and without an election`,
+    async (cluster, leader) => {
+      const { term } = cluster;
+      const outcomes = await onLeader(cluster, () => herd(leader, method));
+      await cluster.client().put("meanwhile", "");
+      assert(outcomes.length < numbers.length, "the write has waited for all reads");
+      const servedBefore = await new Promise((resolve) => leader.readStale(() => resolve([...outcomes]), 10_000));
+      assertEquals([servedBefore, cluster.term], [numbers, term]);
+    },
+  );
 }
 
 test("waiting reads time out", async (cluster, leader) => {
@@ -88,7 +91,7 @@ test("reads that let timers run never wait", async (cluster, leader) => {
   }
 });
 
-test("a backlog of commands and slow reads share the time", async (cluster, leader) => {
+slow(test)("a backlog of commands and slow reads share the time", async (cluster, leader) => {
   const { service } = cluster.server(cluster.leader()!);
   let order = "";
   const step = (letter: string, ms: number) => (): void => {
@@ -105,7 +108,7 @@ test("a backlog of commands and slow reads share the time", async (cluster, lead
   assert(readsAmongCommands >= 5 && readsAmongCommands <= 11, order);
 });
 
-Deno.test("read slice: a herd of selectors of replicate() causes no election", async () => {
+slow.test("read slice: a herd of selectors of replicate() causes no election", async () => {
   using simulation = new Simulation({ seed: 1, cost });
   await simulation.run(async () => {
     const cluster = new AppCluster(simulation, { state: () => ({ one: 1 }), commands: { nothing(): void {} } });

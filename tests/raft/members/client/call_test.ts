@@ -8,8 +8,9 @@ import { finishUpgrade } from "../../../../raft/members/client/upgrade.ts";
 import type { MemberReply } from "../../../../raft/members/shared/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
-Deno.test("members: after an abort, no call of a used client dials", async () => {
+slow.test("members: after an abort, no call of a used client dials", async () => {
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { onEvent() {} });
   await simulation.run(async () => {

@@ -4,6 +4,7 @@ import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/mod.t
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { NonVoterWorld } from "../../../support/non_voter_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 class World extends NonVoterWorld {
   /** Stops a node, and runs an offline command on its directory. */
@@ -75,7 +76,7 @@ for (const roundTripMs of [600, 1_200]) {
   });
 }
 
-test("an outage of 3 s at the start replaces nothing", async (world, simulation) => {
+slow(test)("an outage of 3 s at the start replaces nothing", async (world, simulation) => {
   await world.offline("n3");
   simulation.network.disconnect("n3");
   await world.start("n3");
@@ -84,7 +85,7 @@ test("an outage of 3 s at the start replaces nothing", async (world, simulation)
   await world.assertNotReplaced();
 });
 
-test("a cluster that is electing is not replaced", async (world) => {
+slow(test)("a cluster that is electing is not replaced", async (world) => {
   for (const id of world.ids) world.kill(id, "process");
   await world.offline("n3");
   await Promise.all([world.start("n1"), world.start("n2")]);
@@ -92,17 +93,20 @@ test("a cluster that is electing is not replaced", async (world) => {
   await world.assertNotReplaced();
 });
 
-test("after the cluster was seen to work, its silence is enough only after a restart", async (world, simulation) => {
-  await world.offline("n3");
-  await world.start("n3");
-  await world.until("n3 to see the leader", () => world.waiting("n3").includes("is still running"));
-  for (const id of ["n1", "n2"]) world.kill(id, "power");
-  await simulation.sleep(30_000);
-  assertStringIncludes(world.waiting("n3"), "If it is permanently lost, restart n3");
-  await world.stop("n3");
-  await world.start("n3");
-  await world.untilBegun("n3", 6_000);
-});
+slow(test)(
+  "after the cluster was seen to work, its silence is enough only after a restart",
+  async (world, simulation) => {
+    await world.offline("n3");
+    await world.start("n3");
+    await world.until("n3 to see the leader", () => world.waiting("n3").includes("is still running"));
+    for (const id of ["n1", "n2"]) world.kill(id, "power");
+    await simulation.sleep(30_000);
+    assertStringIncludes(world.waiting("n3"), "If it is permanently lost, restart n3");
+    await world.stop("n3");
+    await world.start("n3");
+    await world.untilBegun("n3", 6_000);
+  },
+);
 
 test("a node that starts during the wait is asked again", async (world, simulation) => {
   world.kill("n3", "power");
@@ -114,7 +118,7 @@ test("a node that starts during the wait is asked again", async (world, simulati
   assertStringIncludes(world.waiting("n2"), "takes precedence");
 });
 
-test("a node that is stopped during the wait has not begun", async (world, simulation) => {
+slow(test)("a node that is stopped during the wait has not begun", async (world, simulation) => {
   await world.offline("n3");
   simulation.network.disconnect("n3");
   await world.start("n3");
@@ -125,20 +129,23 @@ test("a node that is stopped during the wait has not begun", async (world, simul
   await world.assertNotReplaced();
 });
 
-test("a member without a log cannot be recovered, and stays a member if it is adopted", async (world, simulation) => {
-  await world.client("writer").put("large", "v".repeat(200_000));
-  for (const id of world.ids) simulation.network.setLinkBandwidth(id, "r1", 5_000);
-  await world.join("r1");
-  await assertRejects(() => world.members(2_000).add("r1", world.address("r1"), { voter: false }));
-  const { clusterId } = world.server("r1").status();
-  assert(clusterId !== "");
-  await world.offline("r1", adoptDataDirectory);
-  await world.join("r1");
-  assertEquals(world.server("r1").status().clusterId, clusterId);
-  await assertRejects(() => world.offline("r1"), Error, "its log is empty");
-});
+slow(test)(
+  "a member without a log cannot be recovered, and stays a member if it is adopted",
+  async (world, simulation) => {
+    await world.client("writer").put("large", "v".repeat(200_000));
+    for (const id of world.ids) simulation.network.setLinkBandwidth(id, "r1", 5_000);
+    await world.join("r1");
+    await assertRejects(() => world.members(2_000).add("r1", world.address("r1"), { voter: false }));
+    const { clusterId } = world.server("r1").status();
+    assert(clusterId !== "");
+    await world.offline("r1", adoptDataDirectory);
+    await world.join("r1");
+    assertEquals(world.server("r1").status().clusterId, clusterId);
+    await assertRejects(() => world.offline("r1"), Error, "its log is empty");
+  },
+);
 
-test(
+slow(test)(
   "a lone founder that has lost its disk does not bootstrap because one call back times out",
   async (world, simulation) => {
     world.loseDisk("n3");

@@ -127,7 +127,7 @@ Deno.test("member add refuses a node that cannot become a member, and tells the 
   });
 });
 
-Deno.test("a node whose --join leads to the wrong cluster enters no cluster, and writes nothing to disk", async () => {
+slow.test("a node whose --join leads to the wrong cluster enters no cluster, and writes nothing to disk", async () => {
   const world = new MembersWorld(1);
   await world.simulation.run(async () => {
     await world.bootstrap();

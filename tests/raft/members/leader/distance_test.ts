@@ -34,22 +34,26 @@ test("add gives up on a closed port after 3 s, or at its timeout", { size: 1 }, 
   }
 });
 
-test("add waits for startTimeoutMs, says so, and then fails as after 3 s", { size: 1 }, async (world, simulation) => {
-  const { network, clock } = world.platform("operator");
-  const problems = new Set<string>();
-  const onWaiting = (problem: string) => void problems.add(problem.split(" at ")[0] ?? "");
-  const members = new MembersClient(world.addresses, { network, clock, onWaiting, startTimeoutMs: 8_000 });
-  await members.list();
-  problems.clear();
-  const add = () => members.add("n2", world.address("n2"));
-  const startedMs = simulation.nowMs;
-  assertEquals((await assertRejects(add, MembersError, "Cannot add n2: no node answers")).outcome, "notDone");
-  assertAlmostEquals(simulation.nowMs - startedMs, 8_000, 200);
-  assertEquals([...problems], ["n2 has 8 s to start: no node answers"]);
+slow(test)(
+  "add waits for startTimeoutMs, says so, and then fails as after 3 s",
+  { size: 1 },
+  async (world, simulation) => {
+    const { network, clock } = world.platform("operator");
+    const problems = new Set<string>();
+    const onWaiting = (problem: string) => void problems.add(problem.split(" at ")[0] ?? "");
+    const members = new MembersClient(world.addresses, { network, clock, onWaiting, startTimeoutMs: 8_000 });
+    await members.list();
+    problems.clear();
+    const add = () => members.add("n2", world.address("n2"));
+    const startedMs = simulation.nowMs;
+    assertEquals((await assertRejects(add, MembersError, "Cannot add n2: no node answers")).outcome, "notDone");
+    assertAlmostEquals(simulation.nowMs - startedMs, 8_000, 200);
+    assertEquals([...problems], ["n2 has 8 s to start: no node answers"]);
 
-  await Promise.all([simulation.sleep(6_000).then(() => world.join("n2")), add()]);
-  assertEquals(await world.roles(), "n1 n2");
-});
+    await Promise.all([simulation.sleep(6_000).then(() => world.join("n2")), add()]);
+    assertEquals(await world.roles(), "n1 n2");
+  },
+);
 
 test("add gives up on a silent host after one timeout", { size: 1 }, async (world, simulation) => {
   await world.join("n2");

@@ -117,7 +117,7 @@ slow.test("a new advertised address is recorded although the former address stil
     await hosts.until("the new addresses", areNew, 60_000);
   }));
 
-Deno.test("a non-voter's new advertised address is recorded, and it stays a non-voter", () =>
+slow.test("a non-voter's new advertised address is recorded, and it stays a non-voter", () =>
   onHosts(async (hosts) => {
     await hosts.start("n1", { peers: { n1: peers.n1 } });
     await hosts.start("n2", { join });

@@ -11,6 +11,7 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { throttleDisk } from "../../../support/throttled_disk.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** A check on a runtime that polls only when the test says so. */
 function scripted() {
@@ -92,7 +93,7 @@ function testCluster(name: string, scenario: (world: World) => Promise<void>): v
 }
 
 for (const who of ["the leader", "both followers", "all nodes"] as const) {
-  testCluster(`on ${who}, it costs no election and no put, and is reported until it ends`, async (world) => {
+  slow(testCluster)(`on ${who}, it costs no election and no put, and is reported until it ends`, async (world) => {
     const { cluster, simulation, leader, followers, starve, eventsOf } = world;
     const ids = { "the leader": [leader], "both followers": followers, "all nodes": cluster.ids }[who];
     const { term } = cluster;
@@ -110,7 +111,7 @@ for (const who of ["the leader", "both followers", "all nodes"] as const) {
   });
 }
 
-testCluster("a leader that loses power is still replaced", async ({ cluster, leader, starve }) => {
+slow(testCluster)("a leader that loses power is still replaced", async ({ cluster, leader, starve }) => {
   starve(cluster.ids);
   cluster.kill(leader, "power");
   await cluster.until("a new leader", () => cluster.leader() !== null, 10_000);

@@ -6,6 +6,7 @@ import { type LayerContext, type Program, snapshotLine, testLayer, testLayers } 
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { Database } from "../../backup/support.ts";
+import { slow } from "../../../support/slow.ts";
 
 const alone = { size: 1 };
 const lines = Array.from({ length: 40 }, (_, at) => `line ${at}`);
@@ -75,7 +76,7 @@ for (const [fault, inject] of Object.entries(faults)) {
   });
 }
 
-testLayer("RaftServer", "a catch-up continues after a transient read error", alone, async (context) => {
+slow(testLayer)("RaftServer", "a catch-up continues after a transient read error", alone, async (context) => {
   const { cluster } = context;
   using _tiny = setThresholds({ "log.cachedBytes": 1024 });
   const reports = await restart(context, "n1");

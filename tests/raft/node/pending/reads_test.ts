@@ -7,6 +7,7 @@ import { assert, assertEquals } from "@std/assert";
 import type { RaftEvent } from "../../../../raft/core/message.ts";
 import { Reads } from "../../../../raft/node/pending/reads.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("each round has a unique context, even after a restart", () => {
   const contexts = new Set<number>();
@@ -47,7 +48,7 @@ Deno.test("a reply answers its own round and earlier ones, even after a retry, b
   assertEquals([reply(first), reply(retry), reply(retry), reply(last)], [["a"], ["b"], [], ["c"]]);
 });
 
-Deno.test("more reads than a call can have arguments are retried, after a timeout and for a new leader", () => {
+slow.test("more reads than a call can have arguments are retried, after a timeout and for a new leader", () => {
   const reads = new Reads(new SeededRandom(1), 100);
   let served = 0;
   for (let count = 0; count < 200_000; count++) {

@@ -53,7 +53,7 @@ for (const load of [1.5, 4]) {
   }
 }
 
-test("a follower with a slower machine than its leader's refuses the excess itself", {
+slow(test)("a follower with a slower machine than its leader's refuses the excess itself", {
   size: 2,
   forward: true,
   beforeApply: (line, program) => program.status().role === "leader" ? undefined : beforeApply(line, program),

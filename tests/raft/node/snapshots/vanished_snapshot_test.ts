@@ -4,6 +4,7 @@ import { type NodeEvent, RaftServer, StorageError } from "../../../../raft/mod.t
 import { spareNames } from "../../../../raft/storage/spare_snapshot.ts";
 import { type LayerContext, snapshotLine, testLayer, testLayers } from "../../../support/layers.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 const alone = { size: 1 };
 const oneWarning = /^[^\n]*deleted an unfinished snapshot[^\n]*$/;
@@ -32,7 +33,7 @@ testLayer("RaftServer", "a vanished snapshot rejects with its reason, and can be
   await server.snapshot(index, new Uint8Array(9));
 });
 
-testLayer("ReplicatedStateMachine", "a vanished spare is repeated", alone, async (context) => {
+slow(testLayer)("ReplicatedStateMachine", "a vanished spare is repeated", alone, async (context) => {
   await context.cluster.stop("n1");
   const { program, disk, warnings } = await startWithCleanup(context, "n1");
   await program.add("x".repeat(10_000));

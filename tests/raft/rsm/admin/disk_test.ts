@@ -3,6 +3,7 @@ import { assertEquals } from "@std/assert";
 import { adoptDataDirectory, decidesAlone } from "../../../../raft/rsm/admin/disk.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { dataDir, KvCluster } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("a node decides alone if it has a log, and that names no other voter", () => {
   const directory = { name: "n1", clusterName: "balsa", others: ["r1"], nonVoters: ["r1"], lastIndex: 1 };
@@ -12,7 +13,7 @@ Deno.test("a node decides alone if it has a log, and that names no other voter",
 });
 
 for (const size of [1, 2]) {
-  Deno.test(`adopting one of ${size} voters ${size === 1 ? "replaces" : "keeps"} the cluster`, async () => {
+  slow.test(`adopting one of ${size} voters ${size === 1 ? "replaces" : "keeps"} the cluster`, async () => {
     using simulation = new Simulation({ seed: 1 });
     await simulation.run(async () => {
       const cluster = new KvCluster(simulation, { size });

@@ -4,6 +4,7 @@ import { NotDoneError, ReplicatedStateMachine } from "../../../../mod.ts";
 import { takeSource } from "../../../../raft/rsm/machine/machine_check.ts";
 import { sourceOf } from "../../../../raft/rsm/machine/state_machine.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** Counts its commands. A command or a query is the time that it takes. */
 class Counter {
@@ -120,7 +121,7 @@ test("reads do not force a commit after each command", async (start, simulation)
 });
 
 for (const queryMs of [3_000, 8_000]) {
-  test(`a query of ${queryMs} ms does not see a restore`, async (start, simulation) => {
+  slow(test)(`a query of ${queryMs} ms does not see a restore`, async (start, simulation) => {
     const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
     const options = { peers, forward: true, limits: { maxRetainedBytes: 0 } };
     const [n1, , n3] = await Promise.all(

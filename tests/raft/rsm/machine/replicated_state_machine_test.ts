@@ -170,7 +170,7 @@ Deno.test("reads are served on every member and see all earlier commands", async
   }
 });
 
-Deno.test("a partitioned member serves stale reads but not linearizable ones", async () => {
+slow.test("a partitioned member serves stale reads but not linearizable ones", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   await cluster.outcome(leader.replica.submit("old"));

@@ -11,6 +11,7 @@ import {
   SnapshotFormatError,
 } from "../../../../raft/common/encoding/snapshot_header.ts";
 import { Cluster, type Member } from "../../node/support/cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 function logBytes({ replica }: Member): number {
   return replica.status().storage.logBytes;
@@ -26,7 +27,7 @@ async function submitMany(cluster: Cluster, leader: Member, count: number): Prom
   }
 }
 
-Deno.test("with a maxRaftState of 1,000 bytes, no log ever exceeds 8,000 bytes", async () => {
+slow.test("with a maxRaftState of 1,000 bytes, no log ever exceeds 8,000 bytes", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const leader = await cluster.elect();
   await submitMany(cluster, leader, 1_000);
@@ -36,7 +37,7 @@ Deno.test("with a maxRaftState of 1,000 bytes, no log ever exceeds 8,000 bytes",
   }
 });
 
-Deno.test("a snapshot frees at least half of maxRaftState from the log, so a large state does not cause back-to-back snapshots", async () => {
+slow.test("a snapshot frees at least half of maxRaftState from the log, so a large state does not cause back-to-back snapshots", async () => {
   await using cluster = await Cluster.start(1, { maxRaftState: 1_000 });
   const member = cluster.member("n1");
   member.journal.paddingBytes = 100_000;

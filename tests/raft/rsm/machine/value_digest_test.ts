@@ -5,6 +5,7 @@
  */
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { digestOf } from "../../../../raft/rsm/machine/value_digest.ts";
+import { slow } from "../../../support/slow.ts";
 
 /** Factories for test values. No two factories return equal values. */
 const values: readonly (() => unknown)[] = [
@@ -72,7 +73,7 @@ Deno.test("the digest does not depend on the order of an object's properties, or
   assertEquals(digestOf(new Set(["a", "b"])), digestOf(new Set(["b", "a"])));
 });
 
-Deno.test("a cyclic or very large result has a digest", () => {
+slow.test("a cyclic or very large result has a digest", () => {
   const cyclic: { next?: unknown } = {};
   cyclic.next = cyclic;
   assertEquals(digestOf(cyclic), digestOf(cyclic));

@@ -5,6 +5,7 @@ import { Clerk, KvServer, RaftServer, replicate, ReplicatedStateMachine } from "
 import { ShardClerk, ShardController, ShardServer } from "../../../../kv/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { Journal } from "../../node/support/journal.ts";
+import { slow } from "../../../support/slow.ts";
 
 const address = "127.0.0.1:7001";
 
@@ -19,7 +20,7 @@ function test(name: string, body): void {
 }
 
 for (const use of ["after a call", "before its first call", "of a node that closed at once"]) {
-  test(`a client ${use} refuses the next store, and returns to its own`, async ({ simulation, start }) => {
+  slow(test)(`a client ${use} refuses the next store, and returns to its own`, async ({ simulation, start }) => {
     const first = await start("first");
     await using clerk = first.clerk();
     await using client = first.service.client();
@@ -40,7 +41,7 @@ for (const use of ["after a call", "before its first call", "of a node that clos
   });
 }
 
-test("any other client warns once about a new cluster, and not about a restart", async ({ platform, start }) => {
+slow(test)("any other client warns once about a new cluster, and not about a restart", async ({ platform, start }) => {
   const warnings = [];
   using _warn = stub(console, "warn", (text) => warnings.push(text));
   await using clerk = new Clerk([address], platform);

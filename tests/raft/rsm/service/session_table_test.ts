@@ -128,7 +128,7 @@ Deno.test("SessionTable: above the byte limit, sessions expire in LRU order, but
   assertEquals(table.size, 2, "an expired session releases the bytes of its results");
 });
 
-Deno.test("SessionTable: two tables stay equal under random commands, even if one is repeatedly saved and loaded", () => {
+slow.test("SessionTable: two tables stay equal under random commands, even if one is repeatedly saved and loaded", () => {
   for (let seed = 1; seed <= 40; seed++) {
     const options = { maxSessions: 20, idleMs: 300, maxResultBytes: 60 };
     const random = new SeededRandom(seed);

@@ -1,6 +1,7 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { formatHistory } from "../../../../raft/testing/linearizability/mod.ts";
 import { get, put, sketch } from "./sketch.ts";
+import { slow } from "../../../support/slow.ts";
 
 const command = new URL("../../../check_history.ts", import.meta.url).href;
 
@@ -40,7 +41,7 @@ Deno.test("check-history: exits with 1 for a non-linearizable history, and draws
   assertStringIncludes(page, "<!DOCTYPE html>");
 });
 
-Deno.test("check-history: exits with 3 for unreadable input, and prints the reason", async () => {
+slow.test("check-history: exits with 3 for unreadable input, and prints the reason", async () => {
   for (
     const [text, options, reason] of [
       [good.slice(0, -9), ["history.jsonl"], "line 4: the file ends in the middle of an event"],

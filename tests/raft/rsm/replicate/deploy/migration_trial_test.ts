@@ -43,7 +43,7 @@ async function assertMigrated(cluster: Diaries): Promise<void> {
 }
 
 for (const id of ["n1", "n2"]) {
-  test(`a cursor in a variable skips no batch if ${id} is elected`, {}, async (cluster) => {
+  slow(test)(`a cursor in a variable skips no batch if ${id} is elected`, {}, async (cluster) => {
     await beginDeploy(cluster, withCursor());
     await deploy(cluster, "n2", withCursor());
     await elect(cluster, id);
@@ -72,7 +72,7 @@ slow(test)("frozen non-voters delay neither the trial nor the migration", {}, as
   assertLess(simulation.nowMs - startedMs, 1_000);
 });
 
-test("the node of the trial continues a migration that no other can, and warns", {}, async (cluster) => {
+slow(test)("the node of the trial continues a migration that no other can, and warns", {}, async (cluster) => {
   await beginDeploy(cluster, withCursor());
   let batches = 0;
   await deploy(cluster, "n2", withCursor(() => void (++batches === 2 && cluster.kill("n2"))));

@@ -79,7 +79,7 @@ slow.test("upgrade: calls from before and after the upgrade survive, even with a
   });
 });
 
-Deno.test("upgrade: if the leader ran old entries with a different program, it stops and the other nodes continue", async () => {
+slow.test("upgrade: if the leader ran old entries with a different program, it stops and the other nodes continue", async () => {
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -142,7 +142,7 @@ Deno.test("upgrade: a command that an older member lacks is rejected, and no nod
   });
 });
 
-Deno.test("upgrade: calls do not wait for a member that is stopped", async () => {
+slow.test("upgrade: calls do not wait for a member that is stopped", async () => {
   using simulation = new Simulation({ seed: 5 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
@@ -182,7 +182,7 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
   });
 });
 
-Deno.test("upgrade: a leader makes progress even if it is the only node that replays old entries instead of loading a snapshot", async () => {
+slow.test("upgrade: a leader makes progress even if it is the only node that replays old entries instead of loading a snapshot", async () => {
   using simulation = new Simulation({ seed: 7 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);

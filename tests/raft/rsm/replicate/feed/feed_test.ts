@@ -16,6 +16,7 @@ import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { ManualClock, settle } from "../../../../support/manual_clock.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
+import { slow } from "../../../../support/slow.ts";
 
 /** Returns an answer as a client receives it. */
 function received(answer: FeedAnswer): FeedAnswer {
@@ -55,7 +56,7 @@ function oldestKept(feed: Feed, last: number): number {
 }
 
 for (const [bytes, count, min, max] of [[1000, 6_000, 3_145, 4_194], [1, 90_000, 49_152, 65_536]] as const) {
-  Deno.test(`feed: keeps ${min} to ${max} changes of ${bytes} bytes without a gap, and can encode each answer`, () => {
+  slow.test(`feed: keeps ${min} to ${max} changes of ${bytes} bytes without a gap, and can encode each answer`, () => {
     const feed = new Feed(realClock, realRandom, () => null);
     for (let id = 1; id <= count; id++) feed.publish(id, new Uint8Array(bytes).fill(id));
     let at = oldestKept(feed, count);

@@ -3,6 +3,7 @@ import { assertEquals, assertRejects } from "@std/assert";
 import { CommandError, type ProgramOptions, StateError } from "../../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 interface Till {
   sales: number;
@@ -34,7 +35,7 @@ function test(
 
 const keyed = { idempotencyKey: "a" };
 
-test("every process gets the first result, also after a restart", {}, async (cluster) => {
+slow(test)("every process gets the first result, also after a restart", {}, async (cluster) => {
   await using client = cluster.client();
   const callers = [client, ...cluster.servers.values()];
   assertEquals(await Promise.all(callers.map(({ call }) => call.sell({ a: 1, b: 2 }, keyed))), [1, 1, 1, 1]);

@@ -95,7 +95,7 @@ test("a command that throws schedules and cancels nothing", {}, async (cluster) 
   assertEquals(await cluster.notes(), ["kept"]);
 });
 
-test("timers survive snapshots and restarts, and clients do not see them", {}, async (cluster) => {
+slow(test)("timers survive snapshots and restarts, and clients do not see them", {}, async (cluster) => {
   await cluster.startAll();
   await using client = cluster.client();
   await client.read(() => null);

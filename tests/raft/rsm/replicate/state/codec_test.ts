@@ -7,7 +7,7 @@ import { randomPlain } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
 import { slow } from "../../../../support/slow.ts";
 
-Deno.test("plain codec: random values are equal after encoding and decoding", () => {
+slow.test("plain codec: random values are equal after encoding and decoding", () => {
   const random = new SeededRandom("values");
   for (let round = 0; round < 3_000; round++) {
     const value = randomPlain(random, 4);

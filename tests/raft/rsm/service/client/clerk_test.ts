@@ -435,7 +435,7 @@ Deno.test("Clerk: onWaiting reports why calls are waiting", async () => {
   assertEquals((await lastOf(clerk.get("k", { timeoutMs: 2500 })))?.reason, "unreachable");
 });
 
-Deno.test("Clerk: under random faults every append is executed exactly once", async () => {
+slow.test("Clerk: under random faults every append is executed exactly once", async () => {
   for (let seed = 1; seed <= 40; seed++) {
     const random = seededRandom(seed);
     await using cluster = await FakeCluster.start(3);

@@ -111,7 +111,7 @@ for (const Client of [Clerk, ShardClerk]) {
     }));
 }
 
-Deno.test("replicate() and connect(): commands and reads have spans, and stacks name the caller", async () => {
+slow.test("replicate() and connect(): commands and reads have spans, and stacks name the caller", async () => {
   const [tracer, platform, listen] = [recorder(), new MemoryPlatform(), "127.0.0.1:1"];
   const node = { id: "n1", listen, peers: { n1: listen }, dataDir: "data", platform, clusterName: "shop" };
   await using app = await replicate({

@@ -13,6 +13,7 @@ import {
   TokensClient,
 } from "../../../../../mod.ts";
 import { InProcessCluster } from "../../../../support/in_process_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const platform = new MemoryPlatform();
 const { network, clock } = platform;
@@ -54,7 +55,7 @@ async function refusal(call: () => Promise<unknown>): Promise<string> {
   return error.message;
 }
 
-Deno.test("access: each right allows only the calls that it covers, and refused calls change nothing", async () => {
+slow.test("access: each right allows only the calls that it covers, and refused calls change nothing", async () => {
   await using secured = await SecuredCluster.start();
   await using both = await secured.clerk({ name: "both", read: true, write: true });
   await using reader = await secured.clerk({ name: "reader", read: true });

@@ -205,7 +205,7 @@ Deno.test("Sessions: a snapshot does not contain later commands", () => {
   assertEquals(joined([...slices]).toHex(), expected.toHex());
 });
 
-Deno.test("Sessions: a snapshot can hold many sessions, and results up to the highest allowed serial number", () => {
+slow.test("Sessions: a snapshot can hold many sessions, and results up to the highest allowed serial number", () => {
   const machine = newMachine();
   for (let id = 1; id <= 20_000; id++) machine.apply(open, at(0));
   for (const first of [1, 1025, 4097, maxOutstanding - 1023]) {

@@ -8,6 +8,7 @@ import { ServiceClient } from "../../../../../../raft/rsm/service/client/client.
 import { CallError } from "../../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import { type Action, FakeCluster, operationsIn } from "../../../../../kv/fake_cluster.ts";
 import { setThresholds } from "../../../../../support/thresholds.ts";
+import { slow } from "../../../../../support/slow.ts";
 
 const refuse = { kind: "refuse", reply: { kind: "overloaded", message: "" } } as const;
 
@@ -63,7 +64,7 @@ Deno.test("overload: a renewal is sent while other calls back off, and needs no 
   assertEquals(cluster.network.dialled.length, 1);
 });
 
-Deno.test("overload: excess calls fail early and are never sent", async () => {
+slow.test("overload: excess calls fail early and are never sent", async () => {
   await using cluster = await FakeCluster.start(1);
   await using clerk = cluster.clerk({ timeoutMs: 1_000 });
   await clerk.put("k", "");

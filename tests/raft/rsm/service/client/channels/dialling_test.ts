@@ -7,6 +7,7 @@ import { FakeCluster } from "../../../../../kv/fake_cluster.ts";
 import { ScriptedSocket } from "../../../../wire/scripted_network.ts";
 import { LineCluster, protocol } from "../../line_cluster.ts";
 import { ServiceClient } from "../../../../../../raft/rsm/service/client/client.ts";
+import { slow } from "../../../../../support/slow.ts";
 
 /**
  * Returns a network on which only the address `all:1` can be reached. The host name `all` resolves to one IP address
@@ -26,7 +27,7 @@ function behindOneName(network: Network, servers: readonly (string | null)[]): N
   };
 }
 
-Deno.test("service client: finds the leader behind one name, at any position, even if the first address hangs", async () => {
+slow.test("service client: finds the leader behind one name, at any position, even if the first address hangs", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);
@@ -47,7 +48,7 @@ Deno.test("service client: connects although every server takes 5 s to connect t
     const cluster = new LineCluster(simulation);
     await cluster.startAll();
     const { network } = cluster.platform();
-    const slow: Network = {
+    const slowNetwork: Network = {
       listen: (address, accept) => network.listen(address, accept),
       connect: (address, options) =>
         new Promise((resolve, reject) => {
@@ -59,7 +60,7 @@ Deno.test("service client: connects although every server takes 5 s to connect t
         }),
     };
     const startedMs = simulation.clock.monotonicMs();
-    assertEquals(await cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 }), "1");
+    assertEquals(await cluster.client("client", { network: slowNetwork }).execute("word", { timeoutMs: 60_000 }), "1");
     assertLess(simulation.clock.monotonicMs() - startedMs, 35_000);
   });
 });
@@ -71,7 +72,7 @@ Deno.test("service client: a slow handshake is neither restarted nor duplicated 
     await cluster.startAll();
     const { network } = cluster.platform();
     const dialled: string[] = [];
-    const slow: Network = {
+    const slowNetwork: Network = {
       listen: (address, accept) => network.listen(address, accept),
       async connect(address, options) {
         dialled.push(address);
@@ -80,7 +81,7 @@ Deno.test("service client: a slow handshake is neither restarted nor duplicated 
         return await network.connect(address, options);
       },
     };
-    const executed = cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 });
+    const executed = cluster.client("client", { network: slowNetwork }).execute("word", { timeoutMs: 60_000 });
     await simulation.sleep(1_900);
     assertEquals(dialled.length, 1);
     assertEquals(await executed, "1");
@@ -95,7 +96,7 @@ Deno.test("service client: once an attempt has reached a server, its other attem
     await cluster.startAll();
     const { network } = cluster.platform();
     const [attempts, handshakes]: [string[], string[]] = [[], []];
-    const slow: Network = {
+    const slowNetwork: Network = {
       listen: (address, accept) => network.listen(address, accept),
       async connect(address, options) {
         attempts.push(address);
@@ -106,7 +107,7 @@ Deno.test("service client: once an attempt has reached a server, its other attem
         return await network.connect(address, options);
       },
     };
-    assertEquals(await cluster.client("client", { network: slow }).execute("word", { timeoutMs: 60_000 }), "1");
+    assertEquals(await cluster.client("client", { network: slowNetwork }).execute("word", { timeoutMs: 60_000 }), "1");
     assertEquals([attempts.length, handshakes.toSorted()], [6, cluster.addresses]);
   });
 });

@@ -8,6 +8,7 @@ import { answerRequest } from "../../../../../../raft/rsm/service/server/request
 import type { Network } from "../../../../../../raft/common/ports/network.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { type LineClient, LineCluster } from "../../line_cluster.ts";
+import { slow } from "../../../../../support/slow.ts";
 
 interface Stage {
   readonly simulation: Simulation;
@@ -91,18 +92,21 @@ test("asks nobody about a short stall of a leader at which requests queue", asyn
 });
 
 for (const [others, asks] of [[0, true], [40, false]] as const) {
-  test(`beside ${others} clients, ${asks ? "asks" : "does not ask"} about a stall after slow answers`, async (stage) => {
-    const { simulation, cluster, leader, client, dials } = stage;
-    await client.read("a");
-    for (let at = 0; at < others; at++) await cluster.client(`other${at}`).execute("a");
-    // The next refresh of the members tells the number of clients.
-    await simulation.sleep(5_000);
-    for (const delayMs of [...Array(20).fill(80), 380]) {
-      simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+  slow(test)(
+    `beside ${others} clients, ${asks ? "asks" : "does not ask"} about a stall after slow answers`,
+    async (stage) => {
+      const { simulation, cluster, leader, client, dials } = stage;
       await client.read("a");
-    }
-    assertEquals(dials.length, asks ? 2 : 1);
-  });
+      for (let at = 0; at < others; at++) await cluster.client(`other${at}`).execute("a");
+      // The next refresh of the members tells the number of clients.
+      await simulation.sleep(5_000);
+      for (const delayMs of [...Array(20).fill(80), 380]) {
+        simulation.network.setLinkLatency(leader, "client", { minMs: delayMs, maxMs: delayMs });
+        await client.read("a");
+      }
+      assertEquals(dials.length, asks ? 2 : 1);
+    },
+  );
 }
 
 test("does not take the longer route to a new leader for a queue", async (stage) => {

@@ -42,7 +42,7 @@ async function inCluster(test: (world: World) => Promise<void>, seed = 1): Promi
 }
 
 for (const [mode, limitMs] of [["reset", 1_000], ["drop", 2_500]] as const) {
-  Deno.test(`relay: a client writes through one follower, and returns when it reaches the leader (${mode})`, () =>
+  slow.test(`relay: a client writes through one follower, and returns when it reaches the leader (${mode})`, () =>
     inCluster(async ({ simulation, cluster, leader, follower, other, relayed, timed }) => {
       cut(simulation, "client", [leader, other], mode);
       const clerk = cluster.client("client", {}, [cluster.address(follower)]);
@@ -77,7 +77,7 @@ for (const client of ["a remote client", "an embedded client"]) {
   });
 }
 
-Deno.test("relay: a busy client dials the leader five seconds after it is relayed, and then every five seconds", () =>
+slow.test("relay: a busy client dials the leader five seconds after it is relayed, and then every five seconds", () =>
   inCluster(async ({ simulation, cluster, leader, follower, relayed }) => {
     cut(simulation, "client", [leader], "reset");
     const { network } = cluster.platform();

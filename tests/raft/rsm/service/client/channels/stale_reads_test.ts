@@ -5,6 +5,7 @@ import { HttpApi } from "../../../../../../kv/http/mod.ts";
 import { Simulation } from "../../../../../../raft/testing/mod.ts";
 import { FakeCluster } from "../../../../../kv/fake_cluster.ts";
 import { KvCluster } from "../../../../../support/simulated_cluster.ts";
+import { slow } from "../../../../../support/slow.ts";
 
 const roundTripMs = 100;
 
@@ -138,7 +139,7 @@ for (const who of ["reader", "writer"]) {
     return clerk;
   };
 
-  test(`a ${who} leaves a stuck node within seven seconds, and returns`, async (region) => {
+  slow(test)(`a ${who} leaves a stuck node within seven seconds, and returns`, async (region) => {
     const clerk = await connect(region);
     await region.stall();
     assertEquals(await region.readFor(clerk, 7_000), ["old near", "new far"]);
@@ -197,7 +198,7 @@ for (const fault of ["stuck", "dead", "without a leader"]) {
   });
 }
 
-test("a watch leaves a stuck node, and returns", async (region) => {
+slow(test)("a watch leaves a stuck node, and returns", async (region) => {
   const { simulation } = region;
   const watch = region.client().watch({ key: "k" });
   await watch.started;
