@@ -113,7 +113,9 @@ export async function reportOf(
   const direct = answers.filter(isOwn);
   const followers = direct.some(isLeader) ? [] : addresses.filter((_, at) => isOwn(answers[at]));
   const survey = connections.survey(followers, { clusterName, clusterId }, timeoutMs);
-  const leader = await survey.findLeader(followers);
+  // Concurrently, so that a report takes no longer for a larger group.
+  const leaders = await Promise.all(followers.map((address) => survey.findLeader([address])));
+  const leader = leaders.find((node) => node !== null) ?? null;
   const route = leader && { address: leader.address, asksForRelay: leader.asksForRelay, clusterName, clusterId };
   const found = route && await askStatus(route, connections, timeoutMs);
   const isFound = isOwn(found) && isLeader(found);
