@@ -26,7 +26,8 @@ export type {
   WatchTarget,
 } from "./mod.ts";
 export { Clerk } from "./client/clerk.ts";
-export { ClerkError } from "./client/errors.ts";
+export { ClerkError, type InternalClerkError } from "./client/errors.ts";
+export type { InternalClerkOptions } from "./client/options.ts";
 export { Lock } from "./client/lock.ts";
 export { electionPrefix } from "./operations/locks.ts";
 export { parseTransaction, transactionResultToJson } from "./client/transaction_json.ts";

@@ -10,6 +10,7 @@
  */
 import { callKinds, checkOf, checks, isLifetimeOption } from "./checks.ts";
 import { ClerkError, type ClerkErrorCode } from "./errors.ts";
+import type { ClerkInternals } from "./internals.ts";
 import type { KeyCalls } from "./key_calls.ts";
 import { whenGone } from "./lifetime.ts";
 import { type HeldLock, Lock, type LockClerk, type LockOptions } from "./lock.ts";
@@ -96,7 +97,7 @@ const temporaryCodes = new Set<ClerkErrorCode>([
 export class Election {
   /** The name of the election. */
   readonly name: string;
-  readonly #clerk: ElectionClerk;
+  readonly #clerk: ElectionClerk & ClerkInternals;
   readonly #lock: Lock;
   readonly #expiry: LockExpiry;
 
@@ -302,7 +303,7 @@ export class Leadership implements AsyncDisposable {
       }
       if (kind !== "ok") continue;
       this.#value = value;
-      this.#held.renewalListeners.add(this.#onRenewal);
+      this.#held["renewalListeners"].add(this.#onRenewal);
       return;
     }
   }

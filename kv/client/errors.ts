@@ -8,7 +8,11 @@ import type { Outcome, WriteFailure } from "../state/store.ts";
 import { type Operation, operationText } from "../operations/mod.ts";
 import { isQuery, type KvQuery, queryText } from "../operations/queries.ts";
 import type { RefusalCode } from "../../raft/common/encoding/wire_messages.ts";
-import { type CallError, withRefusal } from "../../raft/rsm/service/client/contracts/call_error.ts";
+import {
+  type CallError,
+  type InternalCallError,
+  withRefusal,
+} from "../../raft/rsm/service/client/contracts/call_error.ts";
 import { replacedMessage } from "../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { shareAcrossCopies } from "../../raft/common/ports/errors.ts";
 
@@ -75,18 +79,6 @@ export class ClerkError extends Error {
   readonly code: ClerkErrorCode;
   /** If the outcome of `ShardTokens.add` is unknown, the string that it would have returned. Logging omits it. */
   declare readonly secret?: string;
-  /**
-   * Why the server rejected the request, if a client acts on that reason.
-   *
-   * @internal
-   */
-  declare readonly refusal?: RefusalCode;
-  /**
-   * If a step of a transaction failed, the part of the message that says why.
-   *
-   * @internal
-   */
-  declare readonly stepProblem?: string;
 
   /** Created by the Clerk. */
   constructor(code: ClerkErrorCode, message: string, options?: ErrorOptions) {
@@ -100,6 +92,14 @@ export class ClerkError extends Error {
   static {
     shareAcrossCopies(this, "ClerkError");
   }
+}
+
+/** A {@link ClerkError} with the properties that only Balsa reads. */
+export interface InternalClerkError extends ClerkError {
+  /** Why the server rejected the request, if a client acts on that reason. */
+  readonly refusal?: RefusalCode;
+  /** If a step of a transaction failed, the part of the message that says why. */
+  readonly stepProblem?: string;
 }
 
 /** Creates the error for an invalid argument. */
@@ -195,11 +195,15 @@ const upgradeHint = "; it probably runs an older release, so upgrade it";
 /** Returns whether a call was refused because the cluster's version, or its leader's release, is too old for it. */
 export function needsNewerCluster(error: unknown): boolean {
   if (!(error instanceof ClerkError)) return false;
-  return error.refusal === "unknownKind" || error.refusal === "premature";
+  const { refusal }: InternalClerkError = error;
+  return refusal === "unknownKind" || refusal === "premature";
 }
 
 /** Converts a {@link CallError} to the {@link ClerkError} that the caller receives. */
-export function callFailure({ outcome, reason, message, cause, refusal }: CallError, item: unknown): ClerkError {
+export function callFailure(
+  { outcome, reason, message, cause, refusal }: InternalCallError,
+  item: unknown,
+): ClerkError {
   const options = cause === undefined ? {} : { cause };
   const call = item as Operation | KvQuery;
   const text = isQuery(call) ? queryText(call) : operationText(call);

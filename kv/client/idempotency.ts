@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "./errors.ts";
-import type { ClerkOptions, WriteOptions } from "./options.ts";
+import type { ClerkOptions, InternalWriteOptions, WriteOptions } from "./options.ts";
 import type { ToResult } from "./results.ts";
 import { defaultRetentionMs } from "../limits.ts";
 import { type Idempotent, retentionMs as retentionLimits } from "../operations/idempotent.ts";
@@ -76,7 +76,10 @@ export class IdempotencyKeys {
     return toResult(resultIn(outcome.record, outcomeShape), operation, false);
   }
 
-  #keyed(operation: Operation, { idempotencyKey, idempotencyPart = 0, attemptOf }: WriteOptions): KeyedOperation {
+  #keyed(
+    operation: Operation,
+    { idempotencyKey, idempotencyPart = 0, attemptOf }: InternalWriteOptions,
+  ): KeyedOperation {
     const invalid = (problem: string): ClerkError =>
       new ClerkError("invalid", `Cannot ${operationText(operation)}: ${problem}`);
     const problem = operation.kind === "idempotent" ? "it has one already" : keyProblem(idempotencyKey);

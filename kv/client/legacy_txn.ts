@@ -1,10 +1,10 @@
 /**
- * Runs a `txn` as a `transaction` in the clusters of releases 0.1 and 0.2; see `TxnOptions.fallback`.
+ * Runs a `txn` as a `transaction` in the clusters of releases 0.1 and 0.2; see `InternalTxnOptions.fallback`.
  *
  * @module
  */
 import { needsNewerCluster } from "./errors.ts";
-import type { TxnOptions, WriteOptions } from "./options.ts";
+import type { InternalTxnOptions, WriteOptions } from "./options.ts";
 import { isOne, type ToResult, transactionResult } from "./results.ts";
 import type { TransactionResult } from "../state/results.ts";
 import { type Operation, operations } from "../operations/mod.ts";
@@ -32,7 +32,7 @@ export class TxnFallback {
   /** Runs the steps as a `txn` if the cluster accepts that, and otherwise without results. */
   async run(
     branches: Branches<WriteStep>,
-    options: TxnOptions,
+    options: InternalTxnOptions,
     clock: Clock,
     execute: Execute,
   ): Promise<TransactionResult> {

@@ -5,20 +5,20 @@
  */
 import { ClerkError } from "./errors.ts";
 import { withoutKey } from "./idempotency.ts";
-import { closedError, type Lifetime } from "./lifetime.ts";
-import { anyOf, type CallOptions, checkedTimeout } from "./options.ts";
+import type { ClerkInternals } from "./internals.ts";
+import { closedError } from "./lifetime.ts";
+import { anyOf, type CallOptions, checkedTimeout, type InternalCallOptions } from "./options.ts";
 import { Backoff, type Clock, type Random, sleep } from "../../raft/common/ports/clock.ts";
 
-/** The part of a client that a waiting call uses. */
+/** The part of a client that a waiting call uses, besides the `lifetime` of its {@link ClerkInternals}. */
 export interface WaitingClient {
   readonly clock: Clock;
-  readonly lifetime?: Lifetime;
 }
 
 /** Options of calls that share one timeout. */
-export type SharedDeadline<Options extends CallOptions> =
+export type SharedDeadline<Options extends InternalCallOptions> =
   & Options
-  & Required<Pick<CallOptions, "timeoutMs" | "sinceMs">>;
+  & Required<Pick<InternalCallOptions, "timeoutMs" | "sinceMs">>;
 
 /**
  * Returns the options to pass to each request of a call, so that all its requests share one deadline. The options hold
@@ -26,7 +26,7 @@ export type SharedDeadline<Options extends CallOptions> =
  * that was left for the last request. `defaultMs` applies if `timeoutMs` is not set. Calls that wait for other clients
  * use Infinity as `defaultMs`. Throws a {@link ClerkError} if the timeout is invalid.
  */
-export function sharedDeadline<Options extends CallOptions>(
+export function sharedDeadline<Options extends InternalCallOptions>(
   options: Options,
   clock: Clock,
   defaultMs = Infinity,
@@ -53,7 +53,7 @@ export interface PollOptions extends CallOptions {
 export async function poll<Found>(
   client: WaitingClient & { readonly random: Random },
   { attempt, timeoutReason, nextMs = () => Infinity, ...options }: PollOptions,
-  check: (limits: SharedDeadline<CallOptions>) => Promise<Found | undefined>,
+  check: (limits: SharedDeadline<InternalCallOptions>) => Promise<Found | undefined>,
 ): Promise<Found> {
   const { clock, random } = client;
   // The attempts are different requests, so they must not share an idempotency key.
@@ -67,7 +67,7 @@ export async function poll<Found>(
     if (clock.monotonicMs() >= sinceMs + timeoutMs) {
       throw new ClerkError("timeout", `Cannot ${attempt}: ${timeoutReason}`);
     }
-    if (client.lifetime?.hasEnded) throw closedError(attempt);
+    if ((client as ClerkInternals).lifetime?.hasEnded) throw closedError(attempt);
     const found = await check(limits);
     if (found !== undefined) return found;
     const nowMs = clock.monotonicMs();
@@ -78,9 +78,9 @@ export async function poll<Found>(
 }
 
 /** Waits for `delayMs`, or until `signal` is aborted or the client is closed. Never rejects. */
-export async function pause({ clock, lifetime }: WaitingClient, delayMs: number, signal?: AbortSignal): Promise<void> {
+export async function pause(client: WaitingClient, delayMs: number, signal?: AbortSignal): Promise<void> {
   const closed = new AbortController();
-  const stopListening = lifetime?.onEnd(() => closed.abort());
-  await sleep(clock, delayMs, anyOf(closed.signal, signal)).catch(() => {});
+  const stopListening = (client as ClerkInternals).lifetime?.onEnd(() => closed.abort());
+  await sleep(client.clock, delayMs, anyOf(closed.signal, signal)).catch(() => {});
   stopListening?.();
 }

@@ -55,11 +55,6 @@ export const isTraced = {
   update: true,
   updateJson: true,
   close: false,
-  // Internal methods.
-  countLeased: false,
-  countShardsWith: false,
-  rangeWithTtls: false,
-  write: false,
 } as const;
 
 /** Returns the names of the traced methods. It is a type error if `table` lacks a method of `Client`. */

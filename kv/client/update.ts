@@ -12,7 +12,15 @@
  */
 import { ClerkError } from "./errors.ts";
 import { hasKey } from "./idempotency.ts";
-import type { CallOptions, GetOptions, Transaction, TransactionStep, TtlOptions, WriteOptions } from "./options.ts";
+import type {
+  CallOptions,
+  GetOptions,
+  InternalWriteOptions,
+  Transaction,
+  TransactionStep,
+  TtlOptions,
+  WriteOptions,
+} from "./options.ts";
 import { poll, sharedDeadline } from "./shared_time.ts";
 import { keepsTtl } from "./ttl.ts";
 import type { Turn, Turns } from "./turns.ts";
@@ -66,7 +74,7 @@ class Update {
   readonly #limits: CallOptions;
   readonly #ttl: Pick<TtlOptions, "ttlMs" | "keepTtl">;
   /** The options of a request with the idempotency key; null if the call has none. */
-  readonly #keyed: WriteOptions | null;
+  readonly #keyed: InternalWriteOptions | null;
   #isReplayed = false;
 
   constructor(clerk: UpdateClerk, turn: Turn, key: string, change: Change, options: TtlOptions) {

@@ -203,7 +203,7 @@ export class Watch implements AsyncIterableIterator<WatchEvent>, AsyncDisposable
   }
 
   /** @internal */
-  get progress(): WatchProgress {
+  protected get progress(): WatchProgress {
     const { dueMs, index } = this.#source.progress();
     const isBuffering = this.#at < this.#events.length || this.#position.offset > 0;
     return { dueMs, index: isBuffering ? null : index ?? this.#position.index };

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { Page, RangeOptions } from "./options.ts";
+import type { InternalCallOptions, Page, RangeOptions } from "./options.ts";
 import { fromNow, type WatchedState, type WatchProgress, type WatchSource } from "./watch.ts";
 import type { WatchPoller } from "./watch_poller.ts";
 import { readWatched } from "./watch_snapshot.ts";
@@ -14,7 +14,7 @@ import { ClusterScope } from "../../raft/rsm/service/client/contracts/cluster_sc
 
 interface StoreClient {
   readonly clock: Clock;
-  range(options: RangeOptions): Promise<Page<RangeEntry>>;
+  range(options: RangeOptions & InternalCallOptions): Promise<Page<RangeEntry>>;
 }
 
 /** See {@link WatchSource}. */

@@ -8,8 +8,8 @@ import { incrementWithoutTxn } from "./legacy_increment.ts";
 import { etagOf, matches, preconditionsOf, testsOfWrite, type VersionTest } from "./preconditions.ts";
 import { json, noContent, problem, type Reply, safeHeaders, valueField, valueReply } from "./replies.ts";
 import { invalid } from "./request.ts";
-import { ClerkError, needsNewerCluster } from "../client/errors.ts";
-import type { TransactionWrite } from "../client/options.ts";
+import { ClerkError, type InternalClerkError, needsNewerCluster } from "../client/errors.ts";
+import type { InternalTxnOptions, TransactionWrite } from "../client/options.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { StepResult, TransactionResult } from "../state/results.ts";
 import type { ReadResult } from "../state/store.ts";
@@ -80,7 +80,7 @@ export async function putKey(call: Call): Promise<Reply> {
   if (keepTtl && (lease ?? ttlMs) !== undefined) throw invalid("keepTtl cannot be combined with ttl or lease");
   const put = { kind: "put", key, value, ttlMs, lease, keepTtl } as const;
   const tests = testsOfWrite(request);
-  if (tests === null) return written(await clerk.write(put, once));
+  if (tests === null) return written(await clerk["write"](put, once));
   const [test] = tests;
   // `putIfVersion` can only require one version, and can neither keep a TTL nor attach a lease.
   const requiresOneVersion = tests.length === 1 && test?.isEqual === true;
@@ -104,7 +104,8 @@ async function writeIf(call: Call, tests: readonly VersionTest[], write: Transac
   if (tests.length === 0) await clerk.transaction({ compare: [{ key, absent: true }] }, once);
   for (const [idempotencyPart, { version, isEqual }] of tests.entries()) {
     const transaction = { compare: [{ key, version }], [isEqual ? "then" : "else"]: [write] };
-    const { succeeded, results: [result] } = await clerk.txn(transaction, { ...once, idempotencyPart, fallback: true });
+    const options: InternalTxnOptions = { ...once, idempotencyPart, fallback: true };
+    const { succeeded, results: [result] } = await clerk.txn(transaction, options);
     if (succeeded === isEqual) return written(result?.kind === "put" ? result.version : undefined);
   }
   return mismatch("write", key);
@@ -112,13 +113,14 @@ async function writeIf(call: Call, tests: readonly VersionTest[], write: Transac
 
 /** Appends the body to a key. */
 export async function appendKey({ clerk, name: key, body: value, once }: Call): Promise<Reply> {
-  return written(await clerk.write({ kind: "append", key, value }, once));
+  return written(await clerk["write"]({ kind: "append", key, value }, once));
 }
 
 /** Adds to a key. Only a transaction returns both the sum and the version. */
 export async function incrementKey({ clerk, name: key, query: { by = 1, ttl: ttlMs }, once }: Call): Promise<Reply> {
   const fallback = (): Promise<TransactionResult> => incrementWithoutTxn(clerk, key, by);
-  const { results } = await clerk.txn({ then: [{ kind: "increment", key, by, ttlMs }] }, { ...once, fallback })
+  const options: InternalTxnOptions = { ...once, fallback };
+  const { results } = await clerk.txn({ then: [{ kind: "increment", key, by, ttlMs }] }, options)
     .catch((error) => {
       throw asIncrementError(error, key);
     });
@@ -128,8 +130,10 @@ export async function incrementKey({ clerk, name: key, query: { by = 1, ttl: ttl
 
 /** Rewords the error of a transaction's only step. The client has sent no transaction, so it should not read of one. */
 function asIncrementError(error: unknown, key: string): unknown {
-  if (!(error instanceof ClerkError) || error.stepProblem === undefined) return error;
-  return new ClerkError(error.code, `Cannot increment ${quote(key)}: ${error.stepProblem}`);
+  if (!(error instanceof ClerkError)) return error;
+  const { stepProblem }: InternalClerkError = error;
+  if (stepProblem === undefined) return error;
+  return new ClerkError(error.code, `Cannot increment ${quote(key)}: ${stepProblem}`);
 }
 
 /** Deletes a key, if the request's preconditions hold. */

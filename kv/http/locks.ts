@@ -56,9 +56,9 @@ async function acquire(call: Call, name: string): Promise<Grant | null> {
       await release(call, name, result.token);
     }
     if (!keyed && clock.monotonicMs() >= deadlineMs) return null;
-    if (keyed && wait === 0 && await clerk.lockQueue.decline(name, keyed)) return null;
+    if (keyed && wait === 0 && await clerk["lockQueue"].decline(name, keyed)) return null;
     // After the queue, one more attempt shows whether the lock is held or the cluster is unavailable.
-    const outcome = await asStream(call, () => clerk.lockQueue.wait(name, leaseMs, deadlineMs, signal, keyed));
+    const outcome = await asStream(call, () => clerk["lockQueue"].wait(name, leaseMs, deadlineMs, signal, keyed));
     if (outcome.kind === "granted") {
       return { token: outcome.token, expiresMs: keyed ? null : outcome.sentAtMs + leaseMs };
     }

@@ -4,8 +4,16 @@
  *
  * @module
  */
-import type { ClerkOptions, Consistency, ReadResult, Value } from "../../mod.ts";
-import { Clerk, ClerkError, type ClientWaiting, kvStatusOf, ShardClerk, ShardTokens } from "../../kv/internal.ts";
+import type { Consistency, ReadResult, Value } from "../../mod.ts";
+import {
+  Clerk,
+  ClerkError,
+  type ClientWaiting,
+  type InternalClerkOptions,
+  kvStatusOf,
+  ShardClerk,
+  ShardTokens,
+} from "../../kv/internal.ts";
 import {
   askLeader,
   MembersClient,
@@ -131,7 +139,7 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
   let isPolling = false;
   const { tls, token, clusterName = "", offline } = target;
   const network = offline?.network ?? realNetwork;
-  const options: ClerkOptions = {
+  const options: InternalClerkOptions = {
     tls,
     token,
     network,

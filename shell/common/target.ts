@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { ClerkOptions, TlsOptions } from "../../mod.ts";
+import type { TlsOptions } from "../../mod.ts";
+import type { InternalClerkOptions } from "../../kv/internal.ts";
 import {
   defaultAddress,
   exposureProblem,
@@ -42,7 +43,7 @@ export interface ClusterTarget {
 }
 
 /** A stopped node's store, and the options with which a client in this process reaches it. */
-interface OfflineStore extends Required<Pick<ClerkOptions, "network" | "ownNode">> {
+interface OfflineStore extends Required<Pick<InternalClerkOptions, "network" | "ownNode">> {
   /** The data directory, as the user wrote it. */
   readonly directory: string;
 }

@@ -153,7 +153,7 @@ export class Queue<Data = unknown> {
     handler: Job extends unknown ? (job: NoInfer<Job> & QueueJob<Data>) => unknown : never,
     options: WorkOptions<Data> = {},
   ): QueueWorker {
-    const { lifetime } = this.#clerk;
+    const lifetime = this.#clerk["lifetime"];
     if (lifetime.hasEnded || lifetime.server?.isGone) throw closedError("start the worker");
     return new QueueWorker(this.#clerk, this.#keys, handler as (job: RunningJob) => unknown, options as WorkOptions);
   }

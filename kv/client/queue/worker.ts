@@ -70,7 +70,7 @@ export class QueueWorker implements AsyncDisposable {
 
   async #run(): Promise<void> {
     const context = this.#context;
-    const { lifetime } = context.clerk;
+    const lifetime = context.clerk["lifetime"];
     const { signal } = this.#closing;
     const stop = (): void => this.#closing.abort();
     const listeners = [lifetime.onEnd(stop), lifetime.server?.onGone(stop)];

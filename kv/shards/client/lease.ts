@@ -89,7 +89,7 @@ export class ShardsLease implements AsyncDisposable {
    *
    * @internal
    */
-  async idAt(shard: number, options: CallOptions): Promise<number | null> {
+  protected async idAt(shard: number, options: CallOptions): Promise<number | null> {
     if (!this.isHeld) return null;
     const known = this.#leases.get(shard);
     if (known !== undefined) return known.id;
@@ -113,10 +113,10 @@ export class ShardsLease implements AsyncDisposable {
    *
    * @internal
    */
-  abandon(reason: string): void {
+  protected abandon(reason: string): void {
     this.#wasHeldAtClose = reason === closedReason;
     this.#end();
-    for (const lease of this.#leases.values()) lease.stopRenewing();
+    for (const lease of this.#leases.values()) lease["stopRenewing"]();
     this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${reason}`));
   }
 

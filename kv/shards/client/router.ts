@@ -7,7 +7,7 @@
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
-import type { CallOptions } from "../../client/options.ts";
+import type { CallOptions, InternalCallOptions } from "../../client/options.ts";
 import type { Lifetime } from "../../client/lifetime.ts";
 import { poll } from "../../client/shared_time.ts";
 import { Connections, expectCluster } from "../connections.ts";
@@ -114,7 +114,8 @@ export class ShardRouter {
     const attempt = "find out which groups own the shards";
     const reason = "the controller has no configuration yet; add a group with: balsa shards join GROUP ADDRESSES";
     const { settings: { clock, random }, lifetime, onEmpty } = this.#options;
-    return await poll({ clock, random, lifetime }, { ...options, attempt, timeoutReason: reason }, async (limits) => {
+    const client = { clock, random, lifetime };
+    return await poll(client, { ...options, attempt, timeoutReason: reason }, async (limits) => {
       // The caller's scope must not become tied to the controller's cluster.
       const found = await this.#read({ ...limits, scope: undefined });
       if (found !== null) return found;
@@ -304,7 +305,7 @@ export class ShardRouter {
   }
 
   /** Reads and caches the newest configuration. */
-  async #read(options: CallOptions): Promise<ShardConfiguration | null> {
+  async #read(options: InternalCallOptions): Promise<ShardConfiguration | null> {
     const { configurations } = this.#options;
     const found = await configurations.latest(options);
     if (found === null) return null;

@@ -4,7 +4,7 @@
  * @module
  */
 import { StoreCalls, type StoreCallsOptions } from "../../client/store_calls.ts";
-import { ClerkError } from "../../client/errors.ts";
+import { ClerkError, type InternalClerkError } from "../../client/errors.ts";
 import {
   type CallOptions,
   cursorOf,
@@ -83,7 +83,9 @@ export class SingleShardClient extends StoreCalls {
         index,
       };
     }).catch((error) => {
-      if (error instanceof ClerkError && error.refusal === "unknownKind") return this.range(options);
+      if (error instanceof ClerkError && (error as InternalClerkError).refusal === "unknownKind") {
+        return this.range(options);
+      }
       throw error;
     });
   }

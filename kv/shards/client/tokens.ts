@@ -4,7 +4,7 @@
  * @module
  */
 import { ClerkError } from "../../client/errors.ts";
-import type { CallOptions } from "../../client/options.ts";
+import type { CallOptions, InternalCallOptions } from "../../client/options.ts";
 import type { ShardConfiguration } from "../config.ts";
 import { ShardController } from "./controller.ts";
 import type { ShardControllerOptions } from "./controller_options.ts";
@@ -91,7 +91,7 @@ export class ShardTokens implements AsyncDisposable {
   }
 
   /** Returns the newest configuration if it can be read, which needs no token, and has the secret's hash. */
-  async #configurationWith(secret: string, options: CallOptions): Promise<ShardConfiguration | null> {
+  async #configurationWith(secret: string, options: InternalCallOptions): Promise<ShardConfiguration | null> {
     const configuration = await this.#controller.query(undefined, options).catch(() => null);
     const token = new TokenTable(configuration?.tokens).find(presentedToken(secret));
     return token === null ? null : configuration;
@@ -99,7 +99,7 @@ export class ShardTokens implements AsyncDisposable {
 
   /** Changes the tokens; returns the configuration that has the change. */
   async #change(attempt: string, command: TokenCommand, options: CallOptions): Promise<ShardConfiguration> {
-    const change = await this.#controller.changeTokens(command, options);
+    const change = await this.#controller["changeTokens"](command, options);
     switch (change.kind) {
       case "changed":
       case "unchanged":

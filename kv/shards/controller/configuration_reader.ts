@@ -5,7 +5,12 @@
  */
 import { Clerk } from "../../client/clerk.ts";
 import { ClerkError } from "../../client/errors.ts";
-import { type CallOptions, type ClerkOptions, defaultTimeoutMs, type GetOptions } from "../../client/options.ts";
+import {
+  type CallOptions,
+  defaultTimeoutMs,
+  type GetOptions,
+  type InternalClerkOptions,
+} from "../../client/options.ts";
 import { type SharedDeadline, sharedDeadline } from "../../client/shared_time.ts";
 import { controllerClusterName, type ShardConfiguration } from "../config.ts";
 import { configurationFromCbor } from "../config_codec.ts";
@@ -19,7 +24,7 @@ export class ConfigurationReader implements AsyncDisposable {
   readonly #timeoutMs: number;
 
   /** `servers` are the controller's addresses, `HOST:PORT`. */
-  constructor(servers: readonly string[], options: ClerkOptions = {}) {
+  constructor(servers: readonly string[], options: InternalClerkOptions = {}) {
     this.clerk = new Clerk(servers, { clusterName: controllerClusterName, ...options, sessions: false });
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
   }

@@ -4,7 +4,7 @@
  * @module
  */
 import { Clerk } from "../../client/clerk.ts";
-import type { CallOptions, ClerkOptions, GetOptions } from "../../client/options.ts";
+import type { CallOptions, ClerkOptions, GetOptions, InternalClerkOptions } from "../../client/options.ts";
 import { answerOf, type GroupAnswer, latestKey, questionKey, writeOf } from "../controller/configurations.ts";
 import { ConfigurationReader } from "../controller/configuration_reader.ts";
 import { controllerClusterName, type GroupId, type ShardChange, type ShardConfiguration } from "../config.ts";
@@ -56,7 +56,8 @@ export class ConfigurationWriter extends ConfigurationReader {
     };
     super(servers, { ...options, connect });
     this.#connects = connects;
-    this.#writer = new Clerk(servers, { ...options, clusterName: controllerClusterName, connect });
+    const settings: InternalClerkOptions = { ...options, clusterName: controllerClusterName, connect };
+    this.#writer = new Clerk(servers, settings);
   }
 
   /** Returns the number of the newest configuration, and the controller's question. */

@@ -167,7 +167,7 @@ export class Store {
     // `ShardTokens` would generate a secret that differs between two runs of a seed.
     const token = `${name}.secret`;
     await using controller = this.#controller();
-    await controller.changeTokens({ kind: "add", ...rights, hash: presentedToken(token).hash });
+    await controller["changeTokens"]({ kind: "add", ...rights, hash: presentedToken(token).hash });
     await controller.settled();
     return token;
   }

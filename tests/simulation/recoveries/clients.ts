@@ -6,6 +6,7 @@
  */
 import { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError } from "../../../kv/client/errors.ts";
+import type { InternalClerkOptions } from "../../../kv/client/options.ts";
 import type { Platform } from "../../../raft/server/platform.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
@@ -172,7 +173,8 @@ export class Clients {
       const client = await RpcClient.connect(network, address, { clock, ...options });
       return watched(client, () => onDone(client.server));
     };
-    return new Clerk(addresses(), { network, clock, random, connect, timeoutMs });
+    const settings: InternalClerkOptions = { network, clock, random, connect, timeoutMs };
+    return new Clerk(addresses(), settings);
   }
 }
 

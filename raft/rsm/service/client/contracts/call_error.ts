@@ -42,12 +42,6 @@ export class CallError extends Error {
   readonly reason: CallErrorReason;
   /** If the outcome of `TokensClient.add` is unknown, the string that it would have returned. Logging omits it. */
   declare readonly secret?: string;
-  /**
-   * Why the server rejected the request, if a client acts on that reason.
-   *
-   * @internal
-   */
-  declare readonly refusal?: RefusalCode;
 
   /** Creates the error. */
   constructor(outcome: CallError["outcome"], reason: CallErrorReason, message: string, options?: ErrorOptions) {
@@ -59,6 +53,12 @@ export class CallError extends Error {
   static {
     shareAcrossCopies(this, "CallError");
   }
+}
+
+/** A {@link CallError} with the property that only Balsa reads. */
+export interface InternalCallError extends CallError {
+  /** Why the server rejected the request, if a client acts on that reason. */
+  readonly refusal?: RefusalCode;
 }
 
 /** Whether a call's failure may go away by itself, so that a stream should try again. */
