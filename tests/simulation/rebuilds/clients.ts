@@ -36,7 +36,8 @@ export class Program {
   constructor(simulation: Simulation, name: string, addresses: readonly string[], isLegacy: boolean) {
     const ports = simulation.process(name).start();
     const connect: Connect = async (address, options) => {
-      const client = await RpcClient.connect(ports.network, address, { clock: ports.clock, ...options });
+      // The check of the dial would see the real id, and the Clerk would get two ids for one server.
+      const client = await RpcClient.connect(ports.network, address, { clock: ports.clock, ...options, cluster: null });
       return {
         get isOpen(): boolean {
           return client.isOpen;
