@@ -52,7 +52,10 @@ export abstract class JsonCalls {
    * console.log(await clerk.getJson("users/2")); // null
    * ```
    */
-  async putJson<Type = unknown>(key: string, value: Type, options: PutOptions = {}): Promise<void> {
+  putJson<Type = unknown>(key: string, value: Type, options?: PutOptions): Promise<void>;
+  /** The same. Only with a second signature does TypeScript accept a subclass or stand-in with a narrower `value`. */
+  putJson<Type = unknown>(key: string, value: Type, options?: PutOptions): Promise<void>;
+  async putJson(key: string, value: unknown, options: PutOptions = {}): Promise<void> {
     checks.put.assert("putJson()", options);
     await this.put(key, toJson(key, value), options);
   }
