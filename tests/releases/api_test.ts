@@ -80,6 +80,11 @@ const edits: readonly (readonly [from: string, to: string, problem: string | nul
     "send<Sent extends Page<string>>(value: unknown, onSent: Sent extends unknown ? (page: Sent) => void : never",
     null,
   ],
+  [
+    "send(value: unknown, onSent: (page: Page<string>) => void",
+    "send<Sent extends Base>(value: unknown, onSent: [Sent] extends [never] ? unknown : (page: Sent) => void",
+    "Client.send(parameter 2)(parameter 1).items: was removed",
+  ],
   ["send(value: unknown", "send<Type = unknown>(value: Type", null],
   ["unknown>>", "void>> & ThisType<Base> & { [K in Key]?: unknown }", null],
   ["{ [K in Key]?: number }", "Record<string, number>", null],

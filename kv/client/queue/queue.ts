@@ -43,6 +43,7 @@ import {
   dueProblem,
   type FailedJob,
   idProblem,
+  type JobHandler,
   nameProblem,
   prepareCheck,
   type PreparedJob,
@@ -148,9 +149,12 @@ export class Queue<Data = unknown> {
    */
   // Callers get the default of `Job`. In a test's stand-in for this method, the conditional type resolves by the
   // constraint instead, so that the test may pass a job without `postpone` and `fail`. With overloads, or with `Data` in
-  // the type parameter, a union of queues would not be callable.
+  // the type parameter, a union of queues would not be callable. `Job` is `never` while TypeScript infers the type
+  // arguments of a wrapper, as in `work(logged((job) => job.data))`.
   work<Job extends QueueJob = RunningJob>(
-    handler: Job extends unknown ? (job: NoInfer<Job> & QueueJob<Data>) => unknown : never,
+    handler: [Job] extends [never] ? JobHandler<Data>
+      : Job extends unknown ? (job: NoInfer<Job> & QueueJob<Data>) => unknown
+      : never,
     options: WorkOptions<Data> = {},
   ): QueueWorker {
     const lifetime = this.#clerk["lifetime"];

@@ -83,10 +83,22 @@ export function alternativesOf(type: Type, api: Api): Type[] {
   }
 }
 
-/** Returns `Then` for `Known extends unknown ? Then : Else`, and null for any other type. */
-function branchTakenBy({ name, parts: [checked, bound, then] }: Extract<Type, { kind: "form" }>): Type | null {
-  if (name !== "conditional" || checked?.kind !== "named") return null;
-  return bound?.kind === "keyword" && bound.name === "unknown" ? then ?? null : null;
+/** Returns the branch that `Known extends unknown` or `[Known] extends [never]` takes, and null for any other type. */
+function branchTakenBy({ name, parts }: Extract<Type, { kind: "form" }>): Type | null {
+  if (name !== "conditional") return null;
+  const [checked, bound, then = null, otherwise = null] = parts;
+  if (checked?.kind === "named" && isKeyword(bound, "unknown")) return then;
+  if (onlyElementOf(checked)?.kind === "named" && isKeyword(onlyElementOf(bound), "never")) return otherwise;
+  return null;
+}
+
+function isKeyword(type: Type | undefined, name: string): boolean {
+  return type?.kind === "keyword" && type.name === name;
+}
+
+function onlyElementOf(type: Type | undefined): Type | undefined {
+  const isSingleton = type?.kind === "form" && type.name === "tuple" && type.parts.length === 1;
+  return isSingleton ? type.parts[0] : undefined;
 }
 
 /** Returns what a type adds to an intersection. `ThisType` and a mapped type with `?` require nothing. */

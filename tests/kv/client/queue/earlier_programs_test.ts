@@ -56,6 +56,15 @@ test("one loop can still start the workers of queues with different data", async
   assertEquals(seen, ["a"]);
 });
 
+test("a generic wrapper of an inline handler still gets the type of the data", async (world) => {
+  const seen: string[] = [];
+  const logged = <Data>(handler: JobHandler<Data>): JobHandler<Data> => (job) => handler(job);
+  await world.add("a");
+  (world.queue as Queue<string>).work(logged(({ data }) => seen.push(data.toUpperCase())));
+  await world.drained();
+  assertEquals(seen, ["A"]);
+});
+
 test("a handler that a spy on work() has captured still takes a hand-built job", async (world) => {
   const seen: unknown[] = [];
   const call: Parameters<Queue["work"]> = [({ data }) => seen.push(data)];
