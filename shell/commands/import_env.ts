@@ -6,21 +6,25 @@
 import { basename } from "node:path";
 import { CommandFailed } from "../common/failure.ts";
 
-/** The start of an assignment. A key in base64 also ends in equals signs, but a delimiter follows them. */
-const assignment = /^(?<isExported>export\s+)?(?<name>[A-Za-z_][\w.-]*)\s*=(?![=,;])/;
+/** The start of an assignment, or of a row of CSV such as `user=1,Ada`. */
+const assignment = /^(?:export\s+)?[\w.:-]+\s*=/;
 
-/** The usual names: `.env`, `app.env` and `.env.local`, but not `.env.csv`. */
-const fileName = /\.env$|^\.env\.(?!csv$)/i;
+/** One that is unlikely in CSV. `SEP=` names the delimiter, and a delimiter follows the padding of a key in base64. */
+const typicalAssignment = /^(?!SEP=.?$)(?:export\s+[\w.-]+|[A-Z_][A-Z\d_.-]*)\s*=(?![=,;])/;
+
+const csvName = /\.csv(?:\.gz)?$/i;
+
+/** Such as `.env`, `.envrc`, `.env-prod` and `app.env.local`. */
+const envName = /\.env(?:rc)?(?:$|[.-])/i;
 
 /** Throws {@link CommandFailed} if `firstBlock` begins a `.env` file. `path` is undefined for standard input. */
 export function refuseEnvFile(firstBlock: Uint8Array, path: string | undefined): void {
+  const name = basename(path ?? "");
+  if (csvName.test(name)) return;
   const lines = new TextDecoder().decode(firstBlock).split("\n").map((line) => line.trim());
   const at = lines.findIndex((line) => line !== "" && !line.startsWith("#"));
-  const { isExported, name } = assignment.exec(lines[at] ?? "")?.groups ?? {};
-  if (name === undefined) return;
-  // `user=1,Ada` is more likely a row of CSV, unless the file's name says otherwise.
-  const mayBeCsv = name !== name.toUpperCase() && isExported === undefined;
-  if (mayBeCsv && !fileName.test(basename(path ?? ""))) return;
+  const pattern = envName.test(name) ? assignment : typicalAssignment;
+  if (!pattern.test(lines[at] ?? "")) return;
   throw new CommandFailed(
     `Cannot import line ${at + 1}: this looks like a .env file, and import does not read that format; ` +
       "write the keys as a JSON object, or add the header key,value if it is CSV",

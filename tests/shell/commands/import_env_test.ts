@@ -29,12 +29,18 @@ Deno.test("import: refuses a .env file, and stores nothing", async () => {
     ["settings", "# no comma\nPORT=80\n"],
     ["app.env", "hosts=a,b\n"],
     [".env.local", "hosts=a,b\n"],
+    ["app.env.production", "hosts=a,b\n"],
+    [".envrc", "hosts=a,b\n"],
+    ["app.env", "SEPARATOR=,\nHOSTS=a,b\n"],
+    ["app.env", "2FA_METHODS=sms,totp\n"],
   ] as const;
   for (const [name, text] of files) assertEquals(await imported(name, text), [1, true], text);
 });
 
 Deno.test("import: reads CSV whose keys have an equals sign", async () => {
   assertEquals(await imported(".env.csv", "user=1,Ada\n"), [0, false, "user=1"]);
+  assertEquals(await imported("roles.csv", "CN=alice,admin\n"), [0, false, "CN=alice"]);
+  assertEquals(await imported("keys", "SEP=|\nID=1|x\n"), [0, false, "ID=1"]);
   assertEquals(await imported("keys", "QUI=,x\n"), [0, false, "QUI="]);
   assertEquals(await imported("app.env", "key,value\nID=1,x\n"), [0, false, "ID=1"]);
 });
