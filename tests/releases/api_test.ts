@@ -12,14 +12,16 @@ import type { Api } from "./api/types.ts";
 import { archiveOf, comparedReleases } from "./releases.ts";
 import { slow } from "../support/slow.ts";
 
-const current = await readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
+/** Reading it takes seconds, and the quick run does not need it. */
+let current: Promise<Api> | undefined;
 
 for (const { name } of comparedReleases.filter(({ hasApi }) => hasApi)) {
   slow.test(`API of ${name}: no export, member, parameter or option is removed or narrowed`, async () => {
     const packed = await Deno.readFile(archiveOf(name, "api.json.gz"));
     const released: Api = JSON.parse(new TextDecoder().decode(gunzipSync(packed)));
     assert("@balsa/balsa typeof Clerk" in released.exports, "the recording is incomplete");
-    const changes = breakingChanges(released, current);
+    current ??= readCheckout(fileURLToPath(new URL("../..", import.meta.url)));
+    const changes = breakingChanges(released, await current);
     if (changes.length === 0) return;
     const shortest = changes.toSorted((left, right) => left.length - right.length).slice(0, 20);
     throw new Error(`Programs for ${name} can break in ${changes.length} places:\n${shortest.join("\n")}`);
