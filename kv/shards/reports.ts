@@ -114,12 +114,15 @@ export async function reportOf(
   const followers = direct.some(isLeader) ? [] : addresses.filter((_, at) => isOwn(answers[at]));
   const survey = connections.survey(followers, { clusterName, clusterId }, timeoutMs);
   // Concurrently, so that a report takes no longer for a larger group.
-  const leaders = await Promise.all(followers.map((address) => survey.findLeader([address])));
-  const leader = leaders.find((node) => node !== null) ?? null;
-  const route = leader && { address: leader.address, asksForRelay: leader.asksForRelay, clusterName, clusterId };
-  const found = route && await askStatus(route, connections, timeoutMs);
-  const isFound = isOwn(found) && isLeader(found);
-  const latest = isFound ? found : direct.sort(newestFirst)[0] ?? null;
+  const leaders = await Promise.all(followers.map(async (follower) => {
+    const leader = await survey.findLeader([follower]);
+    if (leader === null) return null;
+    const { address, asksForRelay } = leader;
+    return await askStatus({ address, asksForRelay, clusterName, clusterId }, connections, timeoutMs);
+  }));
+  const found = leaders.filter(isOwn).filter(isLeader);
+  const isFound = found.length > 0;
+  const [latest = null] = (isFound ? found : direct).sort(newestFirst);
   const followed = survey.nodes.find(({ leaderAddress }) => leaderAddress !== null)?.status.leader;
   const unreachedLeader = isFound ? undefined : followed ?? undefined;
   return {
