@@ -1,4 +1,4 @@
-/** `import` never takes a `.env` file for CSV, nor CSV for a `.env` file. */
+/** `import` refuses a `.env` file, reads CSV, and warns if a file may be either. */
 import { assertEquals } from "@std/assert";
 import { join } from "node:path";
 import { KvServer } from "../../../kv/mod.ts";
@@ -23,7 +23,8 @@ async function imported(name: string, text: string): Promise<unknown[]> {
 
 Deno.test("import: refuses a .env file, and stores nothing", async () => {
   const files = [
-    ["settings", "HOSTS=a.example,b.example\nORIGINS=a,b\n"],
+    ["app.env", "HOSTS=a.example,b.example\nORIGINS=a,b\n"],
+    ["settings", "PORT=80\nORIGINS=a,b\n"],
     ["settings", "\ufeff# hosts, and origins\r\n\r\nHOSTS = a,b\r\n"],
     ["settings", "export hosts=a,b"],
     ["settings", "# no comma\nPORT=80\n"],
@@ -35,6 +36,11 @@ Deno.test("import: refuses a .env file, and stores nothing", async () => {
     ["app.env", "2FA_METHODS=sms,totp\n"],
   ] as const;
   for (const [name, text] of files) assertEquals(await imported(name, text), [1, true], text);
+});
+
+Deno.test("import: reads CSV with a warning if only its first key suggests a .env file", async () => {
+  assertEquals(await imported("roles", "\nCN=alice,admin\n"), [0, true, "CN=alice"]);
+  assertEquals(await imported("roles", "CN=alice;admin\n"), [0, true, "CN=alice"]);
 });
 
 Deno.test("import: reads CSV whose keys have an equals sign", async () => {
