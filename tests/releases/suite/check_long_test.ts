@@ -23,6 +23,7 @@ Deno.test("released tests: adapting or deleting a test, or adapting its harness,
   const adapted = ["tests/edited_test.ts", "tests/edited_long_test.ts", "tests/inner.ts", "tests/golden/a"];
 
   for (const name of ["README.md", "docs/page", "examples/app", "tests/untouched_test.ts"]) write(name);
+  write("deno.json", "{}");
   write("mod.ts", "export const limit = 1, gone = 1;");
   for (const name of adapted) write(name, testOf(1));
   write("tests/fixture_test.ts", "new URL(`./golden/${name}`, import.meta.url);");
@@ -64,17 +65,23 @@ function releaseWith(files: Record<string, string>) {
   return { path: directory.path, write, [Symbol.dispose]: () => directory.remove() };
 }
 
-Deno.test("released tests: those of a moved module still run, and notice a change", async () => {
+Deno.test("released tests: those of a moved module still run, unless it was an entry point", async () => {
   const module = (limit: number) =>
     `${"// Git recognizes a move by its lines.\n".repeat(5)}export const limit = ${limit};\n`;
   const test = testOf(1).replace("../mod.ts", "../old/limits.ts");
-  using repository = releaseWith({ "old/limits.ts": module(1), "tests/moved_test.ts": test });
-  using checkout = mkdtempDisposableSync(join(tmpdir(), "balsa-checkout-"));
-  Deno.removeSync(join(repository.path, "old"), { recursive: true });
-  repository.write("new/place/limits.ts", module(2));
+  for (const [entryPoint, failure] of [["./mod.ts", "limit ... value"], ["./old/limits.ts", "(the whole file)"]]) {
+    using repository = releaseWith({
+      "deno.json": JSON.stringify({ exports: { ".": entryPoint } }),
+      "old/limits.ts": module(1),
+      "tests/moved_test.ts": test,
+    });
+    using checkout = mkdtempDisposableSync(join(tmpdir(), "balsa-checkout-"));
+    Deno.removeSync(join(repository.path, "old"), { recursive: true });
+    repository.write("new/place/limits.ts", module(2));
 
-  checkOutReleasedTests(repository.path, git(repository.path, "rev-parse", "HEAD")[0], checkout.path);
-  assertEquals((await runFile(checkout.path, "tests/moved_test.ts")).failed, ["limit ... value"]);
+    checkOutReleasedTests(repository.path, git(repository.path, "rev-parse", "HEAD")[0], checkout.path);
+    assertEquals((await runFile(checkout.path, "tests/moved_test.ts")).failed, [failure]);
+  }
 });
 
 Deno.test("released tests: marking a test as slow is no edit, but any change beside it is", () => {

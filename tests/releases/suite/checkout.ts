@@ -10,11 +10,16 @@ import { checkOut, git } from "../history.ts";
 /** Tests run the guides and the examples, so these are also taken from the release. */
 const releasedPaths = ["tests", "docs", "examples", "README.md"];
 
-/** Puts a re-export at the old path of each module that has moved, so that the tests that import it still run. */
+/**
+ * Puts a re-export at the old path of each internal module that has moved, so that the tests that import it still run.
+ * Moving an entry point is a break, which those tests must show.
+ */
 function mapMovedModules(commit: string, directory: string): void {
+  const { exports = {} } = JSON.parse(git(directory, "show", `${commit}:deno.json`).join(""));
+  const entryPoints = Object.values(exports);
   for (const line of git(directory, "diff", "--cached", "--find-renames", "--diff-filter=R", "--name-status", commit)) {
     const [, from = "", to = ""] = line.split("\t");
-    if (!from.endsWith(".ts")) continue;
+    if (!from.endsWith(".ts") || entryPoints.includes(`./${from}`)) continue;
     const specifier = `./${posix.relative(posix.dirname(from), to)}`;
     Deno.mkdirSync(dirname(join(directory, from)), { recursive: true });
     Deno.writeTextFileSync(join(directory, from), `export * from "${specifier}";\n`);
