@@ -101,7 +101,7 @@ export const exceptions: readonly Exception[] = [
     reason: "A call that meets the transfer waits up to two more round trips. The releases make no transfer.",
   },
   {
-    cells: /^large-values\/rolling-restart\/Clerk\//,
+    cells: /^large-values\/rolling-restart\/(?:Clerk|connect)\//,
     checks: /^release bytes$/,
     factor: 1.35,
     reason:
@@ -146,5 +146,18 @@ export const exceptions: readonly Exception[] = [
     checks: /^(?:release|twin) p99 get$/,
     factor: 1.4,
     reason: "The p99 is one call, which is up to 33 ms slower on some schedules; with uneven disks, also in 0.11.0.",
+  },
+  {
+    cells: /^import\/uneven-disks\/connect\/default$/,
+    checks: /^release p99 (?:get|increment)$/,
+    factor: 1.3,
+    reason: "The p99 is one call, which depends on --shift. On some schedules, 0.12.0 exceeds the limit too.",
+  },
+  {
+    cells: /^large-values\/distant\/ShardClerk\//,
+    checks: /^release p99 upload$/,
+    factor: 1.1,
+    reason: "Heartbeats release the paced parts of the only upload, so it takes up to 301 ms, depending on when it " +
+      "starts. 0.12.0 has the same range, and was recorded at 230 ms.",
   },
 ];
