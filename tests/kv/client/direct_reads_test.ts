@@ -1,5 +1,5 @@
 /** A node answers its own Clerk within the call, with the ordinary path's result, or steps aside. */
-import { assert, assertEquals } from "@std/assert";
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { type Clerk, KvServer, MembersClient, TokensClient } from "../../../mod.ts";
 import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
@@ -295,6 +295,36 @@ slow.test("direct reads: a follower's stale reads see the Clerk's writes, and le
     await cluster.client("client", {}, [cluster.address(other)]).put("color", "black");
     await cluster.until("another node answers", async () => await clerk.get("color", stale) === "black", 20_000);
   }));
+
+slow.test("direct reads: without an ordinary read, they still leave a node that is cut off", () =>
+  inWorld(3, async ({ simulation, cluster, clerk: writer }) => {
+    const name = cluster.ids.find((id) => id !== cluster.leader()) ?? "";
+    const server = cluster.server(name);
+    const clerk = server.clerk();
+    await cluster.until("the put arrives", async () => await clerk.get("color", stale) === "blue");
+    // The check that this ordinary read has started must be over.
+    await simulation.sleep(10_000);
+    const leader = cluster.leader() ?? "";
+    simulation.network.block(name, leader);
+    simulation.network.block(leader, name);
+    await writer.put("color", "black");
+    assertEquals(await direct(server, () => clerk.get("color", stale)), "blue");
+    await cluster.until("another node answers", async () => await clerk.get("color", stale) === "black", 20_000);
+  }));
+
+Deno.test("direct reads: a controller's node refuses a key of the store, as on the ordinary path", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const platform = simulation.process("c1").start();
+    const options = { listen: "127.0.0.1:7001", dataDir: "data", clusterName: "shard-controller", platform };
+    await using server = await KvServer.start({ ...options, id: "c1", peers: { c1: options.listen }, onEvent() {} });
+    await using clerk = server.clerk();
+    // The first read opens the link that a direct one needs.
+    for (let count = 0; count < 3; count++) {
+      await assertRejects(() => clerk.get("color"), Error, "is the controller of a sharded store");
+    }
+  });
+});
 
 Deno.test("direct reads: the host's own work between reads counts towards a turn", async () => {
   await using server = await KvServer.inMemory();

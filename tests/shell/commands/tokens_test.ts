@@ -106,6 +106,7 @@ Deno.test("tokens: a prompt without a token says how to reopen it, and the reope
   const ops = lockedOut[0]?.[1];
   const [added = []] = await atPrompt(address, ops, ["token add app --read"]);
   assertEquals([added[0], added[2]?.includes(reopen)], ["0", false]);
+  assertStringIncludes(added[2] ?? "", "This token will not be shown again");
   const [refused = []] = await atPrompt(address, added[1], ["put k v"]);
   assertStringIncludes(refused[2] ?? "", `To use another token, ${reopen}`);
 

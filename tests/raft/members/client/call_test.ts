@@ -91,3 +91,36 @@ Deno.test("members: a call that is aborted after it has reached the leader reque
   await assertRejects(() => transferLeadership(dialler as never, "n2"), Error, "enough");
   assertEquals(requests, []);
 });
+
+Deno.test("members: a client outlives the only node that it was given", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { onEvent() {} });
+  await simulation.run(async () => {
+    await cluster.startAll();
+    await cluster.until("a leader", () => cluster.leader() !== null);
+    const follower = cluster.ids.find((id) => id !== cluster.leader()) ?? "";
+    const members = new MembersClient([cluster.address(follower)], { ...cluster.platform(), timeoutMs: 3_000 });
+    await members.list();
+    simulation.network.disconnect(follower);
+    assertEquals((await members.list()).members.length, 3);
+  });
+});
+
+Deno.test("members: finishUpgrade() names a leader that is older than another member, and sends nothing", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const requests: unknown[] = [];
+  const configuration = { version: 9, addresses: new Map([["n1#a", "n1:1"], ["n2#b", "n2:1"]]) };
+  const nodeOf = (nodeId: string, version: number) => ({
+    hello: { nodeId, version },
+    about: () => Promise.resolve({ configuration, waiting: "", progress: [] }),
+    request: (request: unknown) => (requests.push(request), Promise.resolve(refused)),
+    [Symbol.dispose]() {},
+  });
+  const dialler = {
+    options: { clock: simulation.clock, timeoutMs: 500 },
+    leader: () => Promise.resolve({ node: nodeOf("n1#a", 9) }),
+    member: () => Promise.resolve(nodeOf("n2#b", 10)),
+  };
+  await simulation.run(() => assertRejects(() => finishUpgrade(dialler as never), MembersError, "n1 runs version 9"));
+  assertEquals(requests, []);
+});
