@@ -191,7 +191,7 @@ function startAsInMemory(simulation: Simulation, clock: Clock): Promise<KvServer
   return KvServer.start({ dataDir: "data", platform });
 }
 
-Deno.test("close: an in-memory server ends run() and a mirror", async () => {
+slow.test("close: an in-memory server ends run() and a mirror", async () => {
   const server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const mirror = await clerk.mirror({ prefix: "" });
@@ -230,7 +230,7 @@ slow.test("close: a server without a port ends the work of its Clerks, and leave
   }
 });
 
-Deno.test("close: after a server without a port, the release of an unwanted lock leaves no timer", async () => {
+slow.test("close: after a server without a port, the release of an unwanted lock leaves no timer", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const clock = new CountingClock(simulation.clock);

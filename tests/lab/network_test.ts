@@ -137,7 +137,7 @@ labTest("TestConcurrentMany", async (lab) => {
   assertEquals(lab.simulation.network.requestsTo("server"), 200);
 });
 
-labTest("TestUnreliable", async (lab) => {
+slow(labTest)("TestUnreliable", async (lab) => {
   lab.simulation.network.setFaults(courseUnreliable);
   const replies = await Promise.all(Array.from({ length: 300 }, async (_, own) => {
     const client = await lab.connect();

@@ -13,6 +13,7 @@ import { basename, dirname } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 import { testNeeding } from "../support/requirements.ts";
 import { captureWarnings } from "../support/warnings.ts";
+import { slow } from "../support/slow.ts";
 
 async function withFile(bytes: Uint8Array, body: (path: string) => void | Promise<void>): Promise<void> {
   const path = await Deno.makeTempFile();
@@ -57,7 +58,7 @@ Deno.test("samples: words keep their combining marks and zero-width joiner chara
   });
 });
 
-Deno.test("input: a gzip file yields all its members, and trailing bytes are ignored", async () => {
+slow.test("input: a gzip file yields all its members, and trailing bytes are ignored", async () => {
   const words = Array.from({ length: 30_000 }, (_, at) => `word${at}`).join("\n");
   const parts = [gzipSync(`${words}\n`), gzipSync(""), gzipSync("last\n")];
   const whole = Buffer.concat(parts);

@@ -76,7 +76,7 @@ Deno.test("a Clerk that keeps a key busy lets another Clerk update it", async ()
   });
 });
 
-test("an update never gets a value that was replaced before it was called", async (clerk) => {
+slow(test)("an update never gets a value that was replaced before it was called", async (clerk) => {
   await clerk.put("k", "old");
   const seen = Promise.withResolvers<string | null>();
   let second: Promise<unknown> | undefined;
@@ -94,7 +94,7 @@ test("an update never gets a value that was replaced before it was called", asyn
   assertEquals(await seen.promise, "new");
 });
 
-test("a repeated update that waits for its turn gets the stored result", async (clerk) => {
+slow(test)("a repeated update that waits for its turn gets the stored result", async (clerk) => {
   let runs = 0;
   const sell = () =>
     clerk.update("k", (old) => {
@@ -114,7 +114,7 @@ test("an update's function may wait for another update of the key", async (clerk
   assertEquals(result, "inner outer");
 });
 
-test("keepTtl keeps the TTL, and a fractional TTL is accepted, in every write", async (clerk) => {
+slow(test)("keepTtl keeps the TTL, and a fractional TTL is accepted, in every write", async (clerk) => {
   const writes: ((options: { ttlMs?: number; keepTtl?: boolean }) => Promise<unknown>)[] = [
     (options) => clerk.put("k", "2", options),
     (options) => clerk.putJson("k", 2, options),
@@ -142,7 +142,7 @@ test("keepTtl keeps the TTL, and a fractional TTL is accepted, in every write", 
   await clerk.put("n", "", { lease: lease.id });
 });
 
-test("putIfVersion has the same results with keepTtl", async (clerk) => {
+slow(test)("putIfVersion has the same results with keepTtl", async (clerk) => {
   const created = await clerk.putIfVersion("k", "", 0, { keepTtl: true });
   assertEquals(created, { kind: "ok", version: (await clerk.getWithVersion("k")).version });
   for (const [key, version] of [["k", 0], ["k", 77], ["missing", 1]] as const) {

@@ -26,7 +26,7 @@ async function withLostReplies<T>(cluster: FakeCluster, call: () => Promise<T>):
   return await promise;
 }
 
-Deno.test("Clerk: delete, deletePrefix, rename and increment execute exactly once even if replies are lost", async () => {
+slow.test("Clerk: delete, deletePrefix, rename and increment execute exactly once even if replies are lost", async () => {
   await withClerk(async (cluster, clerk) => {
     await clerk.put("k", "v");
     assertEquals(await withLostReplies(cluster, () => clerk.delete("k")), true);

@@ -2,6 +2,7 @@
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { FakeCluster } from "../fake_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns a call's outcome and its duration in milliseconds, or null if the call does not settle within a minute. */
 async function outcomeOf(
@@ -16,7 +17,7 @@ async function outcomeOf(
   return end;
 }
 
-Deno.test("Clerk: a call times out after ten seconds unless the call or its Clerk sets another timeout", async () => {
+slow.test("Clerk: a call times out after ten seconds unless the call or its Clerk sets another timeout", async () => {
   await using cluster = await FakeCluster.start(1);
   const { addresses, network, clock } = cluster;
   await using clerk = new Clerk(addresses, { network, clock });
@@ -34,7 +35,7 @@ Deno.test("Clerk: a call times out after ten seconds unless the call or its Cler
   assertEquals(await endless, "");
 });
 
-Deno.test("Clerk: calls that wait for other clients have no timeout", async () => {
+slow.test("Clerk: calls that wait for other clients have no timeout", async () => {
   await using cluster = await FakeCluster.start(1);
   const { addresses, network, clock } = cluster;
   await using clerk = new Clerk(addresses, { network, clock });

@@ -20,7 +20,7 @@ async function tokenFile(address: string): Promise<string> {
   return `\ufeff${await tokens.add(ops)}\r\n`;
 }
 
-Deno.test("a token with a byte-order mark and a line ending works in a store's clients, and as a node's", async () => {
+slow.test("a token with a byte-order mark and a line ending works in a store's clients, and as a node's", async () => {
   await using stack = new AsyncDisposableStack();
   const options = nodeOptions(stack);
   const first = stack.use(await KvServer.start(options));

@@ -12,7 +12,7 @@ async function inCluster(test: (cluster: KvCluster, simulation: Simulation) => P
   await simulation.run(() => test(new KvCluster(simulation), simulation), { timeoutMs: 300_000 });
 }
 
-Deno.test("Clerk: every kind of put takes a TTL, and a watch sees the keys expire after a failover", () =>
+slow.test("Clerk: every kind of put takes a TTL, and a watch sees the keys expire after a failover", () =>
   inCluster(async (cluster, simulation) => {
     await cluster.startAll();
     await using clerk = cluster.client();

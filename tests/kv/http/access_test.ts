@@ -152,7 +152,7 @@ Deno.test("http: a foreign origin or host is refused, unless it is listed", () =
     assertEquals((await open.open("OPTIONS /v1/kv/n", preflight)).status, 204);
   }));
 
-Deno.test("http: streams, tokens and uploads are limited, and finished ones no longer count", () =>
+slow.test("http: streams, tokens and uploads are limited, and finished ones no longer count", () =>
   withApi({ maxClerks: 2 }, async (client, _, simulation) => {
     const open = (token: string): Promise<Response> => client.open("GET /v1/watch", bearer(token));
     const streams = await Promise.all(Array.from({ length: httpLimits.streams.each }, () => open("a.a")));

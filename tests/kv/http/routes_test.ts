@@ -89,7 +89,7 @@ Deno.test("http: every operation of openapi.json works as the document says", ()
     assertEquals([...client.covered].sort(), described.map(({ operationId }) => operationId).sort());
   }));
 
-Deno.test("http: a sharded store has the same routes, except for leases", () =>
+slow.test("http: a sharded store has the same routes, except for leases", () =>
   withShardedApi(async (client) => {
     await assertSteps(client, keySteps);
     for (const use of [useLock, useElection, useHealth]) await use(client);
@@ -265,7 +265,7 @@ async function assertFolders(client: ApiClient): Promise<void> {
   assertEquals([entries, folders], [[{ key: "q", value: "x", version: 1 }], ["p/"]]);
 }
 
-Deno.test("http: a separator lists folders", async () => {
+slow.test("http: a separator lists folders", async () => {
   await withApi({}, assertFolders);
   await withShardedApi(assertFolders);
 });

@@ -231,7 +231,7 @@ slow.test("KvMachine: a restored machine produces the same snapshot and the same
   }
 });
 
-Deno.test("KvMachine: writes made while a snapshot is being taken do not affect the snapshot", () => {
+slow.test("KvMachine: writes made while a snapshot is being taken do not affect the snapshot", () => {
   const random = seededRandom(5);
   const machine = machineAfter(3000, 4);
   const expected = snapshotOf(machine);

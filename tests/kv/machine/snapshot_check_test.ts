@@ -60,7 +60,7 @@ for (const layout of ["packed", "loose"]) {
       }));
   }
 
-  Deno.test(`snapshot check: a cluster keeps serving when its leader has a wrong ${layout} value`, () =>
+  slow.test(`snapshot check: a cluster keeps serving when its leader has a wrong ${layout} value`, () =>
     withWrongValue(layout, 3, async (cluster, clerk) => {
       const leader = cluster.leader()!;
       await clerk.put("large", "x".repeat(400_000));

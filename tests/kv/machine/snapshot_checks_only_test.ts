@@ -4,6 +4,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import { WrongContentsError } from "../../../kv/state/corruption.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { Replica, restoredFrom } from "../replica.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns a snapshot in which each kind of entry fills several frames. */
 function largeSnapshot(): Uint8Array {
@@ -29,12 +30,12 @@ function bytesOf(machine: KvMachine): Uint8Array {
 
 const check = (snapshot: Uint8Array): KvMachine => restoredFrom([snapshot], new KvMachine({ checksOnly: true }));
 
-Deno.test("checksOnly: accepts a correct snapshot, and keeps none of its entries", () => {
+slow.test("checksOnly: accepts a correct snapshot, and keeps none of its entries", () => {
   const { store, expiries, table } = check(largeSnapshot()).state;
   assertEquals([store.size, expiries.size, table.size], [0, 0, 0]);
 });
 
-Deno.test("checksOnly: rejects a wrong value as a restore does", () => {
+slow.test("checksOnly: rejects a wrong value as a restore does", () => {
   const snapshot = largeSnapshot();
   const text = new TextDecoder("latin1").decode(snapshot);
   for (const value of ["plain", "expiring", "tabled"]) {

@@ -152,7 +152,7 @@ slow(test)(
   },
 );
 
-test("a follower that was down gets the skipped entries from the log", { size: 3 }, async (context) => {
+slow(test)("a follower that was down gets the skipped entries from the log", { size: 3 }, async (context) => {
   const { cluster, clerk, events } = context;
   await clerk.put("key", "");
   await cluster.until("n1 to join", () => cluster.server("n1").status().keys === 1);
@@ -258,7 +258,7 @@ test("after a failure, the spare stays, but the state comes from the log", { siz
   assertEquals(await restartReplays(context), false);
 });
 
-test("the loss of skipped entries causes a regular snapshot", { size: 1 }, async (context) => {
+slow(test)("the loss of skipped entries causes a regular snapshot", { size: 1 }, async (context) => {
   const { cluster, clerk } = context;
   await clerk.put("key", "");
   await cluster.stopAll();

@@ -18,7 +18,7 @@ async function assertReplicasEqual({ servers }: InProcessCluster): Promise<void>
   assertEquals(new Set(statuses().map(({ hash }) => hash)).size, 1);
 }
 
-Deno.test("KvServer: data and sessions of a single server survive a restart", async () => {
+slow.test("KvServer: data and sessions of a single server survive a restart", async () => {
   await using cluster = await InProcessCluster.start(1);
   await using clerk = cluster.client();
   await clerk.put("color", "blue");
@@ -175,7 +175,7 @@ slow.test('KvServer: reads with consistency "lease" see all earlier writes, on a
   assertEquals(await clerk.get("k", { consistency: "lease" }), "20");
 });
 
-Deno.test("KvServer: the status reports a server's role, statistics and peers", async () => {
+slow.test("KvServer: the status reports a server's role, statistics and peers", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "value");
@@ -192,7 +192,7 @@ Deno.test("KvServer: the status reports a server's role, statistics and peers", 
   await assertRejects(() => clerk.status(unused), ClerkError, unused);
 });
 
-Deno.test("KvServer: the leader rejects malformed requests, and a follower redirects them to the leader", async () => {
+slow.test("KvServer: the leader rejects malformed requests, and a follower redirects them to the leader", async () => {
   await using cluster = await InProcessCluster.start(3);
   await using clerk = cluster.client();
   await clerk.put("k", "v");

@@ -37,7 +37,7 @@ test("the poll that adds a watch already advances its position", async (cluster,
   assertEquals(watch.progress.index, await cluster.client().watch({ key: "a" }).started);
 });
 
-test("a lost answer causes no gap, although the next one reports progress", async (cluster, simulation) => {
+slow(test)("a lost answer causes no gap, although the next one reports progress", async (cluster, simulation) => {
   const [first, second] = await started(watcherOf(cluster), keysOf(2)) as [Watch, Watch];
   const value = nextValue(first);
   // The first poll has the position, so its retry alone would close the gap.
@@ -51,7 +51,7 @@ test("a lost answer causes no gap, although the next one reports progress", asyn
   assertEquals(await value, "new");
 }, { "kvWatches.historyChanges": 32 });
 
-test(
+slow(test)(
   "writes of other keys make a set report progress at most once per millisecond and watch",
   async (cluster, simulation) => {
     const writer = cluster.client();
@@ -68,7 +68,7 @@ test(
   { "kvWatches.historyChanges": 4 },
 );
 
-test(
+slow(test)(
   "quiet keys among busy ones survive a failover; only a slow consumer is compacted",
   async (cluster, simulation) => {
     const writer = cluster.client();
@@ -126,7 +126,7 @@ async function addTokens(cluster: Parameters<typeof watcherOf>[0]): Promise<() =
   return () => tokens.execute({ kind: "remove", name: "app" });
 }
 
-test("one set holds watches under both prefixes of a token", async (cluster, simulation) => {
+slow(test)("one set holds watches under both prefixes of a token", async (cluster, simulation) => {
   await addTokens(cluster);
   const keys = keysOf(10).flatMap((key) => [key, `election/${key}`]);
   const values = (await started(watcherOf(cluster, appToken), keys)).map(nextValue);

@@ -5,6 +5,7 @@ import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { BareOperation } from "../../../kv/operations/mod.ts";
 import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
+import { slow } from "../../support/slow.ts";
 
 const storeFull = { kind: "failed", reason: "storeFull" } as const;
 
@@ -36,7 +37,7 @@ Deno.test("idempotency keys: a full store refuses new ones, answers repeats, and
   assert(machine.state.store.bytes <= 10_000 + idempotencyReserveBytes);
 });
 
-Deno.test("idempotency keys: new keys alone remove the expired ones, at any rate", () => {
+slow.test("idempotency keys: new keys alone remove the expired ones, at any rate", () => {
   const { machine, run } = storeOf(1_000_000);
   for (let id = 0; id < 5_000; id++) run(id, { kind: "delete", key: "k" }, 1 + Math.floor(id / 5));
   assertEquals(machine.state.idempotency.size, 500);

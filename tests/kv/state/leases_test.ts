@@ -7,6 +7,7 @@ import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { restored, snapshotOf } from "../snapshots.ts";
+import { slow } from "../../support/slow.ts";
 
 const startMs = 1_700_000_000_000;
 const everything = { isPrefix: true, key: "" };
@@ -179,7 +180,7 @@ Deno.test("leases: the number of leases is limited, and so is the number of keys
   assertEquals(timed.expire(500), 0);
 });
 
-Deno.test("leases: snapshots preserve leases and are identical on all replicas; corrupt snapshots are rejected", () => {
+slow.test("leases: snapshots preserve leases and are identical on all replicas; corrupt snapshots are rejected", () => {
   const random = seededRandom(5);
   const pick = (count: number): number => Math.floor(random() * count);
   const [straight, restarted] = [new TimedMachine(), new TimedMachine()];

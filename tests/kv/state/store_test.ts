@@ -180,7 +180,7 @@ Deno.test("Store: later appends do not change bytes that were passed in or read 
   for (const read of reads) assertEquals(read.value, read.expected);
 });
 
-Deno.test("Store: contents, sizes and hashes agree with a naive model under random writes", () => {
+slow.test("Store: contents, sizes and hashes agree with a naive model under random writes", () => {
   for (let seed = 1; seed <= 30; seed++) {
     const random = seededRandom(seed);
     const store = new Store();
@@ -271,7 +271,7 @@ Deno.test("Store: a shared quota applies to one command, and leaves the store's 
   assertEquals([store.quotaBytes, store.countsMemory], [1_000, false]);
 });
 
-Deno.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {
+slow.test("Store: a small store or shard packs no entry, and a larger one each new entry", () => {
   const { write } = entryCodec;
   for (const [isShard, smallKeys] of [[false, 32_768], [true, 1_024]] as const) {
     let packed = 0;

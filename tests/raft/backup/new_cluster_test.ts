@@ -38,7 +38,7 @@ slow(testLayers)(
   },
 );
 
-testLayers("an import replaces no log, and is only for the first node", {}, async ({ cluster, leader }) => {
+slow(testLayers)("an import replaces no log, and is only for the first node", {}, async ({ cluster, leader }) => {
   await leader.add("a");
   const database = new Database(["old"]);
   await assertRejects(() => database.start(cluster, "n1", { imports: {} }), BackupError, "it has the log of");

@@ -70,7 +70,7 @@ for (const [when, filesOf] of Object.entries(interruptions)) {
     await context.cluster.start("n1");
   });
 
-  test(`${when}, a salvage keeps the writes of the spare`, 1, async (context) => {
+  slow(test)(`${when}, a salvage keeps the writes of the spare`, 1, async (context) => {
     assertStringIncludes(await refusal(context), "salvageDataDirectory(");
     const platform = context.cluster.simulation.process("n1").start();
     const { problems } = await inspectDataDirectory(dataDir, platform);

@@ -354,7 +354,7 @@ Deno.test("RaftServer: apply can use the server, because start resolves first", 
 });
 
 for (const [Layer, own] of [[RaftServer, { apply() {} }], [ReplicatedStateMachine, { machine: { apply() {} } }]]) {
-  Deno.test(`${Layer.name}: onStatus can use the server, also after a restart`, async () => {
+  slow.test(`${Layer.name}: onStatus can use the server, also after a restart`, async () => {
     const options = { ...aloneInMemory(), ...own };
     for (let run = 0; run < 2; run++) {
       const { promise, resolve, reject } = Promise.withResolvers();

@@ -175,7 +175,7 @@ Deno.test("backpressure: a client that reads late receives all replies", async (
   raw.close();
 });
 
-Deno.test("backpressure: an oversized reply closes the connection", async () => {
+slow.test("backpressure: an oversized reply closes the connection", async () => {
   await using server = await EchoServer.start({
     handler: (request, respond) => respond(request === "large" ? new Uint8Array(9 * 2 ** 20) : request),
   });

@@ -233,7 +233,7 @@ Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot transfe
   assert(released > 0, "no heartbeat released any parts; only new chunks and ping replies did");
 });
 
-Deno.test("outbox: a link that is never idle regains its speed after its route has become longer", async () => {
+slow.test("outbox: a link that is never idle regains its speed after its route has become longer", async () => {
   const link = new Link(1_000);
   for (let index = 2; index < 100; index++) link.send(append(index, 50_000));
   await link.pass(200);

@@ -78,7 +78,7 @@ Deno.test("relay: the status of an upgrade tells a member that is out of reach f
     assertEquals(await reported(), { name: other, address: entry, version: null });
   }));
 
-Deno.test("relay: an idle connection stays open", () =>
+slow.test("relay: an idle connection stays open", () =>
   inCluster({ timing: { tickMs: 1_000 } }, async ({ simulation, connect }) => {
     const client = await connect();
     await simulation.sleep(3 * wireLimits.keepaliveMs);
@@ -130,7 +130,7 @@ slow.test("relay: a call's error says that the relay is at its connection limit"
     await assertRejects(put, Error, `${address} cannot relay: it is at its connection limit`);
   }));
 
-Deno.test("relay: a call's error says that its token needs TLS between the nodes", async () => {
+slow.test("relay: a call's error says that its token needs TLS between the nodes", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const peers: Record<string, string> = { n1: "10.0.0.1:7001", n2: "10.0.0.2:7001" };
@@ -167,7 +167,7 @@ slow.test("relay: replies that a client does not read wait at the leader", () =>
     assertEquals(relayedBy(cluster.server(follower)), 1);
   }));
 
-Deno.test("relay: a value that exceeds the relay's buffers passes in both directions", () =>
+slow.test("relay: a value that exceeds the relay's buffers passes in both directions", () =>
   inCluster({}, async ({ clerk }) => {
     const client = clerk();
     const value = "v".repeat(1_000_000);

@@ -2,6 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns the number of elections within 150 ms of a fault that follows a put of 8 kB. */
 async function earlyElections(fault: (cluster: KvCluster, leader: string) => void | Promise<void>): Promise<number> {
@@ -26,7 +27,7 @@ Deno.test("reset: a busy leader that dies with a reset is replaced at once", asy
   assertEquals(elections, 1);
 });
 
-Deno.test("reset: a busy leader stays if its port is open or silent", async () => {
+slow.test("reset: a busy leader stays if its port is open or silent", async () => {
   const faults = [
     () => {},
     (simulation: Simulation, leader: string) => simulation.process(leader).pause(),

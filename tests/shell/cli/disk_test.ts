@@ -125,7 +125,7 @@ slow.test("balsa disk recover: reports what would be lost, and recovers only wit
   }
 });
 
-Deno.test("balsa disk: recover and adopt fail without a data directory, and recover fails if the node never joined", async () => {
+slow.test("balsa disk: recover and adopt fail without a data directory, and recover fails if the node never joined", async () => {
   const directory = await Deno.makeTempDir({ prefix: "balsa-none-" });
   try {
     for (const words of [["recover"], ["recover", "--accept-loss"], ["adopt"]]) {

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { KvServer } from "../../../kv/mod.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 /** Returns the exit code, whether the output names the format, and the stored keys. */
 async function imported(name: string, text: string): Promise<unknown[]> {
@@ -21,7 +22,7 @@ async function imported(name: string, text: string): Promise<unknown[]> {
   }
 }
 
-Deno.test("import: refuses a .env file, and stores nothing", async () => {
+slow.test("import: refuses a .env file, and stores nothing", async () => {
   const files = [
     ["app.env", "HOSTS=a.example,b.example\nORIGINS=a,b\n"],
     ["settings", "PORT=80\nORIGINS=a,b\n"],

@@ -5,6 +5,7 @@ import { withShell } from "../../../shell/common/session.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { RecordedOutput } from "../fakes.ts";
+import { slow } from "../../support/slow.ts";
 
 async function balsa(words: string, variables: Readonly<Record<string, string>> = {}): Promise<string[]> {
   const output = new RecordedOutput();
@@ -38,7 +39,7 @@ Deno.test("tokens: rights come only from the command line, never from the enviro
   assertStringIncludes((await balsa("token add ops", variables))[2] ?? "", "it has no rights");
 });
 
-Deno.test("tokens: add prints only the secret, list shows rights, and removing the last token disables access control", async () => {
+slow.test("tokens: add prints only the secret, list shows rights, and removing the last token disables access control", async () => {
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
   {
     const listen = "127.0.0.1:0";
@@ -82,7 +83,7 @@ function atPrompt(server: string, token: string | undefined, lines: readonly str
   });
 }
 
-Deno.test("tokens: a prompt without a token says how to reopen it, and the reopened prompt works", async () => {
+slow.test("tokens: a prompt without a token says how to reopen it, and the reopened prompt works", async () => {
   await using cleanup = new AsyncDisposableStack();
   const dataDir = await Deno.makeTempDir({ prefix: "balsa-tokens-" });
   cleanup.defer(() => Deno.remove(dataDir, { recursive: true }));

@@ -1,6 +1,7 @@
 /** Tests how typed lines are split into words, and which ambiguous lines are rejected. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { tokenize } from "../../../shell/repl/tokenize.ts";
+import { slow } from "../../support/slow.ts";
 
 const readable: readonly (readonly [line: string, words: readonly string[]])[] = [
   ["", []],
@@ -79,7 +80,7 @@ Deno.test("tokenize reads a value of the maximum length, however it is quoted", 
   }
 });
 
-Deno.test("tokenize stops searching for JSON after 16 lone brackets", () => {
+slow.test("tokenize stops searching for JSON after 16 lone brackets", () => {
   const lastWord = (before: string): string | undefined => {
     const tokens = tokenize(`mget ${before} x [1, 2]`);
     return tokens.kind === "words" ? tokens.words.at(-1) : undefined;

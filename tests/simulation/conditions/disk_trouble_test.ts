@@ -173,7 +173,7 @@ Deno.test("an fsync that fails with ENOSPC is not retried: the node stops", asyn
   });
 });
 
-Deno.test("a follower's fsync that takes ten election timeouts does not delay heartbeats", async () => {
+slow.test("a follower's fsync that takes ten election timeouts does not delay heartbeats", async () => {
   using world = new DiskTroubleCluster(3);
   await world.simulation.run(async () => {
     await world.startAll();

@@ -81,17 +81,20 @@ test("a worker repeats a failed announcement once", async (world, simulation) =>
   assertEquals(announcements, 2);
 });
 
-test("an idle worker writes no key, and does not read the claims of living workers", async (world, simulation) => {
-  await world.add(...numbers(100));
-  world.work(never, { concurrency: 100 }, "other");
-  await world.started(100);
-  world.work();
-  await simulation.sleep(500);
-  const writes = world.calls("transaction", ["w1", "other"]);
-  await simulation.sleep(11_000);
-  assert(writes.length === 0, writes[0]);
-  assertBetween(simulation.network.bytesSent("n1", "w1"), 0, 4_000);
-});
+slow(test)(
+  "an idle worker writes no key, and does not read the claims of living workers",
+  async (world, simulation) => {
+    await world.add(...numbers(100));
+    world.work(never, { concurrency: 100 }, "other");
+    await world.started(100);
+    world.work();
+    await simulation.sleep(500);
+    const writes = world.calls("transaction", ["w1", "other"]);
+    await simulation.sleep(11_000);
+    assert(writes.length === 0, writes[0]);
+    assertBetween(simulation.network.bytesSent("n1", "w1"), 0, 4_000);
+  },
+);
 
 slow(test)("workers keep their shares on a slow disk", async (world, simulation) => {
   const machines = eight.slice(0, 3);

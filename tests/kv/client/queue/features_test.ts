@@ -124,7 +124,7 @@ Deno.test("queue: on inMemory(), advanceClock() makes a delayed job due", async 
   assertEquals(runs, ["now#1", "later#1"]);
 });
 
-Deno.test("queue: after a restore, a living worker repeats the jobs of the backup, and each counts once", async () => {
+slow.test("queue: after a restore, a living worker repeats the jobs of the backup, and each counts once", async () => {
   using _warnings = captureWarnings();
   using simulation = new Simulation({ seed: 1 });
   const timing = { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 };

@@ -40,7 +40,7 @@ for (const outageMs of [12_000, 21_000, 95_000]) {
     }));
 }
 
-test("a sweep gives a worker whose lock is free a moment to reconnect", async (world, simulation) => {
+slow(test)("a sweep gives a worker whose lock is free a moment to reconnect", async (world, simulation) => {
   await world.add("a");
   world.work(() => simulation.network.disconnect("w1", "hold"), { attempts: 1 });
   await world.started(1);
@@ -202,7 +202,7 @@ test(
 const costly = { cost: { unitMs: 0.001, maxTurnUnits: Infinity } };
 
 for (const leaseMs of [1_000, 60_000]) {
-  Deno.test(`queue: handlers that block under a lease of ${leaseMs} ms cost no worker of their process its lock`, () =>
+  slow.test(`queue: handlers that block under a lease of ${leaseMs} ms cost no worker of their process its lock`, () =>
     inQueueWorld(
       async (world) => {
         const errors: unknown[] = [];
@@ -217,7 +217,7 @@ for (const leaseMs of [1_000, 60_000]) {
     ));
 }
 
-Deno.test("queue: a renewal that cannot succeed delays other workers by at most what their handlers block", () =>
+slow.test("queue: a renewal that cannot succeed delays other workers by at most what their handlers block", () =>
   inQueueWorld(
     async (world, simulation) => {
       const cutOff = world.store.clerk("w1");

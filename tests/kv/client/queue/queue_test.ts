@@ -2,6 +2,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { step } from "../../../../kv/mod.ts";
 import { assertBetween, fail, never, numbers, test, testBoth } from "./world.ts";
+import { slow } from "../../../support/slow.ts";
 
 testBoth("add() commits the job and its writes, or neither", async (world) => {
   const { queue, clerk } = world;
@@ -67,15 +68,18 @@ test("a clock that is set back changes neither the order nor later delays", asyn
 });
 
 for (const delayMs of [0, 1]) {
-  test(`a job from a clock that is ahead is not held back by jobs with a delay of ${delayMs} ms`, async (world) => {
-    world.simulation.process("ahead").time.jumpWall(3_600_000);
-    await world.clerkOn("ahead").queue("{q}").add(0, { id: "ahead" });
-    const add = () => world.queue.add(0, { delayMs });
-    await Promise.all(numbers(20).map(add));
-    world.work(add);
-    await world.started(50);
-    assert(world.attempts.includes("ahead#1"));
-  });
+  slow(test)(
+    `a job from a clock that is ahead is not held back by jobs with a delay of ${delayMs} ms`,
+    async (world) => {
+      world.simulation.process("ahead").time.jumpWall(3_600_000);
+      await world.clerkOn("ahead").queue("{q}").add(0, { id: "ahead" });
+      const add = () => world.queue.add(0, { delayMs });
+      await Promise.all(numbers(20).map(add));
+      world.work(add);
+      await world.started(50);
+      assert(world.attempts.includes("ahead#1"));
+    },
+  );
 }
 
 test("an idle worker notices that its clock was set", async (world, simulation) => {

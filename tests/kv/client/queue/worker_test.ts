@@ -134,7 +134,7 @@ test("a handler that ignores the loss of the lock keeps its slot, and cannot com
   await world.assertCounts({ waiting: 1 });
 });
 
-test("a worker claims nothing under a lock whose loss it has not noticed", async (world, simulation) => {
+slow(test)("a worker claims nothing under a lock whose loss it has not noticed", async (world, simulation) => {
   world.work(undefined, brief);
   await simulation.sleep(50);
   const lock = `{q}/@${Object.keys(await world.stored("workers/"))[0]}`;
@@ -145,25 +145,28 @@ test("a worker claims nothing under a lock whose loss it has not noticed", async
 });
 
 for (const [attempts, neighbourAttempt] of [[2, 2], [4, 3]]) {
-  test(`a job that kills its process spares its neighbours some of ${attempts} attempts`, async (world, simulation) => {
-    await world.add("a", "poison", "b");
-    const start = (life: number): unknown =>
-      world.work(
-        async ({ id }) => {
-          await simulation.sleep(id === "poison" ? 50 : 100);
-          if (id !== "poison") return;
-          simulation.process(`w${life}`).kill();
-          start(life + 1);
-        },
-        { ...brief, attempts, concurrency: 3 },
-        `w${life}`,
-      );
-    start(1);
-    await world.drained();
-    assertEquals((await world.failed()).map(({ id }) => id), ["poison"]);
-    assertEquals(world.runs.findLast(({ id }) => id === "a")?.attempt, neighbourAttempt);
-    assertBetween(simulation.nowMs - world.runs[0]!.atMs, 0, 4_500);
-  });
+  slow(test)(
+    `a job that kills its process spares its neighbours some of ${attempts} attempts`,
+    async (world, simulation) => {
+      await world.add("a", "poison", "b");
+      const start = (life: number): unknown =>
+        world.work(
+          async ({ id }) => {
+            await simulation.sleep(id === "poison" ? 50 : 100);
+            if (id !== "poison") return;
+            simulation.process(`w${life}`).kill();
+            start(life + 1);
+          },
+          { ...brief, attempts, concurrency: 3 },
+          `w${life}`,
+        );
+      start(1);
+      await world.drained();
+      assertEquals((await world.failed()).map(({ id }) => id), ["poison"]);
+      assertEquals(world.runs.findLast(({ id }) => id === "a")?.attempt, neighbourAttempt);
+      assertBetween(simulation.nowMs - world.runs[0]!.atMs, 0, 4_500);
+    },
+  );
 }
 
 for (const method of ["range", "txn"] as const) {

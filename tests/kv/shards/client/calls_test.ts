@@ -48,7 +48,7 @@ Deno.test("shards: a leased put with an idempotency key gets its result after th
     assertEquals(await clerk.txn({ then }, { idempotencyKey: "b" }).catch(codeOf), "unknownLease");
   }));
 
-Deno.test("shards: a range in a transaction needs a hash tag; getMany and list combine the shards", () =>
+slow.test("shards: a range in a transaction needs a hash tag; getMany and list combine the shards", () =>
   inWorld({ groups: [1, 2], servers: 1, hashTags: true }, async (world) => {
     await world.controller().join(world.groups(1, 2));
     const clerk = world.clerk();

@@ -12,6 +12,7 @@ import type { GroupStatus } from "../../../../kv/shards/protocol.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("controller: accepts only writes of the next configuration, and rejects access to other keys", () => {
   const refusal = (operation: Operation): string | null => {
@@ -36,7 +37,7 @@ Deno.test("controller: accepts only writes of the next configuration, and reject
   assertEquals([read("shards/latest"), read("color") === null], [null, false]);
 });
 
-Deno.test("controller: reading from an empty controller writes nothing, and calls from an ordinary client are rejected", async () => {
+slow.test("controller: reading from an empty controller writes nothing, and calls from an ordinary client are rejected", async () => {
   using simulation = new Simulation({ seed: 1 });
   const world = new ShardedWorld(simulation, { groups: [1], servers: 1 });
   await simulation.run(async () => {

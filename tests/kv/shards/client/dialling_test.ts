@@ -4,6 +4,7 @@ import { ShardClerk } from "../../../../kv/shards/client/clerk.ts";
 import type { Network } from "../../../../raft/common/ports/network.ts";
 import { addressStaggerMs } from "../../../../raft/common/platform/race.ts";
 import { inWorld } from "../in_world.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("shards: while the dial to a silent server continues, a client tries the next one, and dials each once", async () => {
   await inWorld({ groups: [1], shardCount: 4 }, async (world, simulation) => {
@@ -33,7 +34,7 @@ Deno.test("shards: while the dial to a silent server continues, a client tries t
   });
 });
 
-Deno.test("shards: a group joins and fetches its shards although a dial takes longer than a request may", async () => {
+slow.test("shards: a group joins and fetches its shards although a dial takes longer than a request may", async () => {
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 2 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
@@ -48,7 +49,7 @@ Deno.test("shards: a group joins and fetches its shards although a dial takes lo
   });
 });
 
-Deno.test("shards: a client inside a group's node reads there after a write", async () => {
+slow.test("shards: a client inside a group's node reads there after a write", async () => {
   await inWorld({ groups: [1], shardCount: 2 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

@@ -32,7 +32,7 @@ slow.test("shards: waiters keep their order when the lock moves, and get the loc
     assert(simulation.nowMs - startMs < 10_000, "the waiters were woken, and did not wait for a renewal");
   }));
 
-Deno.test("shards: when a lock moves to a group without queues, its holder keeps it and its waiters poll", () => {
+slow.test("shards: when a lock moves to a group without queues, its holder keeps it and its waiters poll", () => {
   const versionOf = (group: number): number => group === 2 ? lockQueuesSince - 1 : currentVersion;
   return inWorld({ groups: [1, 2], servers: 1, shardCount: 1, versionOf }, async (world, simulation) => {
     const [controller, clerk] = [world.controller(), world.clerk()];

@@ -6,6 +6,7 @@ import { type Platform, TokensClient } from "../../../../raft/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 type Options = Pick<Platform, "network" | "clock" | "random"> & { readonly token?: string | undefined };
 type Failure = Error & { readonly secret?: string; readonly outcome?: string; readonly code?: string };
@@ -186,7 +187,7 @@ for (const [client, start] of Object.entries(stores)) {
     await scene.assertInForce(secret);
   });
 
-  test("does not return a secret whose name another caller has taken", async (scene) => {
+  slow(test)("does not return a secret whose name another caller has taken", async (scene) => {
     const [error] = await Promise.all([
       failureOf(scene.tokens().add(ops)),
       scene.loseRepliesAfter("ops").then(async () => {

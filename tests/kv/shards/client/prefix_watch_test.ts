@@ -127,7 +127,7 @@ for (const kind of ["key", "prefix"]) {
   });
 }
 
-Deno.test("shards: slow watches miss nothing after another watch of their client has followed two moves", async () => {
+slow.test("shards: slow watches miss nothing after another watch of their client has followed two moves", async () => {
   await inWorld({ groups: [1, 2, 3], servers: 1, shardCount: 2 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));

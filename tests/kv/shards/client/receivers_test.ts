@@ -51,7 +51,7 @@ slow.test("a group above its quota may receive a shard that adds nothing", async
   });
 });
 
-Deno.test("a join that would exceed the new group's quota is refused unless forced", async () => {
+slow.test("a join that would exceed the new group's quota is refused unless forced", async () => {
   const heapLimitOf = (group: number): number => group === 2 ? 1 : 2 ** 32;
   await inWorld({ groups: [1, 2], servers: 1, shardCount: 2, maxRaftState: 2 ** 24, heapLimitOf }, async (world) => {
     const controller = world.controller();

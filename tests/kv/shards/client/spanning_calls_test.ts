@@ -63,7 +63,7 @@ slow.test("shards: the error of a multi-step call reports the call's total timeo
   });
 });
 
-Deno.test("shards: a call with an invalid argument fails, and the next call works", async () => {
+slow.test("shards: a call with an invalid argument fails, and the next call works", async () => {
   await inWorld({ groups: [1] }, async (world) => {
     await world.controller().join(world.groups(1));
     const clerk = world.clerk();

@@ -83,7 +83,7 @@ Deno.test("OrderedMap: keys are ordered by UTF-16 code units", () => {
   assertEquals([...map.range()].map(([key]) => key), ["", "Z", "a", "\u{1f600}", "\uff61"]);
 });
 
-Deno.test("OrderedMap: set() works correctly right after a get() of the same key, and does not affect views", () => {
+slow.test("OrderedMap: set() works correctly right after a get() of the same key, and does not affect views", () => {
   const random = seededRandom(21);
   const map = new OrderedMap<number>();
   const model = new Map<string, number>();
@@ -112,7 +112,7 @@ Deno.test("OrderedMap: set() works correctly right after a get() of the same key
   assertEquals([...map.range()], [...model].sort(([a], [b]) => a < b ? -1 : 1));
 });
 
-Deno.test("OrderedMap: singlePass() yields the range as it was at the time of the call, despite later writes", () => {
+slow.test("OrderedMap: singlePass() yields the range as it was at the time of the call, despite later writes", () => {
   const random = seededRandom(1);
   const key = (): string => Math.floor(random() * 20_000).toString(36);
   const map = new OrderedMap<number>();

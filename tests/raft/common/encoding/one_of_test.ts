@@ -10,6 +10,7 @@ import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { bytesOf, isAccepted, itemFrom, randomBytesOf } from "./random_items.ts";
 import { mutate } from "./random_values.ts";
 import { scaled } from "../../../support/scaled.ts";
+import { slow } from "../../../support/slow.ts";
 
 interface Tag {
   readonly name: string;
@@ -234,7 +235,7 @@ Deno.test("one of: a refused item does not affect the next item that is written 
   assertEquals(itemFrom(things, encodeCbor([...fields])), full);
 });
 
-Deno.test("one of: random items round-trip, and corrupted items are either refused or valid", () => {
+slow.test("one of: random items round-trip, and corrupted items are either refused or valid", () => {
   const random = new SeededRandom("things");
   let accepted = 0;
   for (let round = 0; round < scaled(10_000); round++) {

@@ -101,7 +101,7 @@ slow.test("the nodes of a shard group export the metrics of the alerts and the d
   await untilExported(nodes, /^balsa_(?:jobs|state_)/);
 });
 
-Deno.test("the nodes of a program export the metrics of its jobs that the alerts and the dashboard use", async () => {
+slow.test("the nodes of a program export the metrics of its jobs that the alerts and the dashboard use", async () => {
   const nodes = twoNodes(new MemoryPlatform());
   await using running = new AsyncDisposableStack();
   const program = { state: () => ({}), commands: {} };

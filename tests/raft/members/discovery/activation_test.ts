@@ -108,7 +108,7 @@ slow(test)(
   },
 );
 
-test("a node that starts during the wait is asked again", async (world, simulation) => {
+slow(test)("a node that starts during the wait is asked again", async (world, simulation) => {
   world.kill("n3", "power");
   for (const id of ["n1", "n2"]) await world.offline(id);
   await world.start("n2");
@@ -160,14 +160,20 @@ slow(test)(
   },
 );
 
-test("a former non-voter advises to save, to return and to join, in that order, and stays a non-voter", async (world) => {
-  await world.addNonVoters("r1");
-  for (const id of world.ids) world.kill(id, "process");
-  await world.offline("n3");
-  await world.start("n3");
-  await world.until("r1 to notice", () => world.waiting("r1").includes("two clusters"));
-  assertMatch(world.waiting("r1"), /only copy.*disk export.*disk adopt.*`mv .*--join .*member add r1 \S+ --non-voter/);
-  world.loseDisk("r1");
-  await world.join("r1");
-  await world.until("r1 to mention the flag", () => world.waiting("r1").endsWith("should not vote, add --non-voter"));
-});
+slow(test)(
+  "a former non-voter advises to save, to return and to join, in that order, and stays a non-voter",
+  async (world) => {
+    await world.addNonVoters("r1");
+    for (const id of world.ids) world.kill(id, "process");
+    await world.offline("n3");
+    await world.start("n3");
+    await world.until("r1 to notice", () => world.waiting("r1").includes("two clusters"));
+    assertMatch(
+      world.waiting("r1"),
+      /only copy.*disk export.*disk adopt.*`mv .*--join .*member add r1 \S+ --non-voter/,
+    );
+    world.loseDisk("r1");
+    await world.join("r1");
+    await world.until("r1 to mention the flag", () => world.waiting("r1").endsWith("should not vote, add --non-voter"));
+  },
+);

@@ -8,6 +8,7 @@ import { recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
 import { readMeta, writeMeta } from "../../../../raft/storage/meta.ts";
 import { MembersWorld } from "../world.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 Deno.test("if a learner had no log when its cluster was recovered on another node, the learner waits and tells the operator what to do", async () => {
   const world = new MembersWorld(1);
@@ -38,7 +39,7 @@ Deno.test("if a learner had no log when its cluster was recovered on another nod
   });
 });
 
-Deno.test("a recovered cluster remembers its members' former addresses, which outdated flags may still list", async () => {
+slow.test("a recovered cluster remembers its members' former addresses, which outdated flags may still list", async () => {
   const world = new MembersWorld(2);
   for (const name of world.names) world.versions.set(name, currentVersion);
   await world.simulation.run(async () => {

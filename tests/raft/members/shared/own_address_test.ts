@@ -81,7 +81,7 @@ Deno.test("the advertised address comes from the options, and from the log only 
 });
 
 for (const listen of ["0.0.0.0:7001", "10.0.0.1:7001", "n1.test:7001"]) {
-  Deno.test(`a recovered node keeps its host name when it starts with --join and listens on ${listen}`, () =>
+  slow.test(`a recovered node keeps its host name when it starts with --join and listens on ${listen}`, () =>
     onHosts(async (hosts) => {
       await hosts.bootstrap();
       await hosts.recover();

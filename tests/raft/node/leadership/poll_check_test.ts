@@ -140,7 +140,7 @@ for (
   const name = `a write of ${syncMs} ms ${isStarved ? "with" : "without"} it is ${
     isBlamed ? "the" : "not the"
   } disk's fault`;
-  testCluster(name, async ({ cluster, simulation, leader, starve, eventsOf }) => {
+  slow(testCluster)(name, async ({ cluster, simulation, leader, starve, eventsOf }) => {
     if (isStarved) starve([leader]);
     throttleDisk(simulation.process(leader).disk, () => syncMs);
     await cluster.client("client", { timeoutMs: 30_000 }).put("key", "new");

@@ -169,7 +169,7 @@ async function closeAfterDamage(context: LayerContext, pause: () => Promise<void
   return reports;
 }
 
-testLayer("ReplicatedStateMachine", "close() waits for a slow snapshot over damage", alone, async (context) => {
+slow(testLayer)("ReplicatedStateMachine", "close() waits for a slow snapshot over damage", alone, async (context) => {
   const reports = await closeAfterDamage(context, () => context.simulation.sleep(200));
   await restart(context, "n1");
   assertEquals(await context.cluster.server("n1").read(), lines);

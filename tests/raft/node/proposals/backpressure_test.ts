@@ -143,7 +143,7 @@ test("a held command obeys its timeout and its signal, and is then not done", {}
   assertEquals([await aborted, await leader.read()], ["notDone aborted", lines]);
 });
 
-testLayer(
+slow(testLayer)(
   "ReplicatedStateMachine",
   "backpressure: the queue holds 64 MiB",
   defaults,

@@ -157,7 +157,7 @@ test("an answer that arrives after its entry was applied is no lost slot", async
   assertEquals(await call, "unknown noQuorum");
 });
 
-test("transfers of leadership fail no command, and keep each node's order", async ({ cluster, simulation }) => {
+slow(test)("transfers of leadership fail no command, and keep each node's order", async ({ cluster, simulation }) => {
   const calls = [];
   for (let step = 0; step < 60; step++) {
     if (step % 20 === 5) {

@@ -27,7 +27,7 @@ const afterChunk = (program) => assert(!program.hasView, "a view overlaps a rest
 const test = (name, options, body) =>
   testLayer("ReplicatedStateMachine", name, { size: 1, snapshotOf, afterChunk, ...options }, body);
 
-test("slow backups and snapshots take turns", {}, async ({ cluster, leader }) => {
+slow(test)("slow backups and snapshots take turns", {}, async ({ cluster, leader }) => {
   leader.readMs = 20_000;
   await leader.add("a");
   for (const backup of await Promise.all([fetchBackup(cluster), fetchBackup(cluster)])) {
@@ -76,7 +76,7 @@ test("a view ends with its client, when it is idle, and at close()", {}, async (
   assert(!leader.hasView);
 });
 
-test("the leader's snapshot ends a backup", { size: 3 }, async ({ cluster, leader, followers, simulation }) => {
+slow(test)("the leader's snapshot ends a backup", { size: 3 }, async ({ cluster, leader, followers, simulation }) => {
   const [follower, other] = followers;
   follower.padding = 2 ** 19;
   const view = await fetchView([follower.options.listen], cluster.platform());
@@ -93,7 +93,7 @@ test("the leader's snapshot ends a backup", { size: 3 }, async ({ cluster, leade
   await assertRejects(() => Array.fromAsync(view.chunks), Error, "replacing its state");
 });
 
-test("a slow download does not make commands fail", { maxRaftState: 1_000 }, async (context) => {
+slow(test)("a slow download does not make commands fail", { maxRaftState: 1_000 }, async (context) => {
   const { cluster, leader, simulation } = context;
   leader.padding = 2 ** 22;
   const view = await fetchView(cluster.addresses, cluster.platform());

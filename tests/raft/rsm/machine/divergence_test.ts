@@ -55,7 +55,7 @@ async function assertDiverged(cluster: Cluster, victim: Member): Promise<void> {
 for (const isLeader of [false, true]) {
   const who = isLeader ? "the leader" : "a follower";
 
-  Deno.test(`${who} that returns one divergent result is detected within 1,000 entries`, async () => {
+  slow.test(`${who} that returns one divergent result is detected within 1,000 entries`, async () => {
     await using cluster = await Cluster.start(3);
     const leader = await cluster.elect();
     const victim = isLeader ? leader : cluster.others(leader)[0] ?? leader;
@@ -81,7 +81,7 @@ for (const isLeader of [false, true]) {
   });
 }
 
-Deno.test("a single divergent result is detected later, even if snapshots were taken in between and the states are equal", async () => {
+slow.test("a single divergent result is detected later, even if snapshots were taken in between and the states are equal", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 });
   const leader = await cluster.elect();
   const [victim] = cluster.others(leader);
@@ -100,7 +100,7 @@ Deno.test("a single divergent result is detected later, even if snapshots were t
   await assertDiverged(cluster, victim);
 });
 
-Deno.test("identical replicas agree, including after a snapshot is installed", async () => {
+slow.test("identical replicas agree, including after a snapshot is installed", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 2000 }, () => new JournalWithDigest());
   const leader = await cluster.elect();
   const [away] = cluster.others(leader);
@@ -158,7 +158,7 @@ slow.test("if two of three replicas differ while the third is unreachable, the t
   assertEquals(runningIds(cluster), [away.id]);
 });
 
-Deno.test("if two of three replicas differ, the third breaks the tie when it returns in time", async () => {
+slow.test("if two of three replicas differ, the third breaks the tie when it returns in time", async () => {
   await using cluster = await Cluster.start(3);
   const leader = await cluster.elect();
   const [corrupted, away] = cluster.others(leader);

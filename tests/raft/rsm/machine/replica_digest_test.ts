@@ -2,6 +2,7 @@
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { ReplicaDigest } from "../../../../raft/rsm/machine/replica_digest.ts";
 import { snapshotLine, testLayer } from "../../../support/layers.ts";
+import { slow } from "../../../support/slow.ts";
 
 const layer = "ReplicatedStateMachine";
 const addMany = (leader) => Promise.all(Array.from({ length: 256 }, (_, at) => leader.add(`${at}`)));
@@ -66,7 +67,7 @@ Deno.test("a digest continues from its progress", () => {
   }
 });
 
-testLayer(
+slow(testLayer)(
   layer,
   "replicas are still compared once apply no longer waits",
   { beforeApply: async () => {} },

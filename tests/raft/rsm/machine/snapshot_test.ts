@@ -69,7 +69,7 @@ Deno.test("a member that needs compacted entries catches up from a snapshot", as
   assertEquals((await cluster.outcome(away.replica.read("all"))).length, 301);
 });
 
-Deno.test("a deposed leader reports an unknown outcome for a command whose index is covered by an installed snapshot", async () => {
+slow.test("a deposed leader reports an unknown outcome for a command whose index is covered by an installed snapshot", async () => {
   await using cluster = await Cluster.start(3, { maxRaftState: 1_000 });
   const old = await cluster.elect();
   cluster.network.isolate(old.id);

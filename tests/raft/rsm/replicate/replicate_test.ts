@@ -47,7 +47,7 @@ Deno.test("replicate: calls on all nodes are executed, reads see them, and a cal
   });
 });
 
-Deno.test("replicate: a bad command or argument is rejected with a reason, changes nothing, and the next call works", async () => {
+slow.test("replicate: a bad command or argument is rejected with a reason, changes nothing, and the next call works", async () => {
   const platform = new MemoryPlatform();
   const address = "127.0.0.1:7001";
   await using node = await replicate({
@@ -139,7 +139,7 @@ slow.test("replicate: replicas do not diverge if a command throws a different er
   });
 });
 
-Deno.test("replicate: a new command is rejected while the leader runs the old program, and no node stops", async () => {
+slow.test("replicate: a new command is rejected while the leader runs the old program, and no node stops", async () => {
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const stops: unknown[] = [];

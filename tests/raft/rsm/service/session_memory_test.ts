@@ -7,6 +7,7 @@ import { SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { Line } from "./line_cluster.ts";
+import { slow } from "../../../support/slow.ts";
 
 type Machine = Sessions<string, string, string, string>;
 
@@ -46,7 +47,7 @@ Deno.test("sessions: closing removes a session from version 8 on, and only its r
   }
 });
 
-Deno.test("sessions: the quota limits their memory from version 8 on, and a restored replica evicts the same sessions", () => {
+slow.test("sessions: the quota limits their memory from version 8 on, and a restored replica evicts the same sessions", () => {
   using _small = setThresholds({ "sessions.minBytes": 1 });
   const quotaBytes = 400_000;
   const random = new SeededRandom(1);
@@ -80,7 +81,7 @@ Deno.test("sessions: from version 8 on, idle sessions expire a limited number at
   assertEquals(sizes, [[1, 2], [2_000 - 1_024 + 1, 2]]);
 });
 
-Deno.test("sessions: closing a Clerk does not raise the cluster's version, nor cancel a write in flight", async () => {
+slow.test("sessions: closing a Clerk does not raise the cluster's version, nor cancel a write in flight", async () => {
   for (const [version, sessions] of [[sessionLimitsSince - 1, 2], [sessionLimitsSince, 1]] as const) {
     using simulation = new Simulation({ seed: 1 });
     const cluster = new KvCluster(simulation, { version, size: 1 });

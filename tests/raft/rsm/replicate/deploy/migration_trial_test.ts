@@ -81,7 +81,7 @@ slow(test)("the node of the trial continues a migration that no other can, and w
   assertEquals([await cluster.notes(), count(cluster, "migrationRepeated")], [["A", "B", "C"], 1]);
 });
 
-test("a failed trial makes no other node ready, and does not hold up a correction", {}, async (cluster) => {
+slow(test)("a failed trial makes no other node ready, and does not hold up a correction", {}, async (cluster) => {
   await beginDeploy(cluster);
   for (const id of ["n1", "n2"]) {
     await cluster.stop(id);

@@ -118,7 +118,7 @@ slow.test("upgrade: a member can be rolled back until all members have run the n
   });
 });
 
-Deno.test("upgrade: a command that an older member lacks is rejected, and no node stops", async () => {
+slow.test("upgrade: a command that an older member lacks is rejected, and no node stops", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);

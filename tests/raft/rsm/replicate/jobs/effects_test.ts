@@ -2,11 +2,12 @@
 import { assertAlmostEquals, assertEquals } from "@std/assert";
 import type { EffectContext } from "../../../../../raft/rsm/replicate/replicate.ts";
 import { test } from "./diaries.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const options = { size: 1, effectTimeoutMs: 10_000 };
 
 for (const [tookMs, expectedRuns] of [[10_100, 2], [15_000, 2], [25_000, 3]] as const) {
-  test(`an effect that checks its signal and then takes ${tookMs} ms ends`, options, async (cluster) => {
+  slow(test)(`an effect that checks its signal and then takes ${tookMs} ms ends`, options, async (cluster) => {
     let runs = 0;
     const send = async (_: unknown, { signal }: EffectContext): Promise<void> => {
       runs++;

@@ -73,7 +73,7 @@ test("misuse is rejected, and changes nothing", {}, async (cluster) => {
 });
 
 // Stored results may use at most `maxBytes`. At that limit, a call with a new key is rejected until old keys expire.
-test("when the memory is full, new keys wait for old ones to expire", {
+slow(test)("when the memory is full, new keys wait for old ones to expire", {
   idempotency: { retentionMs: 5000, maxBytes: 300 },
 }, async (cluster) => {
   const { call, status } = cluster.server("n1");

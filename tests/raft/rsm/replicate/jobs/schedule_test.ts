@@ -108,7 +108,7 @@ slow(test)("timers survive snapshots and restarts, and clients do not see them",
   assertEquals(await client.read(({ notes }) => notes), Array.from({ length: 39 }, (_, at) => String(at + 1)));
 });
 
-test("a timer that throws is kept as failed, until it is retried, cancelled or replaced", {}, async (cluster) => {
+slow(test)("a timer that throws is kept as failed, until it is retried, cancelled or replaced", {}, async (cluster) => {
   await cluster.startAll();
   await cluster.run(({ after }) => ["a", "b", "c"].forEach((key) => after(0, "fail", { key }, { key })));
   await cluster.event("timerFailed: The scheduled command fail failed and changed nothing: no ink");

@@ -86,7 +86,7 @@ Deno.test("service client: results that do not all fit in one reply arrive in se
   assertEquals(line.words, words);
 });
 
-Deno.test("service client: learns of new servers while connected, and uses them when its current server fails", async () => {
+slow.test("service client: learns of new servers while connected, and uses them when its current server fails", async () => {
   const cluster = new LineCluster(new Simulation({ seed: 1 }), {});
   const members = new RollingReplacement(cluster);
   await cluster.simulation.run(async () => {

@@ -11,6 +11,7 @@ import { SpeculativeSessions } from "../../../../../raft/rsm/service/server/spec
 import { TokenTable } from "../../../../../raft/rsm/service/tokens.ts";
 import { SeededRandom } from "../../../../../raft/testing/mod.ts";
 import { Line, protocol } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 const nowMs = 1_700_000_000_000;
 
@@ -93,7 +94,7 @@ Deno.test("duplicates: a snapshot that lists a serial number twice is repaired, 
   assertThrows(() => restored(snapshotOf(1, [5, nowMs, 1, 2, 2, 1], ["b", "a"])), ShapeError, "out of order");
 });
 
-Deno.test("duplicates: repairing a snapshot with misaligned fields keeps the serial number of every executed command, and never keeps a wrong result", () => {
+slow.test("duplicates: repairing a snapshot with misaligned fields keeps the serial number of every executed command, and never keeps a wrong result", () => {
   let opened = 0;
   for (let seed = 1; seed <= 300; seed++) {
     const random = new SeededRandom(seed);

@@ -8,6 +8,7 @@ import { failureReply } from "../../../../../raft/rsm/service/replies.ts";
 import { fetchView } from "../../../../../raft/rsm/service/client/view_fetch.ts";
 import { Simulation } from "../../../../../raft/testing/simulation.ts";
 import { Line, LineCluster, protocol } from "../line_cluster.ts";
+import { slow } from "../../../../support/slow.ts";
 
 /** A {@link Line} machine that throws on some words, or returns results and answers that cannot be sent. */
 class FaultyLine extends Line {
@@ -106,7 +107,7 @@ Deno.test("a failed request: commands that were sent without a session are not r
     assertEquals([await Promise.all(outcomes), await client.read("b")], [["unknown", "unknown"], "1"]);
   }));
 
-Deno.test("a failed request: a stored result that cannot be encoded does not stop snapshots or restarts", () =>
+slow.test("a failed request: a stored result that cannot be encoded does not stop snapshots or restarts", () =>
   inCluster(async ({ cluster, client }) => {
     await assertRejects(() => cluster.client().execute("surrogate"), CallError);
     for (let count = 0; count < 30; count++) await client.execute("x".repeat(200));

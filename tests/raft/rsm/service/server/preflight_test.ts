@@ -32,7 +32,7 @@ async function assertExpiredKeysAreMissing(clerk: KeyCalls): Promise<void> {
 Deno.test("an expired key is missing before its cleanup", () =>
   withApi({}, (_, cluster) => assertExpiredKeysAreMissing(cluster.client())));
 
-Deno.test("shards: an expired key is missing before its cleanup", () =>
+slow.test("shards: an expired key is missing before its cleanup", () =>
   inWorld({ groups: [1], servers: 1 }, async (world) => {
     await world.controller().join(world.groups(1));
     await assertExpiredKeysAreMissing(world.clerk());
@@ -76,7 +76,7 @@ slow.test("if only the followers' disks are full, an expired key is missing", ()
     await assertReadsGoOn(cluster.client(), simulation, cluster.ids.filter((id) => id !== cluster.leader()), 12_000);
   }));
 
-Deno.test("shards: on full disks, an expired key is missing", () =>
+slow.test("shards: on full disks, an expired key is missing", () =>
   inWorld({ groups: [1], servers: 1 }, async (world, simulation) => {
     await world.controller().join(world.groups(1));
     await assertReadsGoOn(world.clerk(), simulation, world.namesOf(1), 2_000);

@@ -73,7 +73,7 @@ Deno.test("versions: a new command is rejected until all members support it, whi
   });
 });
 
-Deno.test("versions: a member that is down blocks the upgrade, but members are not checked again after the upgrade", async () => {
+slow.test("versions: a member that is down blocks the upgrade, but members are not checked again after the upgrade", async () => {
   await upgrade(2, async (world) => {
     await world.start(3, ...names);
     await world.client.execute("a");

@@ -42,7 +42,7 @@ slow.test("service client: finds the leader behind one name, at any position, ev
   });
 });
 
-Deno.test("service client: connects although every server takes 5 s to connect to", async () => {
+slow.test("service client: connects although every server takes 5 s to connect to", async () => {
   using simulation = new Simulation({ seed: 1 });
   await simulation.run(async () => {
     const cluster = new LineCluster(simulation);

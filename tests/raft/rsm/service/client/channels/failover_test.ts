@@ -125,7 +125,7 @@ test("does not take the longer route to a new leader for a queue", async (stage)
 });
 
 for (const isOld of [false, true]) {
-  test(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
+  slow(test)(`refreshes its members from ${isOld ? "the status of an old node" : "the brief list"}`, async (stage) => {
     const { simulation, cluster, leader, client } = stage;
     const asked: string[] = [];
     await client.execute("a");

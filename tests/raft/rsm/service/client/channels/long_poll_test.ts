@@ -118,7 +118,7 @@ Deno.test("long poll: fails when it is aborted or its client is closed", async (
   });
 });
 
-Deno.test("long poll: full nodes are each tried once, and it fails only if no reachable node holds it", async () => {
+slow.test("long poll: full nodes are each tried once, and it fails only if no reachable node holds it", async () => {
   await withNodes(async (client, cluster) => {
     await client.execute("first");
     const refusals: string[] = [];

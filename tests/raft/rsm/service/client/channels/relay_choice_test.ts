@@ -113,7 +113,7 @@ Deno.test("relay: a tunnel works even if its local address is the leader's", () 
     assertEquals(relayed(), 1);
   }));
 
-Deno.test("relay: a client finds the leader's tunnel once that works", () =>
+slow.test("relay: a client finds the leader's tunnel once that works", () =>
   inCluster(async ({ simulation, cluster, leader, follower, relayed }) => {
     const tunnels: Record<string, string> = { "127.0.0.1:9001": cluster.address(follower) };
     const network = tunnelled(cluster.platform().network, tunnels);
@@ -279,7 +279,7 @@ slow.test("relay: no client is relayed when the same node leads after a restart 
   assert(reelections > 0);
 });
 
-Deno.test("relay: a non-voter relays nobody, and its client goes on to a voter that it reaches", () =>
+slow.test("relay: a non-voter relays nobody, and its client goes on to a voter that it reaches", () =>
   inCluster(async ({ simulation, cluster, leader, follower }) => {
     await cluster.start("edge", { join: cluster.addresses });
     const edge = cluster.address("edge");

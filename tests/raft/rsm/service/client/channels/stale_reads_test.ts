@@ -146,7 +146,7 @@ for (const who of ["reader", "writer"]) {
     assertEquals(await region.readFor(clerk, 20_000), ["new far", "new near"]);
   });
 
-  test(`a ${who} keeps its node if no other is better`, async (region) => {
+  slow(test)(`a ${who} keeps its node if no other is better`, async (region) => {
     const clerk = await connect(region);
     region.simulation.network.disconnect("n1");
     assertEquals(await region.readFor(clerk, 12_000), ["old near"]);
