@@ -9,6 +9,8 @@ export const release = "0.12.0";
 
 const askLeader = "It uses the shell's internal `askThroughServers`, which `askLeader` has replaced.";
 const deadWorkersJob = "It expects no report, and `onError` now gets the job of a dead worker.";
+const olderChecker = "Its checker takes the type parameter of `putJson` and the conditional type of `Queue.work` for " +
+  "narrowings. `put_json_types_test.ts` and `earlier_programs_test.ts` compile the released uses.";
 
 /** `{ "tests/…_test.ts": { "the name that the check prints": "The reason." } }` */
 type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -28,6 +30,12 @@ export const acceptedFailures: Reasons = {
   },
   "tests/raft/core/scenarios_test.ts": {
     "scenario read_index.txt": "It records the round of heartbeats that a follower's read no longer needs.",
+  },
+  "tests/releases/api_test.ts": {
+    "API of 0.9.0: no export, member, parameter or option is removed or narrowed": olderChecker,
+    "API of 0.10.0: no export, member, parameter or option is removed or narrowed": olderChecker,
+    "API of 0.11.0: no export, member, parameter or option is removed or narrowed": olderChecker,
+    "API of 0.12.0: no export, member, parameter or option is removed or narrowed": olderChecker,
   },
   "tests/shell/commands/members_test.ts": {
     "status --check: fails for a degraded store, also if only a follower of a shard group is named": askLeader,
