@@ -37,6 +37,8 @@ export interface NonVoterHost {
   members(name: string, timeoutMs: number): MembersClient;
   /** Restarts a node. Returns false, and does nothing, if its cluster may depend on it. */
   replace(name: string, replacement: Replacement): boolean;
+  /** Restarts a node that asks for another `--join`. Only a host whose voters move needs it. */
+  followAdvice?(name: string): void;
   count(event: NonVoterEvent): void;
 }
 
@@ -121,6 +123,7 @@ export class NonVoterOperator {
     while (this.#simulation.nowMs < deadlineMs) {
       // Its group may have been given up.
       if (!this.#host.names().includes(name)) return;
+      this.#host.followAdvice?.(name);
       try {
         const { members, commitIndex } = await this.#host.members(name, commandTimeoutMs).list();
         const row = members.find((member) => member.name === name);

@@ -53,6 +53,15 @@ export function operatorOf(context: OperatorContext): NonVoterOperator {
       cluster.start(name);
       return true;
     },
+    // If all voters have moved since an empty node started, it has no contact in the cluster that calls it.
+    followAdvice(name) {
+      const waiting = cluster.server(name)?.service.node.status().waiting ?? "";
+      const contact = /start it with: --join (\S+)/.exec(waiting)?.[1];
+      if (contact === undefined) return;
+      cluster.kill(name, { kind: "process" });
+      cluster.overrideFlags(name, { join: [contact] });
+      cluster.start(name);
+    },
   });
 }
 
