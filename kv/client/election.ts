@@ -22,7 +22,7 @@ import { LockExpiry } from "./legacy_lock_expiry.ts";
 import { describeType, textProblem } from "../../raft/common/encoding/fields.ts";
 import { yieldToEvents } from "../../raft/common/ports/clock.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
-import { cancellable, withSignal } from "../../raft/common/ports/cancellable.ts";
+import { cancellable, withSignal } from "../../raft/common/async/cancellable.ts";
 
 /** Returns the name of an election's lock, which is also its key. */
 export const electionKey = (name: string): string => electionPrefix + name;

@@ -6,7 +6,7 @@
 import type { Watch, WatchEvent } from "./watch.ts";
 import type { ReadResult } from "../state/store.ts";
 import { copyOfValue, valuesEqual } from "../values.ts";
-import { cancellable } from "../../raft/common/ports/cancellable.ts";
+import { cancellable } from "../../raft/common/async/cancellable.ts";
 
 const missing: ReadResult = { value: "", version: 0 };
 

@@ -12,7 +12,7 @@ import type { GetOptions, Page, PutOptions, RangeOptions } from "./options.ts";
 import type { Watch, WatchOptions, WatchTarget } from "./watch.ts";
 import type { RangeEntry } from "../operations/answers.ts";
 import type { ReadResult } from "../state/store.ts";
-import { cancellable, withSignal } from "../../raft/common/ports/cancellable.ts";
+import { cancellable, withSignal } from "../../raft/common/async/cancellable.ts";
 
 /**
  * Calls for JSON values. A read does not check that a value is a `Type`. If a value is not JSON, the read fails with

@@ -4,7 +4,7 @@
  * @module
  */
 import { WrongContentsError } from "../state/corruption.ts";
-import { shellWord } from "../../raft/common/ports/advice.ts";
+import { shellWord } from "../../raft/common/errors/advice.ts";
 
 /** Throws the error of a failed start, with the next steps if it is a {@link WrongContentsError}. */
 export function rethrowWithAdvice(error: unknown, dataDir: string): never {

@@ -13,7 +13,7 @@
  *
  * @module
  */
-import { joinAdvice } from "../common/ports/advice.ts";
+import { joinAdvice } from "../common/errors/advice.ts";
 import { isNonVoter } from "../core/configuration.ts";
 import type { EventName } from "../common/monitoring/events.ts";
 import type { ManagedNode } from "../node/contracts/members_port.ts";

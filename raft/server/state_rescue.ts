@@ -9,7 +9,7 @@ import { type SavedState, writeDurably } from "../backup/file.ts";
 import { idleMachineSnapshot, type TakeSource } from "../backup/sources.ts";
 import { crc32 } from "../common/encoding/checksums.ts";
 import { openSnapshot } from "../common/encoding/snapshot_header.ts";
-import { shellWord } from "../common/ports/advice.ts";
+import { shellWord } from "../common/errors/advice.ts";
 import type { Clock } from "../common/ports/clock.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import type { Fingerprint, ResetGuard, StateRescue } from "../node/contracts/durable_state.ts";

@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { type FileSystem, messageOf, StorageError, type StorageFile } from "../common/ports/file_system.ts";
+import { type FileSystem, StorageError, type StorageFile } from "../common/ports/file_system.ts";
+import { messageOf } from "../common/errors/errors.ts";
 
 const sectorBytes = 4096;
 

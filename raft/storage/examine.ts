@@ -8,8 +8,9 @@ import type { Configuration, EntryId, HardState, LogIndex, SnapshotMeta } from "
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborError } from "../common/encoding/cbor_value.ts";
 import { readEntry } from "../common/encoding/entry_codec.ts";
-import { shellWord } from "../common/ports/advice.ts";
-import { type FileSystem, messageOf, StorageError } from "../common/ports/file_system.ts";
+import { shellWord } from "../common/errors/advice.ts";
+import { type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import { messageOf } from "../common/errors/errors.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
 import { configurationOf, isSetAside, lastEntryOf, readDirectory, restoringName } from "./directory.ts";
 import { parseSpareName } from "./file_names.ts";

@@ -16,7 +16,7 @@ import {
   type Term,
   zeroEntryId,
 } from "../core/types.ts";
-import { importAdvice } from "../common/ports/advice.ts";
+import { importAdvice } from "../common/errors/advice.ts";
 import { type FileSystem, isCorruptError, StorageError } from "../common/ports/file_system.ts";
 import { isMediumError, skippingBadSectors } from "./bad_sectors.ts";
 import { type LogRemains, readRemains } from "./damaged_log.ts";

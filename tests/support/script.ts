@@ -4,7 +4,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { shellWord } from "../../raft/common/ports/advice.ts";
+import { shellWord } from "../../raft/common/errors/advice.ts";
 import { configFlags } from "./deno_config.ts";
 import { Subprocess } from "./subprocess.ts";
 

@@ -25,7 +25,7 @@ import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { BackupError, type BackupInfo } from "../../../raft/rsm/admin/backup.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
-import { cancellable, untilAborted } from "../../../raft/common/ports/cancellable.ts";
+import { cancellable, untilAborted } from "../../../raft/common/async/cancellable.ts";
 
 /** Returns whether a backup was taken from a sharded store. */
 export function isOfShards({ clusterName }: Pick<BackupInfo, "clusterName">): boolean {

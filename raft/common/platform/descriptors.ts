@@ -9,7 +9,7 @@
  */
 import { closeSync, openSync, readdirSync, readFileSync } from "node:fs";
 import process from "node:process";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 
 /**
  * Counting opens at most this many descriptors. If all of them can be opened, the number is unknown. This finds the

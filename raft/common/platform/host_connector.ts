@@ -24,7 +24,7 @@ import {
 } from "../ports/network.ts";
 import { addressStaggerMs, discardSocket, race, socketOrError } from "./race.ts";
 import { describeLookupError, type Resolver } from "./resolver.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 
 /**
  * Timeout of a shared attempt, in milliseconds. It is long enough for a lookup to wait for two dead name servers and

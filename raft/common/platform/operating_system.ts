@@ -6,7 +6,7 @@
  */
 import process from "node:process";
 import type { StrictIdentity } from "../ports/file_system.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 
 /** Whether a directory can be fsynced. Windows has no such call, but preserves the order of metadata changes. */
 export const syncsDirectories: boolean = process.platform !== "win32";

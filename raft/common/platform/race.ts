@@ -6,7 +6,7 @@
  */
 import type { Clock, Timer } from "../ports/clock.ts";
 import type { Socket } from "../ports/network.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 
 /** Delay before the next IP address of a host is tried, in milliseconds. RFC 8305 recommends this value. */
 export const addressStaggerMs = 250;

@@ -13,7 +13,7 @@
  */
 import type { Clock } from "../ports/clock.ts";
 import { describeSocketError, type Resolution } from "../ports/network.ts";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 
 /**
  * A lookup timeout, in milliseconds, for callers that do not retry. It is long enough for a lookup to wait 5 s for each

@@ -5,7 +5,7 @@
  */
 import { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
-import { isError } from "../ports/errors.ts";
+import { isError } from "../errors/errors.ts";
 import { plainBytes, type Socket, type SocketHandler } from "../ports/network.ts";
 
 /**

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { afterEvents, monotonicMs, startTimer } from "./host_time.ts";
+import { afterEvents, monotonicMs, startTimer } from "../runtime/host_time.ts";
 
 /** A timer. */
 export interface Timer {

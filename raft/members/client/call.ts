@@ -4,7 +4,7 @@
  * @module
  */
 import { sleep } from "../../common/ports/clock.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import { AddressError } from "../../common/ports/network.ts";
 import { forbidden, type MemberReply, type MemberRequest, type NodeClient } from "../shared/protocol.ts";
 import type { Route } from "../shared/server_survey.ts";

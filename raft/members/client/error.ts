@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { shareAcrossCopies } from "../../common/ports/errors.ts";
+import { shareAcrossCopies } from "../../common/errors/errors.ts";
 
 /** A membership change failed, or no node could be reached. The message gives the reason and the next step. */
 export class MembersError extends Error {

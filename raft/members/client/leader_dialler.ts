@@ -6,7 +6,7 @@
 import { realNetwork } from "../../common/platform/real_network.ts";
 import { networkWith } from "../../common/platform/tls_network.ts";
 import { type Clock, realClock } from "../../common/ports/clock.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import { AddressError, type Network } from "../../common/ports/network.ts";
 import { isNonVoter } from "../../core/configuration.ts";
 import { type ClusterCheck, inCluster } from "../../wire/cluster_check.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { givenWayMessages } from "../../common/encoding/wire_messages.ts";
-import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../../common/ports/advice.ts";
+import { type AdvisedDirectory, rejoinAdvice, saveAdvice, shellWord } from "../../common/errors/advice.ts";
 import { nameOf } from "../../core/types.ts";
 import type { Meta } from "../../storage/meta.ts";
 import { addSelfText } from "../shared/join_advice.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import type { CommandEntry, Entry, EntryId, LogIndex, SnapshotMeta, Term } from "../../core/types.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { Commands } from "../pending/commands.ts";
 import type { DurableState, Resumable } from "../contracts/durable_state.ts";
 import { isThenable } from "./machine_wait.ts";

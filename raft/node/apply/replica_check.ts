@@ -22,12 +22,12 @@
  *
  * @module
  */
-import { rejoinAdvice } from "../../common/ports/advice.ts";
+import { rejoinAdvice } from "../../common/errors/advice.ts";
 import { hasQuorum, isVoter, membersOf } from "../../core/configuration.ts";
 import type { StateDigest } from "../../core/message.ts";
 import type { Configuration, LogIndex, NodeId } from "../../core/types.ts";
 import type { NodeContext } from "../contracts/context.ts";
-import { shareAcrossCopies } from "../../common/ports/errors.ts";
+import { shareAcrossCopies } from "../../common/errors/errors.ts";
 
 /** Checkpoint interval, in entries. Digests are compared at indexes that are multiples of this number. */
 export const checkpointEntries = 256;

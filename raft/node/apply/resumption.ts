@@ -22,7 +22,7 @@
  */
 import { isBytes } from "../../common/arguments.ts";
 import { describeType } from "../../common/encoding/fields.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { EntryId, LogIndex, SnapshotMeta } from "../../core/types.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { Resumable } from "../contracts/durable_state.ts";

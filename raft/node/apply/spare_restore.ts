@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { NodeContext } from "../contracts/context.ts";
 
 /** A start has failed on its spare, and may have changed the machine. The next start does not use that spare. */

@@ -23,7 +23,7 @@
  *
  * @module
  */
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { DurableState, Fingerprint, StateRescue } from "../contracts/durable_state.ts";
 import { decodePosition, type Position } from "./position.ts";

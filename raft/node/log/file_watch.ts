@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { FileFindings } from "../../storage/storage.ts";
 import type { NodeContext } from "../contracts/context.ts";
 import type { DamageResponse } from "./damage.ts";

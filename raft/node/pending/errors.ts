@@ -7,10 +7,10 @@
  *
  * @module
  */
-import { rejoinAdvice } from "../../common/ports/advice.ts";
+import { rejoinAdvice } from "../../common/errors/advice.ts";
 import { nameOf, type NodeId } from "../../core/types.ts";
 import type { RefusalReason } from "../../core/message.ts";
-import { shareAcrossCopies } from "../../common/ports/errors.ts";
+import { shareAcrossCopies } from "../../common/errors/errors.ts";
 
 /** Why a command was not executed, or a read not served. */
 export type NotDoneReason =

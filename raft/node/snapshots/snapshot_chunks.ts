@@ -5,7 +5,7 @@
  */
 import { CborWriter } from "../../common/encoding/cbor_writer.ts";
 import { describeType } from "../../common/encoding/fields.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import type { LogIndex } from "../../core/types.ts";
 import { AbandonedSnapshotError } from "./snapshot_exchange.ts";
 

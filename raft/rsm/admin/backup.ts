@@ -15,7 +15,7 @@ import { encodeSnapshotHeader, openSnapshot } from "../../common/encoding/snapsh
 import { absolutePath } from "../../common/platform/paths.ts";
 import type { Network } from "../../common/ports/network.ts";
 import { networkWith } from "../../common/platform/tls_network.ts";
-import { isError } from "../../common/ports/errors.ts";
+import { isError } from "../../common/errors/errors.ts";
 import { realPlatform } from "../../server/open.ts";
 import { validateNodeOptions } from "../../server/options.ts";
 import type { Platform } from "../../server/platform.ts";

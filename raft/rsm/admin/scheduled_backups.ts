@@ -7,7 +7,7 @@
 import { rm } from "node:fs/promises";
 import { type BackupInfo, backupTarget, type SaveControls } from "../../backup/file.ts";
 import { type BackupSchedule, Scheduler } from "../../backup/scheduler.ts";
-import { messageOf } from "../../common/ports/file_system.ts";
+import { messageOf } from "../../common/errors/errors.ts";
 import { realPlatform } from "../../server/open.ts";
 import type { OwnNode } from "../service/client/contracts/own_node.ts";
 import type { Service } from "../service/server/server.ts";

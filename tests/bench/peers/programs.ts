@@ -18,7 +18,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { shellWord } from "../../../raft/common/ports/advice.ts";
+import { shellWord } from "../../../raft/common/errors/advice.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { until } from "../../support/until.ts";
 import { value } from "../load.ts";

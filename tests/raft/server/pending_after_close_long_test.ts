@@ -2,7 +2,7 @@
 import { stub } from "@std/testing/mock";
 import { KvServer, replicate } from "../../../mod.ts";
 import { realClock, type Timer } from "../../../raft/common/ports/clock.ts";
-import { realTime } from "../../../raft/common/ports/host_time.ts";
+import { realTime } from "../../../raft/common/runtime/host_time.ts";
 import { assertEquals } from "@std/assert";
 
 const programs = {

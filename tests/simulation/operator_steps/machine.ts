@@ -5,7 +5,7 @@
  */
 import { Buffer } from "node:buffer";
 import { sleep } from "../../../raft/common/ports/clock.ts";
-import { messageOf } from "../../../raft/common/ports/file_system.ts";
+import { messageOf } from "../../../raft/common/errors/errors.ts";
 import type { NodeOptions, Platform } from "../../../raft/mod.ts";
 import { readMeta } from "../../../raft/storage/meta.ts";
 import type { DirectoryImage, SimulatedProcess } from "../../../raft/testing/mod.ts";

@@ -11,7 +11,7 @@ import { Buffer } from "node:buffer";
 import { types } from "node:util";
 import { entriesOf, type Properties } from "./container.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
-import { shareAcrossCopies } from "../../../common/ports/errors.ts";
+import { shareAcrossCopies } from "../../../common/errors/errors.ts";
 
 /** An invalid command, argument or result. Every replica rejects it in the same way, and the state is unchanged. */
 export class StateError extends Error {

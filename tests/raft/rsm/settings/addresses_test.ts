@@ -1,5 +1,5 @@
 import { assertEquals, assertThrows } from "@std/assert";
-import { splitAddress } from "../../../../raft/common/ports/split_address.ts";
+import { splitAddress } from "../../../../raft/common/encoding/split_address.ts";
 import { readAddress, readPeers, readServers } from "../../../../raft/rsm/settings/addresses.ts";
 import { UsageError } from "../../../../shell/common/failure.ts";
 

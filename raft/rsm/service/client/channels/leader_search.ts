@@ -16,7 +16,7 @@
  */
 import { addressStaggerMs } from "../../../../common/platform/race.ts";
 import { Backoff, type Timer } from "../../../../common/ports/clock.ts";
-import { messageOf } from "../../../../common/ports/file_system.ts";
+import { messageOf } from "../../../../common/errors/errors.ts";
 import type { ClientSettings, ServerConnection } from "../contracts/options.ts";
 import { type Connector, NotInClusterError } from "../servers/connector.ts";
 import type { KnownMembers, ServerList } from "../servers/server_choice.ts";

@@ -6,7 +6,7 @@
 import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { StorageError } from "../../../../common/ports/file_system.ts";
 import { codeOf } from "../../../../common/ports/network.ts";
-import { shareAcrossCopies } from "../../../../common/ports/errors.ts";
+import { shareAcrossCopies } from "../../../../common/errors/errors.ts";
 
 /** Why a call has failed. */
 export type CallErrorReason =

@@ -7,7 +7,7 @@
  * @module
  */
 import { warnAbout } from "../../../../common/arguments.ts";
-import { messageOf } from "../../../../common/ports/file_system.ts";
+import { messageOf } from "../../../../common/errors/errors.ts";
 import { parseAddress } from "../../../../common/ports/network.ts";
 import { isWrongAddress } from "../../../../wire/rpc_client.ts";
 

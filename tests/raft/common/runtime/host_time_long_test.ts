@@ -3,7 +3,7 @@ import { assertEquals } from "@std/assert";
 import { mock } from "node:test";
 import { KvServer, replicate } from "../../../../mod.ts";
 import { realClock, sleep } from "../../../../raft/common/ports/clock.ts";
-import { ReadSlice } from "../../../../raft/common/ports/read_slice.ts";
+import { ReadSlice } from "../../../../raft/common/async/read_slice.ts";
 
 function fakeTimers() {
   mock.timers.enable();

@@ -1,6 +1,6 @@
 /** How a `Pacer` spreads work over turns. */
 import { assertEquals } from "@std/assert";
-import { Pacer } from "../../../../raft/common/ports/pacer.ts";
+import { Pacer } from "../../../../raft/common/async/pacer.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
 
 /** A turn takes one millisecond. */

@@ -12,7 +12,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "./clock.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
 
 /** The length of a slice, in milliseconds. */
 export const readSliceMs = 10;

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import type { Clock, Timer } from "./clock.ts";
+import type { Clock, Timer } from "../ports/clock.ts";
 
 /** Does a little work, and charges for it. Returns whether it has more. */
 type Step = () => boolean;

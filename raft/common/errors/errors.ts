@@ -1,5 +1,6 @@
 /**
- * Recognizes errors where a plain `instanceof` fails: across realms, and across copies of this library.
+ * Recognizes and describes thrown values, also where a plain `instanceof` fails: across realms, and across copies of
+ * this library.
  *
  * @module
  */
@@ -7,6 +8,11 @@
 /** Whether a value is an error of any realm. Jest runs tests in a realm other than that of Node's own errors. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === "[object Error]";
+}
+
+/** Returns the message of a thrown value. */
+export function messageOf(error: unknown): string {
+  return isError(error) ? error.message : String(error);
 }
 
 /**

@@ -1,6 +1,6 @@
 /** The commands in advice can be pasted into a shell. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
-import { joinAdvice, rejoinAdvice, saveAdvice, shellWord } from "../../../../raft/common/ports/advice.ts";
+import { joinAdvice, rejoinAdvice, saveAdvice, shellWord } from "../../../../raft/common/errors/advice.ts";
 
 Deno.test("advice: a path is quoted if a shell would change it", () => {
   assertEquals(["./data/n1", "a b", "it's", "$x"].map(shellWord), ["./data/n1", "'a b'", `'it'\\''s'`, "'$x'"]);

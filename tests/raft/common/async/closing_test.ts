@@ -1,6 +1,6 @@
 /** Several callers close one resource. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { Closing } from "../../../../raft/common/ports/closing.ts";
+import { Closing } from "../../../../raft/common/async/closing.ts";
 
 Deno.test("Closing: a close from within the close does not run it again", async () => {
   const closing = new Closing();

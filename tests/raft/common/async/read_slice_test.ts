@@ -1,7 +1,7 @@
-/** Many costly reads at once; see the invariants in `raft/common/ports/read_slice.ts`. */
+/** Many costly reads at once; see the invariants in `raft/common/async/read_slice.ts`. */
 import { assert, assertEquals } from "@std/assert";
 import { countWork } from "../../../../raft/common/hooks/work.ts";
-import { ReadSlice, readSliceMs } from "../../../../raft/common/ports/read_slice.ts";
+import { ReadSlice, readSliceMs } from "../../../../raft/common/async/read_slice.ts";
 import type { RaftNode } from "../../../../raft/node/node.ts";
 import { ServiceClient } from "../../../../raft/rsm/service/client/client.ts";
 import { tokensProtocol } from "../../../../raft/rsm/service/client/tokens_client.ts";
