@@ -4,7 +4,7 @@
  * @module
  */
 import type { Lifetime } from "./lifetime.ts";
-import type { RenewalRounds } from "./renewal_rounds.ts";
+import type { RenewalRounds } from "./leases/renewal_rounds.ts";
 
 /**
  * Protected members of `KeyCalls`, which a stand-in lacks. A Clerk does not match a type that names them, so a parameter

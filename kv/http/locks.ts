@@ -6,7 +6,7 @@
 import { asStream, type Call } from "./call.ts";
 import { json, noContent, Problem, problem, type Reply } from "./replies.ts";
 import { invalid } from "./request.ts";
-import { electionKey, proclamation } from "../client/election.ts";
+import { electionKey, proclamation } from "../client/locks/election.ts";
 import { ClerkError } from "../client/errors.ts";
 import { unlessKeyReused } from "../client/idempotency.ts";
 import { defaultTtlMs } from "../client/options.ts";

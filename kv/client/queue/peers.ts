@@ -8,8 +8,8 @@
  * @module
  */
 import { persist, type WorkerContext } from "./context.ts";
-import { step } from "../step.ts";
-import type { HeldLock } from "../lock.ts";
+import { step } from "../transactions/step.ts";
+import type { HeldLock } from "../locks/lock.ts";
 
 /** The workers that have free slots, as one of them sees it. */
 export class Peers {

@@ -7,8 +7,8 @@
  *
  * @module
  */
-import type { HeldLock } from "../lock.ts";
-import { renewalShare } from "../renewed_lease.ts";
+import type { HeldLock } from "../locks/lock.ts";
+import { renewalShare } from "../leases/renewed_lease.ts";
 import { type Clock, sleep } from "../../../raft/common/ports/clock.ts";
 
 /** A renewal is late once this share of the lease has passed. The margin is for its round trip. */

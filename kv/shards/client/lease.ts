@@ -7,7 +7,7 @@ import { checks } from "../../client/checks.ts";
 import { ClerkError } from "../../client/errors.ts";
 import { closedError } from "../../client/lifetime.ts";
 import type { CallOptions, LeaseOptions } from "../../client/options.ts";
-import { closedReason, type HeldLease } from "../../client/renewed_lease.ts";
+import { closedReason, type HeldLease } from "../../client/leases/renewed_lease.ts";
 import { type Operation, stepsOf, unwrapped } from "../../operations/mod.ts";
 import type { Step } from "../../operations/steps.ts";
 

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { WatchSet } from "../../client/watch_set.ts";
+import { WatchSet } from "../../client/watches/watch_set.ts";
 import type { GroupId } from "../config.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 

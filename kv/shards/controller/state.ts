@@ -26,7 +26,7 @@
  *
  * @module
  */
-import { transactionOf } from "../../client/transaction.ts";
+import { transactionOf } from "../../client/transactions/transaction.ts";
 import { valueOf } from "../../state/entry.ts";
 import type { Store } from "../../state/store.ts";
 import type { Operation } from "../../operations/mod.ts";

@@ -2,7 +2,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { expectAnswer, putIfVersionResult, readResult } from "../../../kv/client/results.ts";
-import { readWatched } from "../../../kv/client/watch_snapshot.ts";
+import { readWatched } from "../../../kv/client/watches/watch_snapshot.ts";
 import { outcomeShape } from "../../../kv/state/outcome_encoding.ts";
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { decodeCbor } from "../../../raft/common/encoding/cbor.ts";

@@ -1,12 +1,12 @@
 /** How a sharded node limits the memory of watches. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { getMaxListeners } from "node:events";
-import { fromNow, type WatchSource } from "../../../kv/client/watch.ts";
+import { fromNow, type WatchSource } from "../../../kv/client/watches/watch.ts";
 import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardsWatch } from "../../../kv/shards/client/watch.ts";
-import { nextValue } from "../client/watch_set_cluster.ts";
+import { nextValue } from "../client/watches/watch_set_cluster.ts";
 import { withShardedApi } from "../http/client.ts";
 import { inWorld } from "../shards/in_world.ts";
 import { slow } from "../../support/slow.ts";

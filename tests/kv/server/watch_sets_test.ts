@@ -1,6 +1,6 @@
 /** How a node holds the watches that share a client's poll. */
 import { assert, assertEquals, assertLessOrEqual, assertRejects } from "@std/assert";
-import type { Watch } from "../../../kv/client/watch.ts";
+import type { Watch } from "../../../kv/client/watches/watch.ts";
 import { maxWaitingWatches, maxWatchSetEdits } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
@@ -8,7 +8,7 @@ import { WatchSets } from "../../../kv/server/watch_sets.ts";
 import { ServiceClient } from "../../../raft/rsm/service/client/client.ts";
 import { tokensProtocol } from "../../../raft/rsm/service/client/tokens_client.ts";
 import { presentedToken } from "../../../raft/rsm/service/tokens.ts";
-import { heldAt, keysOf, nextValue, started, test, watcherOf } from "../client/watch_set_cluster.ts";
+import { heldAt, keysOf, nextValue, started, test, watcherOf } from "../client/watches/watch_set_cluster.ts";
 import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { slow } from "../../support/slow.ts";
 

@@ -3,7 +3,7 @@
  * refuses configurations that would stop a group.
  */
 import { assert, assertEquals, assertStringIncludes } from "@std/assert";
-import { transactionOf } from "../../../kv/client/transaction.ts";
+import { transactionOf } from "../../../kv/client/transactions/transaction.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { answerFrom, answerOf, writeOf } from "../../../kv/shards/controller/configurations.ts";
 import { ControllerState } from "../../../kv/shards/controller/state.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { ClerkError, type ClerkErrorCode } from "../../../kv/client/errors.ts";
-import type { WatchOptions, WatchTarget } from "../../../kv/client/watch.ts";
+import type { WatchOptions, WatchTarget } from "../../../kv/client/watches/watch.ts";
 import type { SeededRandom } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import { lateCodes, tolerating } from "./calls.ts";

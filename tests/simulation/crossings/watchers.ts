@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { WatchTarget } from "../../../kv/client/watch.ts";
+import type { WatchTarget } from "../../../kv/client/watches/watch.ts";
 import type { Value } from "../../../kv/values.ts";
 import { acrossRecovery, tolerating } from "./calls.ts";
 import type { AnyClerk, Store } from "./store.ts";

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { WatchEvent } from "../../../kv/client/watch.ts";
+import type { WatchEvent } from "../../../kv/client/watches/watch.ts";
 import type { TrueChange, WatchTruth } from "./watch_truth.ts";
 
 export class WatchChecker {

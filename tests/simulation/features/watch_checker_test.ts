@@ -1,6 +1,6 @@
 /** The watch checker detects wrong event sequences and accepts correct ones. */
 import { assertEquals } from "@std/assert";
-import type { WatchEvent } from "../../../kv/client/watch.ts";
+import type { WatchEvent } from "../../../kv/client/watches/watch.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { WatchChecker } from "./watch_checker.ts";

@@ -6,7 +6,7 @@
  */
 import type { Clerk } from "../../../kv/client/clerk.ts";
 import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
-import type { WatchOptions } from "../../../kv/client/watch.ts";
+import type { WatchOptions } from "../../../kv/client/watches/watch.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import type { FeatureClient, FeatureContext, FeatureWorkload } from "./feature_context.ts";
 import { WatchChecker } from "./watch_checker.ts";

@@ -5,9 +5,9 @@
  *
  * @module
  */
-import { Barrier } from "../../../kv/client/barrier.ts";
+import { Barrier } from "../../../kv/client/locks/barrier.ts";
 import { expectAnswer } from "../../../kv/client/results.ts";
-import { Lock } from "../../../kv/client/lock.ts";
+import { Lock } from "../../../kv/client/locks/lock.ts";
 import { maxLeaseMs, maxPageLeases, maxTtlMs, minLeaseMs, minTtlMs } from "../../../kv/limits.ts";
 import type { LeaseState } from "../../../kv/operations/answers.ts";
 import type { Client } from "./client.ts";

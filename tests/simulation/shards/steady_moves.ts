@@ -9,7 +9,7 @@
  *
  * @module
  */
-import type { Watch } from "../../../kv/client/watch.ts";
+import type { Watch } from "../../../kv/client/watches/watch.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { type GroupId, shardOf } from "../../../kv/shards/config.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";

@@ -1,7 +1,7 @@
 /** A prefix watch has one long poll per group. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
-import type { Watch } from "../../../../kv/client/watch.ts";
+import type { Watch } from "../../../../kv/client/watches/watch.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { slow } from "../../../support/slow.ts";

@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ClerkError, CompactedError } from "../../../../kv/client/errors.ts";
-import type { Watch, WatchEvent } from "../../../../kv/client/watch.ts";
+import type { Watch, WatchEvent } from "../../../../kv/client/watches/watch.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 

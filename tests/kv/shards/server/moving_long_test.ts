@@ -3,7 +3,7 @@
  * former owner may keep a shard's data after the move.
  */
 import { assertEquals } from "@std/assert";
-import { Lock } from "../../../../kv/client/lock.ts";
+import { Lock } from "../../../../kv/client/locks/lock.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
