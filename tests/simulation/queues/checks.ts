@@ -18,6 +18,10 @@ export interface JobHistory {
   mustStayFailed: boolean;
   /** The result of each call of `complete`. The call appends its position to {@link doneKey}. */
   readonly completions: (boolean | "unknown")[];
+  /** The result of each call of `fail` with writes. The call appends its position to {@link failedKey}. */
+  readonly failures: (boolean | "unknown")[];
+  /** How often its id was passed to `retry`. */
+  retries: number;
 }
 
 export const attempts = 3;
@@ -27,6 +31,7 @@ export const keyPrefix = `${queueName}/@`;
 
 export const addedKey = ({ number }: JobHistory): string => `${queueName}added/${number}`;
 export const doneKey = ({ number }: JobHistory): string => `${queueName}done/${number}`;
+export const failedKey = ({ number }: JobHistory): string => `${queueName}failed/${number}`;
 
 /** Checks that each job has one record and one marker, and that a queued job is where its record says. */
 export async function checkLayout(clerk: AnyClerk): Promise<void> {
@@ -57,11 +62,29 @@ export async function checkOutcomes(clerk: AnyClerk, jobs: readonly JobHistory[]
     failed.add(job.data);
   }
   await Promise.all(jobs.map(async (job) => {
-    const [added, done] = await clerk.getMany([addedKey(job), doneKey(job)]);
-    const commits = String(done.value).split(";").slice(0, -1).map(Number);
-    const problem = problemOf(job, Number(added.value), commits, failed.has(job.number));
-    if (problem !== null) throw new Violation("jobs", `${problem}: ${JSON.stringify({ ...job, commits })}`);
+    const [added, done, givenUp] = await clerk.getMany([addedKey(job), doneKey(job), failedKey(job)]);
+    const commits = positionsIn(done.value);
+    const failCommits = positionsIn(givenUp.value);
+    const hasFailed = failed.has(job.number);
+    const problem = problemOf(job, Number(added.value), commits, hasFailed) ??
+      failuresProblem(job, failCommits, hasFailed);
+    if (problem !== null) {
+      throw new Violation("jobs", `${problem}: ${JSON.stringify({ ...job, commits, failCommits })}`);
+    }
   }));
+}
+
+function positionsIn(appended: unknown): number[] {
+  return String(appended).split(";").slice(0, -1).map(Number);
+}
+
+/** A job can fail again after each `retry`. */
+function failuresProblem(job: JobHistory, commits: readonly number[], hasFailed: boolean): string | null {
+  if (new Set(commits).size < commits.length) return "the writes of one fail() have committed twice";
+  if (commits.length > 1 + job.retries) return `the writes of fail() have committed ${commits.length} times`;
+  if (job.failures.some((result, at) => result === !commits.includes(at))) return "fail() gave a wrong result";
+  const mustBeFailed = commits.length > job.retries && job.removed === false;
+  return mustBeFailed && !hasFailed ? "the writes of fail() have committed without the failure" : null;
 }
 
 function problemOf(job: JobHistory, adds: number, commits: readonly number[], hasFailed: boolean): string | null {

@@ -3,12 +3,12 @@
  *
  * @module
  */
-import { ClerkError, type QueueWorker, type RunningJob, step } from "../../../kv/mod.ts";
+import { ClerkError, type QueueWorker, type RunningJob, step, type TransactionComparison } from "../../../kv/mod.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import type { Counters } from "../reports/counters.ts";
-import { addedKey, attempts, doneKey, hopeless, type JobHistory } from "./checks.ts";
+import { addedKey, attempts, doneKey, failedKey, hopeless, type JobHistory } from "./checks.ts";
 import { type AnyClerk, queueName } from "./store.ts";
 
 const jobTimeoutMs = 2_000;
@@ -51,7 +51,10 @@ export class Programs {
     if (failed.length === 0) return;
     const { id } = random.pick(failed);
     this.#retried.add(id);
-    for (const job of this.jobs) if (job.id === id) job.mustStayFailed = false;
+    for (const job of this.jobs.filter((one) => one.id === id)) {
+      job.mustStayFailed = false;
+      job.retries++;
+    }
     await orUnknown(queue.retry(id));
   }
 
@@ -76,7 +79,14 @@ export class Programs {
   #newJob(reusedId = this.#random.pick(reusedIds)): JobHistory {
     const number = this.jobs.length;
     const id = this.#random.chance(0.25) ? reusedId : `job/${number}`;
-    const outcomes = { removed: false, hasReturned: false, mustStayFailed: false, completions: [] };
+    const outcomes = {
+      removed: false,
+      hasReturned: false,
+      mustStayFailed: false,
+      completions: [],
+      failures: [],
+      retries: 0,
+    };
     const job: JobHistory = { number, id, added: "unknown", ...outcomes };
     this.jobs.push(job);
     return job;
@@ -121,7 +131,7 @@ export class Programs {
   async #complete(clerk: AnyClerk, running: RunningJob<number>, job: JobHistory): Promise<void> {
     const random = this.#random;
     const position = job.completions.push("unknown") - 1;
-    const compare = random.pick([[], [], [], [{ key: addedKey(job), value: "1" }], [falseComparison]]);
+    const compare = this.#comparisons(job);
     const then = [step.append(doneKey(job), `${position};`)];
     const queue = clerk.queue(queueName);
     if (!("prepare" in queue && random.chance(0.3))) {
@@ -143,9 +153,23 @@ export class Programs {
   }
 
   async #fail({ fail }: RunningJob, job: JobHistory): Promise<void> {
-    if (!await fail(new Error(hopeless))) return;
+    const isFailed = this.#random.chance(0.6) ? await this.#failWithWrites(fail, job) : await fail(new Error(hopeless));
+    if (!isFailed) return;
     this.#counters.add("job failed by its handler");
     job.mustStayFailed = !this.#retried.has(job.id);
+  }
+
+  async #failWithWrites(fail: RunningJob["fail"], job: JobHistory): Promise<boolean> {
+    const position = job.failures.push("unknown") - 1;
+    const then = [step.append(failedKey(job), `${position};`)];
+    const isFailed = await fail(new Error(hopeless), { compare: this.#comparisons(job), then });
+    job.failures[position] = isFailed;
+    if (isFailed) this.#counters.add("failure committed with writes");
+    return isFailed;
+  }
+
+  #comparisons(job: JobHistory): TransactionComparison[] {
+    return this.#random.pick([[], [], [], [{ key: addedKey(job), value: "1" }], [falseComparison]]);
   }
 
   #onError(error: unknown): void {

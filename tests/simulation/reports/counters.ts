@@ -145,6 +145,7 @@ export const rareNames = [
   "job handed back",
   "job postponed",
   "job failed by its handler",
+  "failure committed with writes",
   "job added by a completion",
   "job run by an earlier release",
   "leadership transferred",
