@@ -21,8 +21,8 @@ export function commitOf(release: string): string {
   return commit;
 }
 
-export function hasHistory(release: string): boolean {
-  return spawnSync("git", ["cat-file", "-e", `${commitOf(release)}^{commit}`], { cwd: root }).status === 0;
+export function hasHistory(release: string, repository: string = root): boolean {
+  return spawnSync("git", ["cat-file", "-e", `${commitOf(release)}^{commit}`], { cwd: repository }).status === 0;
 }
 
 /** Returns a `Deno.test` that skips its test, and says why, if the history lacks the release. */

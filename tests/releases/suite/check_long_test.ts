@@ -5,6 +5,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { git } from "../history.ts";
 import { checkOutReleasedTests } from "./checkout.ts";
+import { editsSince } from "./edits.ts";
 import { checkFailures, runFile } from "./run.ts";
 import { selectTests } from "./select.ts";
 
@@ -101,6 +102,45 @@ Deno.test("released tests: marking a test as slow is no edit, but any change bes
   using repository = releaseWith(Object.fromEntries(Object.keys(edits).map((name) => [name, released])));
   for (const [name, text] of Object.entries(edits)) repository.write(name, text);
   assertEquals(selectTests(repository.path, "HEAD").edited, ["tests/number_test.ts", "tests/space_test.ts"]);
+});
+
+Deno.test("released tests: a move or a changed import is no edit, but any change beside it is", () => {
+  const released = `import { a, b } from "../old/ab.ts";
+import "./cases.ts";
+const fixture = new URL("./golden/a", import.meta.url);
+const program = \`\nimport { a } from "@balsa/balsa";\`;
+Deno.test("a", async () => check(await import("../old/c.ts"), "../data", 1));
+`;
+  const imports = 'import { a } from "../../new/a.ts";\nimport {\n  b,\n} from "../../new/b.ts";';
+  const adapted = released.replace(/.*/, imports).replaceAll('"./', '"../').replace("../old/c", "../../new/c");
+  const edits = {
+    "tests/cases_test.ts": adapted.replace("cases.ts", "fewer_cases.ts"),
+    "tests/data_test.ts": adapted.replace("../data", "../../data"),
+    "tests/fixture_test.ts": adapted.replace("golden/a", "golden/b"),
+    "tests/number_test.ts": adapted.replace("1)", "2)"),
+    "tests/program_test.ts": adapted.replace("@balsa/balsa", "@balsa/balsa/kv"),
+  };
+  using repository = releaseWith({
+    ...Object.fromEntries(Object.keys(edits).map((name) => [name, released])),
+    "tests/import_test.ts": released,
+    "tests/import_long_test.ts": released,
+    "tests/moved_long_test.ts": `${released}first();`,
+    "tests/moved_and_edited_test.ts": `${released}second();`,
+  });
+  git(repository.path, "rm", "tests/moved_long_test.ts", "tests/moved_and_edited_test.ts");
+  const others = {
+    "tests/import_test.ts": adapted,
+    "tests/import_long_test.ts": adapted,
+    "tests/new/renamed_long_test.ts": `${adapted}first();`,
+    "tests/new/moved_and_edited_test.ts": `${adapted}third();`,
+  };
+  for (const [name, text] of Object.entries({ ...edits, ...others })) repository.write(name, text);
+
+  assertEquals(editsSince(repository.path, "HEAD"), {
+    released: [...Object.keys(edits), "tests/moved_and_edited_test.ts"].sort(),
+    current: [...Object.keys(edits), "tests/new/moved_and_edited_test.ts"].sort(),
+  });
+  assertEquals(selectTests(repository.path, "HEAD").costly, ["tests/import_test.ts"]);
 });
 
 Deno.test("released tests: exactly the accepted ones must fail", () => {
