@@ -1,0 +1,54 @@
+/**
+ * Builds the npm package, and installs and uses it on the newest Node, as `docs/install.md` says. Node is fetched by
+ * tag, so a new version can fail this test without any change here. `installation_long_test.ts` covers the oldest Node,
+ * Bun and the other ways to install.
+ *
+ * @module
+ */
+import { assertEquals, assertMatch } from "@std/assert";
+import { mkdtempDisposableSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+import manifest from "../../../package.json" with { type: "json" };
+import { rootPath } from "../../../tools/targets.ts";
+import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
+import { Subprocess } from "../../support/subprocess.ts";
+import { recipes } from "./install_recipes.ts";
+
+/** Runs a shell command that must succeed, and returns its standard output. */
+async function run(line: string, cwd: string, env: Record<string, string> = {}): Promise<string> {
+  await using shell = new Subprocess(["sh", "-ec", line], { cwd, env: { NO_COLOR: "1", ...env } });
+  assertEquals(await shell.exit(600_000), 0, `${line}\n${shell.printed}`);
+  return shell.output.trim();
+}
+
+Deno.test("the npm package works on the newest Node", async (test) => {
+  using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-npm-"));
+  const app = join(folder.path, "app");
+  await run("mkdir balsa app && echo '{}' > app/package.json", folder.path);
+  await run('deno task -q build:npm "$TARBALL"', rootPath, { TARBALL: join(folder.path, "balsa", "balsa.tgz") });
+
+  // Into a folder of its own, because `npx` must not install one package twice at the same time.
+  await run("npm install --no-audit --no-fund --prefix runtime node@latest", folder.path);
+  const bin = join(folder.path, "runtime/node_modules/node/bin");
+  const env = { PATH: `${bin}:${Deno.env.get("PATH")}`, XDG_CACHE_HOME: join(folder.path, "cache") };
+  const inApp = (line: string) => run(line, app, { ...env, npm_config_audit: "false" });
+  assertEquals(dirname(await inApp("node -p process.execPath")), Deno.realPathSync(bin));
+  console.log(`The newest Node is ${await inApp("node --version")}`);
+  await inApp(recipes.npmTarball);
+
+  await test.step("every entry point loads, and the guide's program runs", async () => {
+    const ports = freePorts(3);
+    const imports = Object.keys(manifest.exports).map((path) => `import "@balsa/balsa${path.slice(1)}";\n`).join("");
+    await Deno.writeTextFile(
+      `${app}/store.mjs`,
+      imports + recipes.program.replace(/:1700\d/g, () => `:${ports.pop()}`),
+    );
+    assertMatch(await inApp("node store.mjs"), /^blue-green$/m);
+  });
+
+  await test.step("npx balsa opens a shell on three nodes", async () => {
+    const start = `npx --no balsa start --port ${consecutivePorts(3)[0]}`;
+    assertMatch(await inApp(`printf 'put color blue\\nget color\\n' | ${start}`), /^blue$/m);
+  });
+});
