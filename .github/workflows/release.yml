@@ -8,7 +8,11 @@ permissions:
   contents: read
 
 jobs:
+  weekly:
+    uses: ./.github/workflows/weekly.yml
+
   files:
+    needs: weekly
     runs-on: ubuntu-24.04
     timeout-minutes: 20
     permissions:

@@ -18,7 +18,7 @@ const usage = `deno task test:ordinary [PATTERN]… [flags]
 Runs the cells whose name, WORKLOAD/CONDITION/CLIENT/TIMEOUT, matches one of the regular expressions; by default all.
 The cells near and above capacity are named capacity/LOAD/SCENARIO.
 
-  --sample        only the cells that CI runs
+  --sample        only the cells that test:weekly runs
   --list          print the names instead
   --verbose       also print each cell's metrics, and those of the best release
   --checkout DIR  test another checkout

@@ -1,5 +1,5 @@
 /**
- * The cells that CI runs.
+ * The cells that `test:weekly` runs.
  *
  * In the sample, each workload and each condition meets each of its clients and timeouts.
  *

@@ -4,7 +4,7 @@
  *
  * In the six cells that are `near` capacity, no call may fail, and the median latency has the tolerance of the main
  * matrix. The others offer `2x` or `4x` the capacity of a link, a disk or a processor. Completed calls and `unknown`
- * outcomes may be worse by 2 % of the capacity, or by their spread if that is more. CI omits `4x`.
+ * outcomes may be worse by 2 % of the capacity, or by their spread if that is more. The sample omits `4x`.
  *
  * @module
  */
@@ -25,7 +25,7 @@ for (const [name, scenario] of Object.entries(atCapacity)) {
   }
 }
 
-/** The names of all cells, and of those that CI runs. */
+/** The names of all cells, and of those of the sample. */
 export const capacityCells: readonly string[] = [...cells.keys()];
 export const capacitySample: readonly string[] = capacityCells.filter((name) => !name.includes("/4x/"));
 
