@@ -41,7 +41,8 @@ export interface ReassignOptions extends CallOptions {
    * "silentReceiver" if one of them does not answer, with "fullReceiver" if the shards exceed its quota, and with
    * "outdatedReceiver" if they may need a cluster version that its `upgradeAfterMs: Infinity` holds back. Groups that
    * join with `asksServers: false` are not checked. The check also prints a warning if a shard's time is ahead of its
-   * receiver's, so that its locks and TTLs will stand still.
+   * receiver's, so that its locks and TTLs will stand still. If a group that has the shards does not answer, it is asked
+   * again for up to 3 s; then the change is made with a warning.
    */
   readonly force?: boolean;
 }

@@ -21,9 +21,8 @@ export function missingVersion(receiver: KvStatus, sources: readonly (KvStatus |
   return receiver.version >= needed ? needed : null;
 }
 
-/** Returns whether only the operator may switch the cluster version of the group at `address`. */
-export async function isUpgradeManual(address: string, options: MembersClientOptions): Promise<boolean> {
-  // Without an answer, the change proceeds: the group itself never switches against its setting.
+/** Returns whether only the operator may switch the cluster version of the group at `address`; null if it is silent. */
+export async function isUpgradeManual(address: string, options: MembersClientOptions): Promise<boolean | null> {
   const upgrade = await new MembersClient([address], options).upgradeStatus().catch(() => null);
-  return upgrade?.isManual === true;
+  return upgrade?.isManual ?? null;
 }

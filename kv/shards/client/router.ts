@@ -153,12 +153,7 @@ export class ShardRouter {
       if (this.#configuration?.known[group] === undefined) throw new Error("no group has the shard");
       const client = await RpcClient.connect(network, address, { clock, clusterName, token, ...options });
       const clusterId = this.#configuration?.known[group]?.clusterId ?? "";
-      try {
-        return expectCluster(client, { address, clusterName, clusterId });
-      } catch (error) {
-        client.close("the server is in another cluster");
-        throw error;
-      }
+      return expectCluster(client, { address, clusterName, clusterId });
     };
     const settings = { ...this.settings, clusterName, connect };
     const members = new KnownMembers(servers, true, this.#options.ownAddresses);
