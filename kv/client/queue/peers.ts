@@ -10,6 +10,7 @@
 import { persist, type WorkerContext } from "./context.ts";
 import { step } from "../transactions/step.ts";
 import type { HeldLock } from "../locks/lock.ts";
+import { allowManyListeners } from "../../../raft/common/async/signals.ts";
 
 /** The workers that have free slots, as one of them sees it. */
 export class Peers {
@@ -84,7 +85,8 @@ export class Peers {
     if (value === "new") this.#hasFailed = false;
     if (signal.aborted) return;
     const write = value === null ? step.delete(name) : step.put(name, value);
-    const limits = { timeoutMs: settings.leaseMs, signal: AbortSignal.any([signal]) };
+    allowManyListeners(signal);
+    const limits = { timeoutMs: settings.leaseMs, signal };
     await clerk.transaction({ compare: [{ lock: name, token }], then: [write] }, limits).catch(() => {
       this.#hasFailed = true;
     });

@@ -19,6 +19,7 @@ import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
+import { allowManyListeners } from "../../../raft/common/async/signals.ts";
 
 const thresholds = defineThresholds("kvWatchSet", {
   /**
@@ -235,7 +236,9 @@ export class WatchSet {
   }
 
   #newSeries({ shard, wait }: Member): Series {
-    return { id: this.#options.nextId(), shard, wait, stop: new AbortController(), sent: 0, answered: 0 };
+    const stop = new AbortController();
+    allowManyListeners(stop.signal);
+    return { id: this.#options.nextId(), shard, wait, stop, sent: 0, answered: 0 };
   }
 
   async #poll(series: Series): Promise<void> {
@@ -250,8 +253,7 @@ export class WatchSet {
     });
     const removed = this.#removed.splice(0, maxWatchSetEdits);
     const query = { kind, set: series.id, sequence, added, removed } as const;
-    // A signal of its own, because Node warns about a signal with many listeners.
-    const signal = AbortSignal.any([series.stop.signal]);
+    const { signal } = series.stop;
     const answer = await series.wait(query, { waitMs: clerkWatchWaitMs, signal, scope: this.#scope })
       .then((found) => expectAnswer("watchSet", found))
       .catch((error) => error instanceof ClerkError && error.code === "forbidden" ? error : null);
