@@ -14,4 +14,13 @@ type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
 export const racyTests: Reasons = {};
 
 /** Tests that fail because of a deliberate change. */
-export const acceptedFailures: Reasons = {};
+export const acceptedFailures: Reasons = {
+  "tests/kv/shards/stalls_test.ts": {
+    "stalled shards: a shard that has not yet reached its owner can be moved on":
+      "It expects no warning of a move from a dead group, whose sizes cannot be checked.",
+  },
+  "tests/raft/common/ports/cancellable_test.ts": {
+    "withSignal: gives Node no cause to warn of too many listeners, on either signal":
+      "It expects no listener on the caller's signal. All running iterators now share one, of which Node does not warn.",
+  },
+};
