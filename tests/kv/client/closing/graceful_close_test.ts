@@ -1,0 +1,210 @@
+/** `close({ graceMs, waitFor })` of a Clerk and a ShardClerk. The invariants are those of `graceful_close.ts`. */
+import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { Clerk, ClerkError, KvServer, ShardClerk } from "../../../../mod.ts";
+import { captureWarnings } from "../../../support/warnings.ts";
+import { assertBetween, never, test, testBoth, type World } from "../queue/world.ts";
+
+const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
+const codeOf = (call) => call.then(() => "ok", ({ code }) => code);
+
+/** Closes the Clerk on the machine "w1", and returns how many milliseconds that took. */
+async function close(world: World, options): Promise<number> {
+  const startMs = world.simulation.nowMs;
+  await world.clerkOn("w1").close(options);
+  return world.simulation.nowMs - startMs;
+}
+
+/** Takes part in an election on "w1". Resolves once it leads. */
+async function lead(world: World, work) {
+  const started = Promise.withResolvers();
+  const running = world.clerkOn("w1").election("e").run((lead) => {
+    started.resolve(lead);
+    return work(lead);
+  });
+  return { running, ...await started.promise };
+}
+
+const isLed = async (world: World) => await world.clerk.election("e").leader() !== null;
+
+testBoth("a graceful close lets a running job finish, and claims no other", async (world, simulation) => {
+  await world.add("a");
+  world.work(() => simulation.sleep(2_000), { concurrency: 2 });
+  const { signal } = await world.started(1);
+  const closed = close(world, { graceMs: 5_000 });
+  await world.add("b");
+  world.work();
+  assertBetween(await closed, 1_900, 2_100);
+  assertEquals([world.attempts, signal.aborted, world.errors], [["a#1"], false, []]);
+  await world.assertCounts({ waiting: 1 });
+  assertEquals(await world.stored("workers/"), {});
+  assertEquals(await codeOf(world.clerkOn("w1").get("k")), "closed");
+});
+
+testBoth("a graceful close hands back a job that outlasts the grace period", async (world) => {
+  await world.add("a");
+  world.work(never);
+  const { signal } = await world.started(1);
+  assertBetween(await close(world, { graceMs: 1_000 }), 1_000, 1_100);
+  assertEquals(signal.reason.code, "closed");
+  world.work(undefined, {}, "w2");
+  await world.started(2);
+  assertEquals([world.attempts, world.errors], [["a#1", "a#1"], []]);
+});
+
+testBoth("a graceful close hands a job back across a short outage", async (world, simulation) => {
+  await world.add("a");
+  world.work(never);
+  await world.started(1);
+  simulation.network.disconnect("w1", "hold");
+  simulation.clock.after(700, () => simulation.network.reconnect("w1"));
+  assertBetween(await close(world, { graceMs: -5 }), 700, 1_100);
+  await world.assertCounts({ waiting: 1 });
+});
+
+test("during a graceful close, a worker keeps trying to store a job's ending", async (world, simulation) => {
+  let refusals = 3;
+  world.intercept("w1", "transaction", (call, request) => {
+    if (!request.includes("@jobs") || refusals-- <= 0) return call();
+    return Promise.reject(new ClerkError("overloaded", "planned"));
+  });
+  await world.add("a");
+  world.work(() => simulation.sleep(500));
+  await world.started(1);
+  await close(world, { graceMs: 5_000 });
+  await world.assertCounts({});
+});
+
+testBoth("calls work until waitFor has settled", async (world, simulation) => {
+  const request = simulation.sleep(700).then(() => world.clerkOn("w1").put("late", "yes"));
+  assertBetween(await close(world, { graceMs: 5_000, waitFor: request }), 700, 900);
+  assertEquals(await world.clerk.get("late"), "yes");
+});
+
+testBoth("a waitFor that never settles costs the grace period", async (world) => {
+  assertBetween(await close(world, { graceMs: 1_000, waitFor: never() }), 1_000, 1_050);
+});
+
+testBoth("a graceful close waits for a chain of calls, from the Clerk's first", async (world, simulation) => {
+  const clerk = world.clerkOn("w1");
+  simulation.network.disconnect("w1", "hold");
+  const calls = (async () => {
+    await clerk.put("k", "1");
+    simulation.network.disconnect("w1", "hold");
+    simulation.clock.after(1_000, () => simulation.network.reconnect("w1"));
+    await clerk.append("k", "2");
+  })();
+  simulation.clock.after(1_000, () => simulation.network.reconnect("w1"));
+  await Promise.all([close(world, { graceMs: 5_000 }), calls]);
+  assertEquals(await world.clerk.get("k"), "12");
+});
+
+testBoth("a graceful close aborts elected work, and resigns once that has returned", async (world, simulation) => {
+  const { running, signal } = await lead(world, (lead) => untilAborted(lead).then(() => simulation.sleep(1_500)));
+  const closed = close(world, { graceMs: 5_000 });
+  assertEquals(signal.reason.code, "closed");
+  await simulation.sleep(1_400);
+  assert(await isLed(world));
+  assertBetween(await closed, 1_500, 1_600);
+  assert(!await isLed(world));
+  await running;
+});
+
+testBoth("a graceful close releases no lock or leadership whose work may still run", async (world) => {
+  const held = await world.clerkOn("w1").lock("l");
+  await lead(world, never);
+  assertBetween(await close(world, { graceMs: 1_000 }), 1_000, 3_000);
+  assertEquals([await isLed(world), held.signal.aborted], [true, true]);
+  assertEquals((await world.clerk.lockState("l")).token, held.token);
+});
+
+test("a lead() in the background ends with a graceful close, and does not crash the program", async (world) => {
+  const election = world.clerkOn("w1").election("e");
+  const work = ({ signal }) => untilAborted({ signal }).then(() => signal.throwIfAborted());
+  const leads = [election.lead(work), election.lead(work)];
+  await world.until(() => isLed(world));
+  await close(world, { graceMs: 100 });
+  // The simulation fails at a rejection that is still unhandled then.
+  await world.simulation.sleep(1_000);
+  assertEquals((await Promise.all(leads.map(codeOf))).sort(), ["closed", "lockLost"]);
+});
+
+testBoth("without a majority, a graceful close keeps its bound", async (world, simulation) => {
+  await world.add("a");
+  world.work(never);
+  await world.started(1);
+  await lead(world, untilAborted);
+  const clerk = world.clerkOn("w1");
+  await world.clerk.lock("l");
+  const waiting = codeOf(clerk.lock("l"));
+  await simulation.sleep(100);
+  simulation.network.disconnect("w1");
+  const writing = codeOf(clerk.put("k", "v"));
+  assertBetween(await close(world, { graceMs: 1_000, waitFor: never() }), 2_000, 3_000);
+  assertEquals([await waiting, await writing], ["closed", "unknown"]);
+});
+
+testBoth("without a majority, an idle client does not use its grace period", async (world, simulation) => {
+  await world.add("a");
+  world.work();
+  await world.drained();
+  await lead(world, untilAborted);
+  simulation.network.disconnect("w1");
+  assertBetween(await close(world, { graceMs: 8_000 }), 500, 1_000);
+});
+
+test("a worker does not delay a graceful close with its last sweep", async (world, simulation) => {
+  world.work(undefined, { concurrency: 1 });
+  await world.until(async () => Object.keys(await world.stored("workers/")).length > 0);
+  // The worker's farewell gets through, but not the read that follows it.
+  world.intercept("w1", "range", (call) => {
+    simulation.network.disconnect("w1");
+    return call();
+  });
+  assertBetween(await close(world, { graceMs: 8_000 }), 500, 1_000);
+});
+
+testBoth("a plain close and a disposal wait for a graceful close", async (world, simulation) => {
+  await world.add("a");
+  world.work(() => simulation.sleep(1_000));
+  await world.started(1);
+  const clerk = world.clerkOn("w1");
+  void clerk.close({ graceMs: 5_000 });
+  await Promise.race([clerk.close(), clerk[Symbol.asyncDispose]()]);
+  await world.assertCounts({});
+});
+
+testBoth("of several deadlines, the earliest counts", async (world) => {
+  const closes = [5_000, 300, 2_000].map((graceMs) => close(world, { graceMs, waitFor: never() }));
+  for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 300, 350);
+});
+
+testBoth("without graceMs, a close is immediate, whatever else is passed", async (world) => {
+  using warnings = captureWarnings();
+  const plain = [{ waitFor: never(), other: 1 }, { graceMs: undefined }, { graceMs: null }, null, "SIGTERM", 15];
+  for (const [at, options] of plain.entries()) {
+    const clerk = world.clerkOn(`plain${at}`);
+    const held = await clerk.lock(`l${at}`);
+    const closed = clerk.close(options);
+    assert(held.signal.aborted);
+    await closed;
+    const startMs = world.simulation.nowMs;
+    await clerk.close({ graceMs: 5_000, waitFor: never() });
+    assertEquals(world.simulation.nowMs, startMs);
+  }
+  assertEquals(warnings.lines, []);
+});
+
+test("a bad graceMs is refused, and a bad waitFor causes a warning", async (world) => {
+  using warnings = captureWarnings();
+  const clerk = world.clerkOn("w1");
+  for (const graceMs of [NaN, "5"]) await assertRejects(() => clerk.close({ graceMs }), ClerkError, "graceMs is");
+  await clerk.put("k", "v");
+  await clerk.close({ graceMs: 100, waitFor: { listening: false } });
+  await world.clerk.close({ graceMs: 100, waitFor: Promise.reject(new Error("not running")) });
+  assertMatch(warnings.lines.join("\n"), /ignores waitFor, which is an object.*\n.*waitFor has failed: not running$/);
+});
+
+// Mocha and Jest pass a `done` callback to a hook that declares a parameter, and then refuse its promise.
+Deno.test("close() declares no parameter, so that it can be a test runner's hook", () => {
+  assertEquals([Clerk, ShardClerk, KvServer].map(({ prototype }) => prototype.close.length), [0, 0, 0]);
+});

@@ -1,0 +1,250 @@
+/** `close({ graceMs, waitFor })` of a KvServer, in an app of three instances. */
+import { assertEquals, assertRejects } from "@std/assert";
+import { ClerkError, KvServer } from "../../../mod.ts";
+import { maxQueueNames } from "../../../kv/server/embedded_clerks.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { ManualClock } from "../../support/manual_clock.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
+import { throttleDisk } from "../../support/throttled_disk.ts";
+import { assertBetween, never } from "../client/queue/world.ts";
+
+const none = { waiting: 0, delayed: 0, running: 0, failed: 0 };
+const quiet = { attempts: 1, onError() {} };
+
+class App {
+  /** The attempts that the workers have started. */
+  attempts = [];
+
+  constructor(readonly simulation: Simulation, readonly cluster: KvCluster) {}
+
+  get leader() {
+    return this.cluster.leader();
+  }
+
+  get followers() {
+    return this.cluster.ids.filter((id) => id !== this.leader);
+  }
+
+  queueOn(id, options = {}) {
+    return this.cluster.server(id).clerk(options).queue("q");
+  }
+
+  /** Opens the queue on all instances, and returns once a job is running on `id`. */
+  async runJob(id, handler, options = {}) {
+    for (const id of this.cluster.ids) this.queueOn(id);
+    await this.queueOn(id).add(null);
+    this.work(id, handler, options);
+    await this.cluster.until("a job", () => this.attempts.length > 0);
+  }
+
+  work(id, handler, options = {}) {
+    this.queueOn(id).work((job) => {
+      this.attempts.push(job.attempt);
+      return handler(job);
+    }, { ...quiet, ...options });
+  }
+
+  /** Returns how many milliseconds the close took. */
+  async close(id, options) {
+    const startMs = this.simulation.nowMs;
+    await this.cluster.server(id).close(options);
+    return this.simulation.nowMs - startMs;
+  }
+
+  closeAll(options) {
+    return Promise.all(this.cluster.ids.map((id) => this.close(id, options)));
+  }
+
+  async countsAfterRestart() {
+    await this.cluster.stopAll();
+    await this.cluster.startAll();
+    return await this.cluster.client().queue("q").counts();
+  }
+}
+
+function test(name, body, options = {}) {
+  slow.test(`graceful close: ${name}`, () => inApp(body, options));
+}
+
+async function inApp(body, options = {}) {
+  using simulation = new Simulation({ seed: 1 });
+  await simulation.run(async () => {
+    const cluster = new KvCluster(simulation, options);
+    await cluster.startAll();
+    await cluster.client("setup", { timeoutMs: 60_000 }).put("k", "v");
+    await body(new App(simulation, cluster), simulation);
+  }, { timeoutMs: 300_000 });
+}
+
+Deno.test("graceful close: all instances stop at once, and a job that ends in time is completed", () =>
+  inApp(async (app, simulation) => {
+    await app.runJob(app.followers[0], () => simulation.sleep(2_000));
+    for (const tookMs of await app.closeAll({ graceMs: 5_000 })) assertBetween(tookMs, 1_900, 3_000);
+    assertEquals(await app.countsAfterRestart(), none);
+  }));
+
+test("all instances stop at once, and a job that does not end is handed back", async (app) => {
+  await app.runJob(app.followers[0], never);
+  for (const tookMs of await app.closeAll({ graceMs: 1_000 })) assertBetween(tookMs, 1_000, 3_000);
+  assertEquals(await app.countsAfterRestart(), { ...none, waiting: 1 });
+});
+
+for (const syncMs of [0, 300]) {
+  test(`voters stay for a claim of the first half second, with syncs of ${syncMs} ms`, async (app, simulation) => {
+    const [late, early] = app.followers;
+    for (const id of app.cluster.ids) app.queueOn(id);
+    app.work(late, () => simulation.sleep(1_000));
+    await app.queueOn(late).add(null, { delayMs: 1_490 });
+    await simulation.sleep(1_000);
+    for (const id of app.cluster.ids) throttleDisk(simulation.process(id).disk, () => syncMs);
+    const closes = [early, app.leader].map((id) => app.close(id, { graceMs: 5_000 }));
+    await simulation.sleep(500);
+    await Promise.all([...closes, app.close(late, { graceMs: 5_000 })]);
+    assertEquals([app.attempts, await app.countsAfterRestart()], [[1], none]);
+  });
+}
+
+test("voters stay through a failover", async (app, simulation) => {
+  const { leader, followers } = app;
+  await app.runJob(followers[0], () => simulation.sleep(2_500));
+  const closes = followers.map((id) => app.close(id, { graceMs: 5_000 }));
+  await simulation.sleep(500);
+  app.cluster.kill(leader, "power");
+  await Promise.all(closes);
+  assertEquals(await app.countsAfterRestart(), none);
+});
+
+test("a voter does not stay for a dead worker, or for a queue that it has not opened", async (app, simulation) => {
+  await app.cluster.client().queue("other").add(null);
+  app.cluster.client().queue("other").work(never, quiet);
+  await app.queueOn(app.leader).add(null);
+  app.cluster.client("doomed").queue("q").work(never, { ...quiet, leaseMs: 500 });
+  await app.cluster.until("a claim", async () => (await app.queueOn(app.leader).counts()).running === 1);
+  simulation.process("doomed").kill();
+  await simulation.sleep(2_000);
+  const [bystander] = app.followers;
+  assertBetween(await app.close(app.leader, { graceMs: 8_000 }), 600, 1_000);
+  assertBetween(await app.close(bystander, { graceMs: 8_000 }), 0, 500);
+});
+
+test("another instance's endless job cannot extend the bound", async (app) => {
+  await app.runJob(app.followers[0], never);
+  assertBetween(await app.close(app.leader, { graceMs: 1_000 }), 2_000, 3_000);
+});
+
+test("a server forgets the oldest of many queues, but not that of its worker", async (app) => {
+  const [worker, producer] = app.followers;
+  app.work(app.leader, () => {});
+  await app.queueOn(producer).drained();
+  await app.cluster.until("an idle worker", async () => await app.cluster.client().count({ prefix: "q/" }) === 1);
+  app.work(worker, never);
+  const closed = [app.leader, producer].map((id) => {
+    const clerk = app.cluster.server(id).clerk();
+    for (let at = 0; at < maxQueueNames; at++) clerk.queue(`user/${at}`);
+    return app.close(id, { graceMs: 1_000 });
+  });
+  await app.queueOn(worker).add(null);
+  assertBetween(await closed[0], 2_000, 3_000);
+  assertBetween(await closed[1], 600, 1_000);
+});
+
+for (const gapMs of [0, 300, 2_000]) {
+  test(`each instance of an idle app leaves within a second, if they stop ${gapMs} ms apart`, async (app) => {
+    await app.cluster.client().put("session", "v", { ttlMs: 60_000 });
+    for (const id of app.cluster.ids) {
+      app.work(id, () => {});
+      const work = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
+      void app.cluster.server(id).clerk().election("e").run(work);
+    }
+    await app.simulation.sleep(1_000);
+    const order = [...app.followers, app.leader];
+    const closes = order.map((id, at) =>
+      app.simulation.sleep(at * gapMs).then(() => app.close(id, { graceMs: 8_000 }))
+    );
+    for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 600, 1_000);
+  });
+}
+
+test("a leader that is cut off keeps the bound, although its transfer would take longer", async (app, simulation) => {
+  const { leader } = app;
+  await app.runJob(leader, never);
+  simulation.network.disconnect(leader);
+  assertBetween(await app.close(leader, { graceMs: 100 }), 1_100, 2_100);
+}, { timing: { electionTimeoutTicks: 200 } });
+
+test("all Clerks of the server work until the end, also a new one, and are then closed", async (app, simulation) => {
+  const server = app.cluster.server(app.leader);
+  const idle = server.clerk();
+  const made = Promise.withResolvers();
+  await app.runJob(app.leader, async () => {
+    await simulation.sleep(1_000);
+    await idle.put("a", "1");
+    const clerk = server.clerk();
+    made.resolve(clerk);
+    await clerk.queue("q").add(null);
+    clerk.queue("q").work(() => {});
+    await simulation.sleep(100);
+  });
+  void idle.close({ graceMs: 9_000 });
+  await server.close({ graceMs: 5_000 });
+  for (const clerk of [idle, await made.promise]) {
+    assertEquals((await assertRejects(() => clerk.get("a"), ClerkError)).code, "closed");
+  }
+  assertEquals(await app.countsAfterRestart(), { ...none, waiting: 1 });
+});
+
+for (const first of ["server", "clerk"]) {
+  test(`after a graceful close of the ${first} has begun, plain closes and disposals wait`, async (app, simulation) => {
+    const server = app.cluster.server(app.leader);
+    const clerk = server.clerk();
+    const request = simulation.sleep(1_000).then(() => clerk.increment("late"));
+    void { server, clerk }[first].close({ graceMs: 5_000, waitFor: request });
+    const startMs = simulation.nowMs;
+    await Promise.race([server, clerk].flatMap((one) => [one.close(), one[Symbol.asyncDispose]()]));
+    assertBetween(simulation.nowMs - startMs, 1_000, 1_500);
+    assertEquals(await request, 1);
+    await server.close();
+    assertEquals(server.status().state, "stopped");
+  });
+}
+
+test("the earliest deadline of the server and a Clerk counts", async (app) => {
+  const server = app.cluster.server(app.leader);
+  const startMs = app.simulation.nowMs;
+  const ends = [[server.clerk(), 9_000], [server.clerk(), 200], [server, 5_000], [server, 1_000]]
+    .map(([one, graceMs]) => one.close({ graceMs, waitFor: never() }).then(() => app.simulation.nowMs - startMs));
+  assertEquals((await Promise.all(ends)).map((tookMs) => Math.floor(tookMs / 200) * 200), [1_000, 200, 1_000, 1_000]);
+});
+
+test("a plain close leaves the Clerks open, and a later graceful one does not wait", async (app) => {
+  const { leader } = app;
+  const clerk = app.cluster.server(leader).clerk();
+  await clerk.put("k", "2");
+  await app.close(leader, { waitFor: never() });
+  assertEquals(await app.close(leader, { graceMs: 5_000, waitFor: never() }), 0);
+  assertEquals(await clerk.get("k"), "2");
+});
+
+Deno.test("graceful close: a server without a port waits for no other instance", async () => {
+  const clock = new ManualClock();
+  const server = await KvServer.inMemory({ clock });
+  server.clerk().queue("q");
+  await clock.until("a leader", () => server.status().role === "leader");
+  const closed = server.close({ graceMs: 5_000 });
+  await clock.until("the close", () => server.status().state === "stopped", 200);
+  await closed;
+});
+
+slow.test("graceful close: a server does not keep its idle Clerks alive", async () => {
+  const program = `
+    import { KvServer } from ${JSON.stringify(import.meta.resolve("../../../kv/kv_server.ts"))};
+    await using server = await KvServer.inMemory();
+    const clerks = Array.from({ length: 100 }, () => new WeakRef(server.clerk()));
+    await new Promise((resolve) => setTimeout(resolve));
+    gc();
+    console.log(clerks.filter((clerk) => clerk.deref() !== undefined).length);`;
+  const args = ["eval", "--no-config", "--v8-flags=--expose-gc", program];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args, env: { NO_COLOR: "1" } }).output();
+  assertEquals(new TextDecoder().decode(stdout).replace(/\D\[\d+m/g, "").trim(), "0");
+});
