@@ -77,10 +77,11 @@ Deno.test("the output of a swarm is parsed into a verdict", () => {
   assertEquals(verdictOf(1, "", "SyntaxError", { firstSeed: 5 }), { kind: "broken", message: "SyntaxError" });
 });
 
-Deno.test("recorded catches refer to existing mutants, and invalid records are rejected", async () => {
-  const names = new Set(
-    catalogue.flatMap((mutant) => [null, ...mutant.provokes ?? []].map((only) => trialName(mutant, only))),
-  );
+Deno.test("recorded catches refer to trials that need a seed, and invalid records are rejected", async () => {
+  const names = new Set([
+    ...catalogue.filter(({ exploredIn }) => exploredIn === undefined).map((mutant) => trialName(mutant, null)),
+    ...catalogue.flatMap((mutant) => (mutant.provokes ?? []).map((only) => trialName(mutant, only))),
+  ]);
   const catches = await readCatches();
   assertEquals([...catches.keys()].filter((name) => !names.has(name)), []);
   assertEquals(parseCatches(formatCatches(catches)), catches);

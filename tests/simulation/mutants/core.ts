@@ -50,6 +50,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "const isFree = request.term > state.currentTerm || state.votedFor === request.from ||",
     replace: "const isFree = request.term >= state.currentTerm || state.votedFor === request.from ||",
     whyItMatters: "two candidates win the same term",
+    exploredIn: "votes",
     provokes: ["election-safety"],
   },
   {
@@ -60,6 +61,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "this.votedFor = isBehind ? null : initial.hardState.votedFor;",
     replace: "this.votedFor = null;",
     whyItMatters: "a node that crashes votes twice in a term",
+    exploredIn: "votes",
   },
   {
     name: "vote-told-before-durable",
@@ -69,6 +71,7 @@ export const coreMutants: readonly Mutant[] = [
     find: 'state.effects.sendAfterPersist({ ...state.headerTo(request.from), type: "RequestVoteReply", voteGranted });',
     replace: 'state.effects.send({ ...state.headerTo(request.from), type: "RequestVoteReply", voteGranted });',
     whyItMatters: "a power loss between the reply and the write lets the node vote again",
+    exploredIn: "votes",
     provokes: ["durable-vote"],
   },
   {
@@ -78,6 +81,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "return candidate.term > last.term || (candidate.term === last.term && candidate.index >= last.index);",
     replace: "return candidate.index >= last.index;",
     whyItMatters: "a node with a long log from an old term is elected although it lacks a committed entry",
+    exploredIn: "logs",
     focus: "elections",
     provokes: ["leader-completeness"],
   },
@@ -88,6 +92,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "const majority = Math.floor(count / 2) + 1;",
     replace: "const majority = Math.ceil(count / 2);",
     whyItMatters: "both halves of an even-sized cluster form a quorum",
+    exploredIn: "replace",
   },
   {
     name: "non-voter-counted-for-a-commit",
@@ -97,6 +102,7 @@ export const coreMutants: readonly Mutant[] = [
     replace: "const reached = quorumMin(\n" +
       "    { ...log.configuration, voters: [...log.configuration.voters, ...log.configuration.nonVoters ?? []] },",
     whyItMatters: "an entry is committed on a minority of the voters, and the next leader lacks it",
+    exploredIn: "non-voters",
     provokes: ["commit-rule"],
   },
   {
@@ -128,6 +134,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (reached <= log.commitIndex || log.termAt(reached) !== state.currentTerm) return;",
     replace: "if (reached <= log.commitIndex) return;",
     whyItMatters: "a committed entry can still be replaced",
+    exploredIn: "logs",
     provokes: ["commit-rule"],
   },
   {
@@ -138,6 +145,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "(member) => member === config.id ? log.persistedIndex : leadership.progress.get(member)?.matchIndex ?? 0,",
     replace: "(member) => member === config.id ? log.last.index : leadership.progress.get(member)?.matchIndex ?? 0,",
     whyItMatters: "an entry is committed while only a minority stores it",
+    exploredIn: "disks",
   },
   {
     name: "append-acknowledged-before-durable",
@@ -146,6 +154,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (mustPersist && !isDurable) effects.sendAfterPersist(reply);",
     replace: "if (mustPersist && !isDurable) effects.send(reply);",
     whyItMatters: "a power loss destroys entries that a majority has acknowledged",
+    exploredIn: "disks",
   },
   {
     name: "no-truncation-at-a-conflict",
@@ -155,6 +164,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (entry.index <= this.last.index) this.#truncateFrom(entry.index);",
     replace: "if (entry.index <= this.last.index) continue;",
     whyItMatters: "one log mixes entries from two histories",
+    exploredIn: "logs",
     provokes: ["log-matching"],
   },
   {
@@ -164,6 +174,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (!log.contains(request.prevLog)) {",
     replace: "if (request.prevLog.index > log.last.index) {",
     whyItMatters: "a follower appends entries after a prefix that differs from the leader's",
+    exploredIn: "logs",
   },
   {
     name: "commit-beyond-what-was-compared",
@@ -172,6 +183,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "log.commitTo(Math.min(request.leaderCommit, lastNew));",
     replace: "log.commitTo(Math.min(request.leaderCommit, log.last.index));",
     whyItMatters: "a follower applies entries that the leader does not have",
+    exploredIn: "logs",
     provokes: ["commit-agreement", "state-machine-safety", "replica-state"],
   },
   {
@@ -182,6 +194,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "this.#commitIndex = Math.max(this.#commitIndex, index);",
     replace: "this.#commitIndex = index;",
     whyItMatters: "committed entries may be truncated",
+    exploredIn: "logs",
     provokes: ["monotonic-commit", "node-step"],
   },
   {
@@ -192,6 +205,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "    this.#persistedIndex = Math.min(this.#persistedIndex, index - 1);\n",
     replace: "",
     whyItMatters: "replacement entries count as durable although only the replaced entries are on disk",
+    exploredIn: "disks",
     provokes: ["node-state"],
   },
   {
@@ -202,6 +216,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (this.termAt(last.index) === last.term) this",
     replace: "if (last.index <= this.last.index) this",
     whyItMatters: "entries count as durable before their write has started",
+    exploredIn: "disks",
   },
   {
     name: "leader-gives-in",
@@ -221,6 +236,7 @@ export const coreMutants: readonly Mutant[] = [
         "  #truncateFrom(index: LogIndex): void {\n",
     }],
     whyItMatters: "the leader truncates its own log to match a lagging follower",
+    exploredIn: "logs",
     provokes: ["leader-append-only"],
   },
   {
@@ -231,6 +247,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "return appendConfiguration(state, leadership, joint, clusterTimeMs, elapsedMs);",
     replace: "return appendConfiguration(state, leadership, { ...joint, outgoing: [] }, clusterTimeMs, elapsedMs);",
     whyItMatters: "the old and the new voters each elect a leader",
+    exploredIn: "shrink",
   },
   {
     name: "configuration-kept-at-truncation",
@@ -240,6 +257,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "    this.#configurations.truncateFrom(index);\n",
     replace: "",
     whyItMatters: "a node uses a configuration that was never committed",
+    exploredIn: "shrink",
     provokes: ["configuration-matches-log"],
   },
   {
@@ -250,6 +268,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (isVoter(log.configuration, config.id)) return true;",
     replace: "if (config.id.length > 0) return true;",
     whyItMatters: "a removed node or a learner becomes leader",
+    exploredIn: "grow",
     provokes: ["candidate-is-voter"],
   },
   {
@@ -259,6 +278,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "of leadership.reads.confirm(round)) {",
     replace: "of leadership.reads.confirm(Math.max(round, lastRound))) {",
     whyItMatters: "a partitioned leader serves stale reads",
+    exploredIn: "reads",
     focus: "coups",
   },
   {
@@ -269,6 +289,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (!leadership.reads.hasWaiting || state.log.commitIndex < leadership.firstIndex) return;",
     replace: "if (!leadership.reads.hasWaiting) return;",
     whyItMatters: "a new leader does not know the commit index yet, and serves stale reads",
+    exploredIn: "reads",
     focus: "coups",
   },
   {
@@ -278,6 +299,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "hasQuorum(log.configuration, (member) => member === config.id || member === from);",
     replace: "hasQuorum(log.configuration, (member) => member === config.id || from !== config.id);",
     whyItMatters: "a follower that is partitioned together with a deposed leader serves stale reads",
+    exploredIn: "replace",
     focus: "minorities",
     provokes: ["linearizability"],
   },
@@ -302,6 +324,7 @@ export const coreMutants: readonly Mutant[] = [
         "}",
     }],
     whyItMatters: "a deposed leader gives an old index to a follower of its successor",
+    exploredIn: "reads",
     focus: "minorities",
     provokes: ["linearizability"],
   },
@@ -375,6 +398,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (log.last.index >= index && log.contains(snapshot.last)) log.commitTo(index);",
     replace: "if (log.last.index >= index) log.commitTo(index);",
     whyItMatters: "a follower with a long, conflicting log treats that log as committed",
+    exploredIn: "snapshots",
     focus: "tails",
   },
 ];

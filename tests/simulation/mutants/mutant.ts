@@ -1,10 +1,11 @@
 /**
  * A mutant is a deliberate bug, written as an exact-text patch. Applying it to a copy of the sources shows whether the
- * simulation would catch that bug.
+ * explorer or the simulation would catch that bug.
  *
  * @module
  */
 
+import type { ScenarioName } from "../../explorer/scenarios.ts";
 import type { FocusName } from "../plans/focused_plans.ts";
 
 /** One replacement in one file. */
@@ -29,6 +30,8 @@ export interface Mutant extends Edit {
   readonly whyItMatters: string;
   /** Additional edits that the bug needs in order to have an effect. */
   readonly also?: readonly Edit[];
+  /** The explorer's scenario that exposes the bug. The simulation follows only if that finds nothing. */
+  readonly exploredIn?: ScenarioName;
   /**
    * The `--focus` that exposes the bug quickly. A focus restricts a run to one family of faults or to one scenario.
    * Runs with this focus are tried before runs without a focus.

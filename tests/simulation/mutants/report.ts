@@ -8,7 +8,7 @@ import type { Catch } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { focusSeedsOf, type Trial } from "./trial.ts";
 
-/** The result of a trial, which is one attempt to catch one mutant by running seeds. */
+/** The result of a trial, which is one attempt to catch one mutant. */
 export interface Tried {
   readonly mutant: Mutant;
   /** The only check that was enabled, or null if all checks were enabled. */
@@ -30,6 +30,10 @@ export function lineOf({ mutant, only, trial: { verdict, tookMs } }: Tried): str
       const focus = verdict.focus === undefined ? missedFocus : `  focused on ${verdict.focus}`;
       return `${name} ${verdict.check.padEnd(26)} ${seeds.padStart(10)} ${took}${focus}`;
     }
+    case "explored": {
+      const steps = `${verdict.steps} ${verdict.steps === 1 ? "step" : "steps"}`;
+      return `${name} ${verdict.invariant.padEnd(26)} ${steps.padStart(10)} ${took}  explored in ${mutant.exploredIn}`;
+    }
     case "passed":
       return `${name} ${"SURVIVES".padEnd(26)} ${"all seeds".padStart(10)} ${took}`;
     case "outOfTime":
@@ -45,9 +49,8 @@ function firstLines(text: string): string {
 
 /** Returns the names of the trials that did not catch their mutant. */
 export function survivors(tried: readonly Tried[]): string[] {
-  return tried.filter(({ trial }) => trial.verdict.kind !== "caught").map(({ mutant, only }) =>
-    trialName(mutant, only)
-  );
+  const left = tried.filter(({ trial: { verdict } }) => verdict.kind !== "caught" && verdict.kind !== "explored");
+  return left.map(({ mutant, only }) => trialName(mutant, only));
 }
 
 /** Returns the runs that caught a mutant, keyed by trial name. */
@@ -81,23 +84,22 @@ export function idleChecks(tried: readonly Tried[]): string[] {
 
 /** Formats the summary of all trials. */
 export function matrix(tried: readonly Tried[]): string {
-  const lines = ["Mutants, grouped by the check that caught them"];
+  const lines = ["Mutants, grouped by the check of the simulation that caught them"];
   for (const [check, names] of caughtBy(tried)) {
     const remark = names.length === 0 && exemptChecks.has(check) ? "(exempt)" : "";
     lines.push(`  ${check.padEnd(26)} ${String(names.length).padStart(3)}  ${names.join(", ")}${remark}`);
   }
   const all = tried.filter(({ only }) => only === null);
   const caught = all.flatMap(({ trial: { verdict } }) => verdict.kind === "caught" ? [verdict] : []);
+  const explored = all.filter(({ trial }) => trial.verdict.kind === "explored").length;
   const counts = caught.flatMap(({ isAgain, seeds }) => isAgain ? [] : [seeds]).sort((one, other) => one - other);
   const median = counts[Math.floor((counts.length - 1) / 2)] ?? 0;
   const others = counts.length === 0
     ? ""
     : `; seeds needed to catch the others: median ${median}, maximum ${counts.at(-1) ?? 0}`;
   lines.push(
-    `${caught.length} of ${all.length} mutants caught, ${
-      caught.length - counts.length
-    } of them by the run that caught them ` +
-      `last time${others}`,
+    `${explored + caught.length} of ${all.length} mutants caught, ${explored} of them by the explorer and ` +
+      `${caught.length - counts.length} by the run that caught them last time${others}`,
   );
   return lines.join("\n");
 }

@@ -1,11 +1,17 @@
 /**
  * `deno task sim:mutants`: applies one mutant at a time to a copy of the sources, and runs the swarm there until a
- * check catches the mutant. Exits with code 1 if a mutant survives or if the unmodified sources fail.
+ * check catches the mutant. A mutant that names a scenario of the explorer is tried there first. Exits with code 1 if a
+ * mutant survives or if the unmodified sources fail.
  *
  * @module
  */
+import { loadCore } from "../../explorer/core_copy.ts";
+import { explore } from "../../explorer/explore.ts";
+import { describeResult } from "../../explorer/report.ts";
+import { scenarioOf } from "../../explorer/scenarios.ts";
 import { type MutantsArguments, parseArguments, usage } from "./arguments.ts";
 import { catalogue } from "./catalogue.ts";
+import { exploreMutant } from "./exploration.ts";
 import { type Catches, readCatches, writeCatches } from "./last_catches.ts";
 import { type Mutant, trialName } from "./mutant.ts";
 import { catchesOf, idleChecks, lineOf, matrix, survivors, type Tried } from "./report.ts";
@@ -36,11 +42,23 @@ function tasksOf({ filter, shards, checks }: MutantsArguments): Task[] {
   ];
 }
 
+/** Explores the scenarios that the tasks need with the unmodified core. Returns an error message if one fails. */
+async function controlExplorer(tasks: readonly Task[]): Promise<string | null> {
+  const core = await loadCore();
+  for (const name of new Set(tasks.flatMap(({ mutant, only }) => only === null ? mutant.exploredIn ?? [] : []))) {
+    const result = explore(core, scenarioOf(name));
+    const report = describeResult(result);
+    if (result.kind !== "safe") return `Cannot test mutants: the unmodified core fails in ${name}. ${report}`;
+    console.log(`Without a mutant, in ${name}: ${report}`);
+  }
+  return null;
+}
+
 /**
  * Runs the swarms that the tasks need (single cluster, sharded store or both) on the unmodified sources. Returns an
  * error message if a swarm fails.
  */
-async function control(
+async function controlSwarms(
   tasks: readonly Task[],
   given: MutantsArguments,
   signal: AbortSignal,
@@ -73,7 +91,9 @@ async function tryAll(
     for (let task = tasks[next++]; task !== undefined; task = tasks[next++]) {
       const { mutant, only } = task;
       const lastCatch = lastCatches.get(trialName(mutant, only));
-      const done = { ...task, trial: await tryMutant(copy, mutant, budget, { only, lastCatch }) };
+      // A trial of one check is about that check of the simulation, so the explorer cannot stand in for it.
+      const explored = only === null ? await exploreMutant(mutant) : null;
+      const done = { ...task, trial: explored ?? await tryMutant(copy, mutant, budget, { only, lastCatch }) };
       if (signal.aborted) return;
       tried.push(done);
       console.log(lineOf(done));
@@ -100,7 +120,7 @@ async function main(): Promise<number> {
   // Handle signals so that the scratch copies are removed after an interrupt.
   const interrupted = new AbortController();
   for (const name of ["SIGINT", "SIGTERM"] as const) Deno.addSignalListener(name, () => interrupted.abort());
-  const problem = await control(tasks, given, interrupted.signal);
+  const problem = await controlExplorer(ownTasks) ?? await controlSwarms(tasks, given, interrupted.signal);
   if (problem !== null) {
     console.error(problem);
     return 1;

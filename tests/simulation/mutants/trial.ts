@@ -62,6 +62,8 @@ export type Verdict =
     /** Whether this was the recorded run that caught the mutant last time. */
     readonly isAgain: boolean;
   }
+  /** The explorer found a trace of `steps` steps that breaks one of its invariants, so no seed was run. */
+  | { readonly kind: "explored"; readonly invariant: string; readonly steps: number }
   /** All seeds passed. */
   | { readonly kind: "passed" }
   /** The time limit was reached after `seeds` seeds had passed. */
