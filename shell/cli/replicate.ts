@@ -133,8 +133,8 @@ async function printJobs(output: Output, flags: Flags): Promise<void> {
   }
   const limit = flags.integer("limit", 1) ?? Infinity;
   const jobs: JobInfo[] = [];
-  await withProgram(output, flags, "list the jobs", async (program) => {
-    for await (const job of program.jobs.list({ state })) if (jobs.push(job) > limit) break;
+  await withJobs(output, flags, "list the jobs", async (all) => {
+    for await (const job of all.list({ state })) if (jobs.push(job) > limit) break;
   });
   const hasMore = jobs.splice(limit).length > 0;
   if (flags.isSet("json")) printJson(output, jobs);
@@ -155,7 +155,7 @@ function jobRow({ id, kind, name, state, timeMs, attempts, argument, error }: Jo
 async function retryJobs(output: Output, flags: Flags, [id]: readonly string[]): Promise<void> {
   if (flags.isSet("all") === (id !== undefined)) throw new UsageError("Cannot retry: give either a job's id or --all");
   if (id !== undefined) return await changeJob(output, flags, "retry", id);
-  await withProgram(output, flags, "retry the jobs", async ({ jobs }) => {
+  await withJobs(output, flags, "retry the jobs", async (jobs) => {
     // List them first, because a retried job moves within the list. A first attempt is most likely still running.
     const ids = new Set<string>();
     for await (const { id, state, attempts } of jobs.list()) {
@@ -169,7 +169,7 @@ async function retryJobs(output: Output, flags: Flags, [id]: readonly string[]):
 
 async function changeJob(output: Output, flags: Flags, verb: "cancel" | "retry", id: string): Promise<void> {
   const action = `${verb} the job ${renderForTerminal(id)}`;
-  if (await withProgram(output, flags, action, ({ jobs }) => jobs[verb](id))) return;
+  if (await withJobs(output, flags, action, (jobs) => jobs[verb](id))) return;
   throw new CommandFailed(`Cannot ${action}: there is no such job; it may have ended. See balsa jobs`);
 }
 
@@ -200,19 +200,30 @@ function printJson(output: Output, value: unknown): void {
   output.result(chunk);
 }
 
+/** Like {@link withProgram}. A store has jobs too, but in queues. */
+function withJobs<Result>(
+  output: Output,
+  flags: Flags,
+  action: string,
+  body: (jobs: Connected<AnyProgram>["jobs"]) => Promise<Result>,
+): Promise<Result> {
+  return withProgram(output, flags, action, ({ jobs }) => body(jobs), "balsa queue, as in: balsa queue counts NAME");
+}
+
 /**
  * Runs `body` with a client of the cluster's program. `action` is used in error messages: "read the state" produces
- * "Cannot read the state: …".
+ * "Cannot read the state: …". `storeCommands` names what to use instead if the cluster is a store.
  */
 async function withProgram<Result>(
   output: Output,
   flags: Flags,
   action: string,
   body: (program: Connected<AnyProgram>) => Promise<Result>,
+  storeCommands = "get, put and export",
 ): Promise<Result> {
   const target = await readTarget(flags, output);
   const { clusterName = "", tls, token, timeoutMs } = target;
-  const server = await findProgram(target, action);
+  const server = await findProgram(target, action, storeCommands);
   const notice = new WaitingNotice(output);
   await using program = connect<AnyProgram>(
     [server, ...target.servers.filter((other) => other !== server)],
@@ -245,6 +256,7 @@ async function withProgram<Result>(
 async function findProgram(
   { servers, clusterName = "", tls, token, timeoutMs }: ClusterTarget,
   action: string,
+  storeCommands: string,
 ): Promise<string> {
   await using clerk = new Clerk(servers, { clusterName, tls, token });
   const options = { timeoutMs: timeoutMs ?? statusTimeoutMs };
@@ -254,6 +266,6 @@ async function findProgram(
   });
   if (status.program !== undefined) return server;
   throw new CommandFailed(
-    `Cannot ${action}: ${server} does not run a replicate() program; for a key/value store, use get, put and export`,
+    `Cannot ${action}: ${server} does not run a replicate() program; for a key/value store, use ${storeCommands}`,
   );
 }

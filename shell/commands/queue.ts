@@ -3,10 +3,10 @@
  *
  * @module
  */
-import type { FailedJob, Queue } from "../../mod.ts";
+import type { FailedJob, Queue, QueueCounts } from "../../mod.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
 import { type Flags, jsonOption, wideOption } from "../common/command.ts";
-import { cut, palette, renderField, renderForTerminal, renderTable } from "../common/render.ts";
+import { counted, cut, palette, renderField, renderForTerminal, renderTable } from "../common/render.ts";
 import { call, columnsFor, printDone, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The arguments of each action. */
@@ -30,12 +30,18 @@ export const queueCommand: ShellCommand = {
   description: "Inspect a job queue, or retry or remove a job",
   details: [
     "queue counts <name>: count the waiting, delayed, running and failed jobs",
+    "queue counts <name> --check: the same, and exit with 1 if a job has failed",
     "queue failed <name>: list the failed jobs: id, attempts, data and error",
     "queue retry <name> <id>: queue a failed job again, with all its attempts",
     "queue retry <name> --all: the same for every failed job; prints their number",
     "queue remove <name> <id>: delete a job that is not running",
   ],
-  options: [["--all", "With retry: all failed jobs"], jsonOption, wideOption],
+  options: [
+    ["--all", "With retry: all failed jobs"],
+    ["--check", "With counts: fail if the queue has a failed job"],
+    jsonOption,
+    wideOption,
+  ],
   choices: { queue: actions },
   run,
 };
@@ -47,6 +53,9 @@ async function run(context: ShellContext, flags: Flags, [action = "", ...rest]: 
   }
   const isAll = flags.isSet("all");
   if (isAll && action !== "retry") throw new UsageError(`Cannot run queue ${action}: only queue retry takes --all`);
+  if (flags.isSet("check") && action !== "counts") {
+    throw new UsageError(`Cannot run queue ${action}: only queue counts takes --check`);
+  }
   if (rest.length !== (isAll ? 1 : usage.length)) {
     const alternative = action === "retry" ? ", or as queue retry <name> --all" : "";
     throw new UsageError(`Cannot run queue ${action}: write it as queue ${action} ${usage.join(" ")}${alternative}`);
@@ -55,13 +64,19 @@ async function run(context: ShellContext, flags: Flags, [action = "", ...rest]: 
   const queue = context.clerk.queue(name);
   if (isAll) await retryAll(context, queue, flags.isSet("json"));
   else if (action === "retry" || action === "remove") await change(context, queue, action, id, flags.isSet("json"));
-  else if (action === "counts") await printCounts(context, queue, flags.isSet("json"));
+  else if (action === "counts") await count(context, queue, flags);
   else await printFailed(context, queue, flags);
 }
 
-async function printCounts(context: ShellContext, queue: Queue, asJson: boolean): Promise<void> {
-  const { output } = context;
+async function count(context: ShellContext, queue: Queue, flags: Flags): Promise<void> {
   const counts = await call(context, "count the jobs", "", (options) => queue.counts(options));
+  printCounts(context, queue, counts, flags.isSet("json"));
+  if (!flags.isSet("check") || counts.failed === 0) return;
+  const failed = counted(counts.failed, "failed job");
+  throw new CommandFailed(`The queue ${JSON.stringify(queue.name)} has ${failed}; see: queue failed`);
+}
+
+function printCounts({ output }: ShellContext, queue: Queue, counts: QueueCounts, asJson: boolean): void {
   if (asJson) return output.result(JSON.stringify({ queue: queue.name, ...counts }));
   const rows = Object.entries(counts).map(([state, count]) => [state, String(count)]);
   if (output.isTerminal) return output.result(renderTable(["state", ">jobs"], rows, palette(output.colors)));

@@ -1,7 +1,7 @@
 /** Tests flags that come from a file or from the environment. */
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runProgram } from "../../../shell/program.ts";
-import type { SettingsSources } from "../../../shell/cli/settings.ts";
+import { isSetting, type SettingsSources } from "../../../shell/cli/settings.ts";
 import { RecordedOutput } from "../fakes.ts";
 
 const nodeFile = `
@@ -179,6 +179,10 @@ Deno.test("settings: an error about a value says where the value was set", async
 Deno.test("settings: node --check is accepted only on the command line", async () => {
   const message = await errorOf("node --config f", { BALSA_CHECK: "1" }, { f: `${nodeFile}check = true\n` });
   assertStringIncludes(message, "Cannot start node n9: --peers lists only n1, n2; add n9");
+});
+
+Deno.test("settings: a --check that is set for status does not reach queue", () => {
+  assertEquals(["status", "queue", "shards queue"].map((path) => isSetting(path, "check")), [true, false, false]);
 });
 
 Deno.test("settings: the error for an unreadable file names the file", async () => {

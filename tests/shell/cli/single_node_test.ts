@@ -26,6 +26,20 @@ slow.test("snapshot restore: a single node needs only --data", async () => {
   assertEquals(await (await start("restored")).clerk.get("color"), "blue");
 });
 
+slow.test("jobs: on a store, it fails and points to balsa queue, which works there", async () => {
+  await using stack = new AsyncDisposableStack();
+  const dataDir = stack.adopt(await Deno.makeTempDir(), (path) => Deno.remove(path, { recursive: true }));
+  const { address } = stack.use(await KvServer.start({ dataDir, listen: "127.0.0.1:0" }));
+  for (const words of [[], ["cancel", "1"], ["retry", "1"], ["retry", "--all"]]) {
+    assertMatch(
+      await run("jobs", ...words, "--servers", address),
+      /^1 .*, use balsa queue, as in: balsa queue counts NAME$/,
+    );
+  }
+  assertMatch(await run("queue", "counts", "NAME", "--servers", address), /^0 waiting/);
+  assertMatch(await run("state", "--servers", address), /^1 .*, use get, put and export$/);
+});
+
 Deno.test("node: the refusal of a public address has a whole command, and names no unknown flag", async () => {
   assertMatch(
     await run("node", "--data", "my data", "--listen", "0.0.0.0:7001", "--check"),

@@ -45,6 +45,22 @@ Deno.test("queue counts, lists, retries and removes jobs", async () => {
   assertEquals(await run("queue failed mails"), "");
 });
 
+Deno.test("queue counts --check fails for as long as a job is failed, and still prints the counts", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const run = promptOf(clerk);
+  await addFailed(clerk, { a: "full" });
+  assertMatch(
+    await run("queue counts mails --check", 1),
+    /failed\t1\nThe queue "mails" has 1 failed job; see: queue failed/,
+  );
+  assertMatch(await run("queue counts mails --check --json", 1), /^{"queue":"mails",.*"failed":1}\n/);
+  await run("queue counts other --check");
+  assertMatch(await run("queue retry mails a --check", 2), /only queue counts takes --check/);
+  await run("queue retry mails a");
+  assertEquals(await run("queue counts mails --check"), "waiting\t1\ndelayed\t0\nrunning\t0\nfailed\t0");
+});
+
 slow.test("queue retry --all retries each failed job once, and names one that it cannot read", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
