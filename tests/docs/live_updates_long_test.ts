@@ -1,6 +1,7 @@
 /** Runs the recipe for live updates of docs/frameworks.md on three real instances, and its page in Chromium. */
-import { assert, assertEquals, assertMatch } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { Clerk, type WatchEvent } from "../../mod.ts";
+import { parseAddress } from "../../raft/common/ports/network.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
 import { startRelay } from "../support/cutting_relay.ts";
@@ -17,17 +18,24 @@ class Instances implements AsyncDisposable {
   readonly #folder = Deno.makeTempDirSync({ prefix: "balsa-updates-" });
   readonly #running = new Map<number, Subprocess>();
 
-  constructor(count: number) {
+  constructor(count: number, clerkOptions = "") {
     const addresses = freePorts(3 * count).map((port) => `127.0.0.1:${port}`);
     this.nodes = addresses.splice(0, count);
     this.sites = addresses.splice(0, count);
     this.#monitors = addresses;
     const guide = Deno.readTextFileSync(new URL("../../docs/frameworks.md", import.meta.url));
+    const imports = {
+      "@balsa/balsa": import.meta.resolve("../../mod.ts"),
+      "@balsa/balsa/http": import.meta.resolve("../../kv/http/mod.ts"),
+    };
     const files = {
-      "deno.json": JSON.stringify({ imports: { "@balsa/balsa": import.meta.resolve("../../mod.ts") } }),
+      "deno.json": JSON.stringify({ imports }),
       // The change that the guide describes for several instances.
       "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("{ KvServer }", "{ KvServer, nodeFromEnv }")
-        .replace('dataDir: "./data/web"', "...nodeFromEnv()"),
+        .replace('dataDir: "./data/web"', "...nodeFromEnv()").replace(
+          "server.clerk()",
+          `server.clerk(${clerkOptions})`,
+        ),
       "updates.mjs": blockOf("frameworks", "updates.mjs"),
       "updates.html": blocksOf(guide).find(({ introduction }) => introduction.includes("`updates.html`"))!.text,
     };
@@ -69,26 +77,45 @@ class Instances implements AsyncDisposable {
   }
 }
 
-/** Returns the first event that a stream sends after `lastId`, and closes the stream. */
-async function firstEvent(site: string, lastId: string): Promise<string> {
-  const response = await fetch(`http://${site}/events`, { headers: { "last-event-id": lastId } });
-  let text = "";
-  for await (const chunk of response.body!.pipeThrough(new TextDecoderStream())) {
-    text += chunk;
-    if (/^data: .*\n/m.test(text)) break;
-  }
-  return text;
-}
-
-Deno.test("updates.mjs: an id that the store has not issued gets a snapshot", async () => {
+Deno.test("updates.mjs: a tab that has stopped reading does not block SIGTERM", async () => {
   await using instances = new Instances(1);
   await instances.start(0);
-  await using clerk = new Clerk(instances.nodes);
-  await clerk.put("scores/ada", "3");
-  for (const lastId of ["", "one", "-1", "1000000", "9".repeat(400)]) {
-    assertMatch(await firstEvent(instances.sites[0]!, lastId), /"kind":"snapshot".*"scores\/ada"/);
-  }
+  await using clerk = new Clerk(instances.nodes, { timeoutMs: 60_000 });
+  using tab = await Deno.connect(parseAddress(instances.sites[0]!));
+  await tab.write(new TextEncoder().encode("GET /events HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"));
+  await instances.untilWatches(1);
+  // More than the buffers of a loopback socket hold.
+  for (let count = 0; count < 24; count++) await clerk.put("scores/large", "x".repeat(500_000));
+  await clerk.put("scores/last", "1");
   await instances.stop(0);
+  const received = await new Response(tab.readable).text();
+  assertEquals([received.includes("scores/large"), received.includes("scores/last")], [true, false]);
+});
+
+Deno.test({
+  name: "updates.html: a tab that reconnects during an outage catches up afterwards",
+  ignore: await skipsChromium(),
+  async fn() {
+    await using instances = new Instances(2, "{ timeoutMs: 1000 }");
+    await Promise.all([0, 1].map((at) => instances.start(at)));
+    await using clerk = new Clerk(instances.nodes, { timeoutMs: 60_000 });
+    await clerk.put("scores/ada", "1");
+    await using page = await BrowserPage.start();
+    await page.open(`http://${instances.sites[0]}`);
+    await page.untilText("#scores", /scores\/ada 1/);
+    await instances.stop(1);
+    await page.evaluate(`window.opened = 0; source.onopen = () => opened++`);
+    await page.evaluate(
+      `window.log = []; source.addEventListener("message", ({ data }) => log.push(JSON.parse(data)))`,
+    );
+    // The second reconnection shows that the answer to the first has not stopped the EventSource.
+    await until("two reconnections", async () => Number(await page.evaluate("opened")) >= 2, { intervalMs: 100 });
+    await instances.start(1);
+    await clerk.put("scores/ada", "2");
+    await page.untilText("#scores", /scores\/ada 2/);
+    const messages = await page.evaluate("log") as WatchEvent[][];
+    assertEquals(messages.flat().map(({ kind }) => kind), ["put"]);
+  },
 });
 
 Deno.test({

@@ -27,6 +27,7 @@ import "../raft/rsm/replicate/state/plain_state_test.ts";
 import "../raft/rsm/service/tokens_test.ts";
 import "./batching.ts";
 import "./cluster.ts";
+import "./event_streams.ts";
 import { runTests } from "./register.ts";
 
 /** Returns an empty directory that is removed on disposal. */

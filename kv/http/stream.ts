@@ -1,0 +1,195 @@
+/**
+ * The body of a response with server-sent events, which a watch feeds. `watch.ts` and `event_stream.ts` word the events.
+ *
+ * Invariants:
+ * 1. **The client sets the pace.** The stream asks for an event only when the client has read the previous one. So it
+ *    buffers at most one batch of changes.
+ * 2. **A stream has one end, which frees its watch, timers and listeners at once.** The causes are: the client cancels,
+ *    or reads nothing for {@link stalledMs}; the cluster does not answer for the timeout; the events end or fail; the
+ *    Clerk begins to close, or its server without a port is gone. None of them waits for the client.
+ * 3. **It ends between two events, and never with an error.** An error would be uncaught in a Node server that uses
+ *    `pipe`. Nor would it help: Deno and Bun keep a connection whose socket is full, however its body ends. Only the
+ *    deadline of a close bounds a web server's wait for such a connection.
+ * 4. **A keepalive's id is never ahead of the events sent**, so resuming from it misses nothing.
+ *
+ * @module
+ */
+import { safeHeaders } from "./replies.ts";
+import type { Clerk } from "../client/clerk.ts";
+import type { CallOptions } from "../client/options.ts";
+import type { Watch, WatchTarget } from "../client/watches/watch.ts";
+import type { ShardClerk } from "../shards/client/clerk.ts";
+import type { Timer } from "../../raft/common/ports/clock.ts";
+
+/** A stream ends if the client has read nothing for this many milliseconds. */
+export const stalledMs = 30_000;
+
+/** Makes an `EventSource` reconnect one second after its stream has ended. */
+export const retryLine = "retry: 1000\n";
+
+export const streamHeaders = {
+  // The standard fixes the encoding, but Python's `requests` reads text without a charset as ISO-8859-1.
+  "content-type": "text/event-stream; charset=utf-8",
+  "x-accel-buffering": "no",
+  ...safeHeaders,
+} as const;
+
+const encoder = new TextEncoder();
+
+/** The watch that currently feeds a stream. */
+export interface Feed {
+  watch?: Watch;
+  /** The first index that the watch reports; undefined until the client may resume from the watch's position. */
+  startIndex?: number | undefined;
+}
+
+/** What an {@link EventBody} sends, and when it ends. */
+export interface StreamSource {
+  readonly clerk: Clerk | ShardClerk;
+  /** The answer to the first read. */
+  readonly opening: string;
+  /** The further events. They must keep `feed` current, and stop waiting when `stop` is aborted. */
+  readonly events: AsyncGenerator<string, void>;
+  readonly feed: Feed;
+  /** Aborting it ends the stream, and each end aborts it. */
+  readonly stop: AbortController;
+  /** How long the cluster may leave a request unanswered, in milliseconds. */
+  readonly timeoutMs: number;
+  /** The interval between keepalives, in milliseconds. They keep proxies from closing an idle stream. */
+  readonly keepaliveMs: number;
+  /** A further reason to end, which is checked as often as keepalives are sent. */
+  readonly mustEnd: () => boolean;
+}
+
+/** It holds nothing until it is read, or {@link start} is called. */
+export class EventBody {
+  readonly readable: ReadableStream<Uint8Array>;
+  readonly #source: StreamSource;
+  /** Null once the stream is closed or cancelled. */
+  #controller: ReadableStreamDefaultController<Uint8Array> | null = null;
+  /** When {@link start} was called, in monotonic milliseconds. */
+  #startedMs: number | null = null;
+  #isOpeningSent = false;
+  #isFetching = false;
+  /** Runs until the next keepalive while the client waits, and until it counts as stalled otherwise. */
+  #clientTimer: Timer | undefined;
+  /** Runs until the next check that the cluster still answers. */
+  #clusterTimer: Timer | undefined;
+  readonly #removeListeners: (() => void)[] = [];
+
+  constructor(source: StreamSource) {
+    this.#source = source;
+    this.readable = new ReadableStream<Uint8Array>({
+      start: (controller) => {
+        this.#controller = controller;
+      },
+      pull: () => this.#pull(),
+      cancel: () => {
+        this.#controller = null;
+        source.stop.abort();
+      },
+    }, { highWaterMark: 0 });
+  }
+
+  /** Begins to look out for the stream's end. It is idempotent. */
+  start(): void {
+    if (this.#startedMs !== null) return;
+    const { clerk, stop } = this.#source;
+    const { intake, server } = clerk["lifetime"];
+    this.#startedMs = clerk.clock.monotonicMs();
+    if (intake.hasEnded || server?.isGone) stop.abort();
+    if (stop.signal.aborted) return this.#end();
+    stop.signal.addEventListener("abort", () => this.#end());
+    this.#removeListeners.push(intake.onEnd(() => stop.abort()));
+    if (server !== undefined) this.#removeListeners.push(server.onGone(() => stop.abort()));
+    this.#awaitClient();
+    this.#checkCluster(this.#startedMs);
+  }
+
+  #pull(): void {
+    const { opening, feed, keepaliveMs } = this.#source;
+    if (this.#isOpeningSent) {
+      this.#setClientTimer(keepaliveMs, () => this.#send(keepalive(feed)));
+      if (!this.#isFetching) void this.#fetch();
+      return;
+    }
+    this.#isOpeningSent = true;
+    this.#send(opening);
+    this.start();
+  }
+
+  /** After an error the stream just ends, because its status has been sent. */
+  async #fetch(): Promise<void> {
+    const { events, stop } = this.#source;
+    this.#isFetching = true;
+    const result = await events.next().catch(() => null);
+    this.#isFetching = false;
+    if (result?.done === false) this.#send(result.value);
+    else stop.abort();
+  }
+
+  #send(text: string): void {
+    if (this.#controller === null) return;
+    // The timer comes first, because `enqueue` may call `pull`.
+    this.#awaitClient();
+    this.#controller.enqueue(encoder.encode(text));
+  }
+
+  #awaitClient(): void {
+    this.#setClientTimer(stalledMs, () => this.#source.stop.abort());
+  }
+
+  #setClientTimer(delayMs: number, action: () => void): void {
+    this.#clientTimer?.cancel();
+    this.#clientTimer = this.#source.clerk.clock.after(delayMs, action);
+  }
+
+  /** A watch retries without limit. Ending the stream lets the client move to another node. */
+  #checkCluster(startedMs: number): void {
+    const { clerk: { clock }, feed, stop, timeoutMs, keepaliveMs, mustEnd } = this.#source;
+    const dueMs = feed.watch?.["progress"].dueMs ?? startedMs;
+    const remainingMs = dueMs + timeoutMs - clock.monotonicMs();
+    if (remainingMs <= 0 || mustEnd()) return stop.abort();
+    this.#clusterTimer = clock.after(Math.min(remainingMs, keepaliveMs), () => this.#checkCluster(startedMs));
+  }
+
+  #end(): void {
+    this.#clientTimer?.cancel();
+    this.#clusterTimer?.cancel();
+    for (const remove of this.#removeListeners) remove();
+    this.#source.events.return().catch(() => {});
+    this.#controller?.close();
+    this.#controller = null;
+  }
+}
+
+/**
+ * Returns a keepalive. A block without data moves the last event id of an `EventSource`, and fires no event. So a watcher
+ * of quiet keys can resume after any time.
+ */
+function keepalive({ watch, startIndex }: Feed): string {
+  const index = watch?.["progress"].index ?? 0;
+  return startIndex === undefined || index <= startIndex ? ":\n\n" : `:\nid: ${index - 1}\n\n`;
+}
+
+/** It avoids `instanceof`, because a program's Clerk may come from a bundle, and this module from the sources. */
+export function isSharded(clerk: Clerk | ShardClerk): clerk is ShardClerk {
+  return "countShardsWith" in clerk;
+}
+
+/**
+ * Whether the store has reached `fromIndex`, so that a watch can resume there. `nextIndex` is where a watch from now has
+ * started. If `fromIndex` is ahead of that, either it came from another cluster, or the node that answered is lagging. A
+ * linearizable read tells the two cases apart.
+ */
+export async function hasReached(
+  clerk: Clerk | ShardClerk,
+  target: WatchTarget,
+  { fromIndex, nextIndex }: { readonly fromIndex: number; readonly nextIndex: number },
+  options: CallOptions,
+): Promise<boolean> {
+  if (fromIndex <= nextIndex) return true;
+  if (isSharded(clerk)) return false;
+  const latest = await clerk.keys({ prefix: "key" in target ? target.key : target.prefix, limit: 1, ...options });
+  return fromIndex <= latest.index + 1;
+}

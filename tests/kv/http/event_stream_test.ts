@@ -1,0 +1,319 @@
+/** `eventStream`, for plain and sharded Clerks. `tests/runtimes/event_streams.ts` serves it on real web servers. */
+import { assert, assertEquals, assertGreater, assertLess, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { eventStream } from "../../../kv/http/mod.ts";
+import { stalledMs } from "../../../kv/http/stream.ts";
+import { clerkWatchWaitMs } from "../../../kv/limits.ts";
+import { type Clerk, ClerkError, CompactedError, KvServer, type ShardClerk, step } from "../../../kv/mod.ts";
+import type { WatchEvent, WatchTarget } from "../../../kv/mod.ts";
+import { type Store, stores, withPlainStore, withShardedStore } from "../../streams/stores.ts";
+import { slow } from "../../support/slow.ts";
+import { until } from "../../support/until.ts";
+import { captureWarnings } from "../../support/warnings.ts";
+
+type AnyClerk = Clerk | ShardClerk;
+
+const retry = "retry: 1000\n\n";
+/** In a sharded store, these keys lie in one shard. */
+const tagged = { prefix: "{s}/" };
+/** An outage is noticed after a poll's wait and the Clerk's timeout. */
+const noticeMs = clerkWatchWaitMs + 10_000 + 100;
+
+function respond(clerk: AnyClerk, target: WatchTarget = tagged, lastId?: string, method = "GET"): Response {
+  const headers: Record<string, string> = lastId === undefined ? {} : { "last-event-id": lastId };
+  const response = eventStream(clerk, target, new Request("http://localhost/events", { method, headers }));
+  assertEquals([response.status, response.headers.get("content-type")], [200, "text/event-stream; charset=utf-8"]);
+  return response;
+}
+
+/** Reads a stream in the background, as a browser does. */
+class Tab {
+  text = "";
+  hasEnded = false;
+  readonly #clerk: AnyClerk;
+  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
+
+  constructor(clerk: AnyClerk, target: WatchTarget = tagged, lastId?: string) {
+    this.#clerk = clerk;
+    this.#reader = respond(clerk, target, lastId).body!.getReader();
+    void this.#read();
+  }
+
+  get ids(): string[] {
+    return [...this.text.matchAll(/^id: (.*)$/gm)].map(([, id]) => id!);
+  }
+
+  /** Each message in short, such as "snapshot a=1" or "a=2 -b". */
+  get messages(): string[] {
+    const brief = (event: WatchEvent): string => {
+      if (event.kind === "snapshot") {
+        return ["snapshot", ...event.entries.map((it) => `${it.key}=${it.value}`)].join(" ");
+      }
+      return event.kind === "put" ? `${event.key}=${event.value}` : `-${event.key}`;
+    };
+    const data = [...this.text.matchAll(/^data: (.*)$/gm)].map(([, json]) => JSON.parse(json!));
+    return data.map((events) => events.map(brief).join(" ").replaceAll(tagged.prefix, ""));
+  }
+
+  async receive(count: number): Promise<string[]> {
+    await until(`${count} messages`, () => this.messages.length >= count, { clock: this.#clerk.clock, intervalMs: 20 });
+    return this.messages;
+  }
+
+  close(): Promise<void> {
+    return this.#reader.cancel();
+  }
+
+  async #read(): Promise<void> {
+    for (let chunk = await this.#reader.read(); !chunk.done; chunk = await this.#reader.read()) {
+      this.text += new TextDecoder().decode(chunk.value);
+    }
+    this.hasEnded = true;
+  }
+}
+
+/** Returns a function that counts the timers that the Clerk's clock has got since, and that are still pending. */
+function countTimers({ clock }: AnyClerk): () => number {
+  const pending = new Set<object>();
+  const after = clock.after.bind(clock);
+  clock.after = (delayMs, action) => {
+    const timer = after(delayMs, () => {
+      pending.delete(timer);
+      action();
+    });
+    const cancel = timer.cancel.bind(timer);
+    pending.add(timer);
+    return Object.assign(timer, {
+      cancel(): void {
+        pending.delete(timer);
+        cancel();
+      },
+    });
+  };
+  return () => pending.size;
+}
+
+async function assertNoWatch({ simulation, watches }: Store): Promise<void> {
+  // A poll cannot be withdrawn, and runs out at the server.
+  await simulation.sleep(clerkWatchWaitMs + 100);
+  assertEquals(await watches(), 0);
+}
+
+for (const [name, withStore] of Object.entries(stores)) {
+  const test = (what: string, body: (store: Store, clerk: AnyClerk) => Promise<void>): void =>
+    (name === "Clerk" ? Deno.test : slow.test)(`eventStream, ${name}: ${what}`, () =>
+      withStore(async (store) => {
+        const clerk = store.clerk();
+        await clerk.put("{s}/a", "1");
+        await body(store, clerk);
+      }));
+
+  test("sends a snapshot, and then each command as one message of watch events", async (_, clerk) => {
+    const tab = new Tab(clerk);
+    await using watch = clerk.watch(tagged, { snapshot: "first" });
+    await Promise.all([tab.receive(1), watch.started]);
+    await clerk.transaction({ then: [step.delete("{s}/a"), step.put("{s}/b", "two\n\ndata: lines")] });
+    await clerk.put("{s}other", "unseen");
+    await clerk.put("{s}/c", "3");
+    await tab.receive(3);
+    let expected = retry;
+    for (const count of [1, 2, 1]) {
+      const events = await Array.fromAsync({ length: count }, async () => (await watch.next()).value!);
+      expected += `id: ${events[0]!.index}\ndata: ${JSON.stringify(events)}\n\n`;
+    }
+    assertEquals(tab.text, expected);
+  });
+
+  test("resumes after each message with exactly the next one, on another Clerk", async (store, clerk) => {
+    for (const target of [tagged, { key: "{s}/a" }]) {
+      const tab = new Tab(clerk, target);
+      await tab.receive(1);
+      for (const value of ["2", "3", "4"]) await clerk.put("{s}/a", value);
+      const all = await tab.receive(4);
+      const resumed = tab.ids.map((id) => new Tab(store.clerk(), target, id));
+      await clerk.put("{s}/a", "last");
+      for (const [at, one] of resumed.entries()) {
+        assertEquals(await one.receive(4 - at), [...all.slice(at + 1), "a=last"]);
+      }
+    }
+  });
+
+  test("an id that the store has not issued gets a snapshot", async (_, clerk) => {
+    for (const lastId of ["", "one", "-1", "1.1", "1e3", "9".repeat(15), "9".repeat(400)]) {
+      assertEquals(await new Tab(clerk, tagged, lastId).receive(1), ["snapshot a=1"], lastId);
+    }
+  });
+
+  test("a quiet stream stays open, and its keepalives carry a position to resume from", async (store, clerk) => {
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    await clerk.put("{s}other", "unseen");
+    await store.simulation.sleep(2 * stalledMs + 100);
+    assertEquals([tab.hasEnded, tab.text.match(/^:$/gm)?.length], [false, 12]);
+    assertGreater(Number(tab.ids.at(-1)), Number(tab.ids[0]));
+    await clerk.put("{s}/a", "2");
+    assertEquals(await new Tab(clerk, tagged, tab.ids.at(-2)).receive(1), ["a=2"]);
+  });
+
+  test("drops a client that has stopped reading, but not a slow one", async (store, clerk) => {
+    const [stalled, slowly] = [respond(clerk).body!.getReader(), respond(clerk).body!.getReader()];
+    for (const reader of [stalled, stalled, slowly, slowly]) await reader.read();
+    for (const value of ["2", "3"]) await clerk.put("{s}/a", value);
+    for (const value of ["2", "3"]) {
+      await store.simulation.sleep(stalledMs - 1_000);
+      assertMatch(new TextDecoder().decode((await slowly.read()).value), new RegExp(`"value":"${value}"`));
+    }
+    assert((await stalled.read()).done);
+  });
+
+  test("drops a client that has stopped reading while the keys are quiet", async (store, clerk) => {
+    const reader = respond(clerk).body!.getReader();
+    for (const _block of ["retry", "snapshot", "keepalive"]) await reader.read();
+    await store.simulation.sleep(stalledMs);
+    await assertNoWatch(store);
+    assert((await reader.read()).done);
+  });
+
+  test("an outage ends old and new streams in silence, and their tabs catch up afterwards", async (store, clerk) => {
+    using warnings = captureWarnings();
+    const old = new Tab(clerk);
+    await old.receive(1);
+    store.killAll();
+    const during = [clerk, store.clerk()].flatMap((one) => [new Tab(one), new Tab(one, { key: "{s}/a" }, old.ids[0])]);
+    await store.simulation.sleep(9_000);
+    assertEquals([old, ...during].filter(({ hasEnded }) => hasEnded), []);
+    await store.simulation.sleep(noticeMs - 9_000);
+    assert(old.hasEnded);
+    for (const tab of during) assertEquals([tab.hasEnded, tab.text.replaceAll(":\n\n", "")], [true, retry]);
+    await store.startAll();
+    await clerk.put("{s}/a", "2");
+    assertEquals([await new Tab(clerk, tagged, old.ids[0]).receive(1), warnings.lines], [["a=2"], []]);
+  });
+
+  test("a stream outlasts a short outage", async (store, clerk) => {
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    store.killAll();
+    await store.simulation.sleep(3_000);
+    await store.startAll();
+    await clerk.put("{s}/a", "2");
+    await store.simulation.sleep(2 * noticeMs);
+    assertEquals([tab.messages, tab.hasEnded], [["snapshot a=1", "a=2"], false]);
+  });
+
+  test("a close ends all streams at once, also during an outage, and later ones after retry:", async (store, clerk) => {
+    const tab = new Tab(clerk);
+    const stalled = respond(clerk).body!.getReader();
+    await Promise.all([tab.receive(1), stalled.read()]);
+    const unread = respond(clerk);
+    store.killAll();
+    const starting = new Tab(clerk);
+    let isStalledClosed = false;
+    void stalled.closed.then(() => isStalledClosed = true);
+    await store.simulation.sleep(100);
+    void clerk.close();
+    await store.simulation.sleep(0);
+    assertEquals([tab.hasEnded, starting.hasEnded, isStalledClosed], [true, true, true]);
+    assertEquals([starting.text, await unread.text(), await respond(clerk).text()], [retry, retry, retry]);
+  });
+
+  test("a graceful close ends the streams at its start, while calls still work", async (store, clerk) => {
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    const web = Promise.withResolvers<void>();
+    const closed = clerk.close({ graceMs: 60_000, waitFor: web.promise });
+    await store.simulation.sleep(0);
+    assertEquals([tab.hasEnded, await respond(clerk).text(), await clerk.get("{s}/a")], [true, retry, "1"]);
+    web.resolve();
+    await closed;
+  });
+
+  test("a cancelled stream frees its watch and timers at once, and an unread one has none", async (store, clerk) => {
+    const tabs = () => [new Tab(clerk), new Tab(clerk, tagged, "1")];
+    await Promise.all(tabs().map((tab) => tab.close()));
+    await store.simulation.sleep(2 * noticeMs);
+    const timers = countTimers(clerk);
+    respond(clerk);
+    assertEquals(respond(clerk, tagged, undefined, "HEAD").body, null);
+    await store.simulation.sleep(0);
+    assertEquals(timers(), 0);
+    const open = tabs();
+    await store.simulation.sleep(1_000);
+    assertGreater(await store.watches(), 0);
+    const before = timers();
+    await Promise.all(open.map((tab) => tab.close()));
+    assertLess(timers(), before - 3, "two timers of each stream");
+    await assertNoWatch(store);
+  });
+
+  test("a refused token ends the stream, and only the app's log says why, once", async (store) => {
+    using warnings = captureWarnings();
+    const rights = { read: true, write: true, admin: true, prefix: null };
+    const admin = store.tokens(await store.tokens().add({ ...rights, name: "ops" }));
+    const clerk = store.clerk(await admin.add({ ...rights, ...tagged, admin: false, name: "app" }));
+    const tab = new Tab(clerk);
+    assertEquals(await tab.receive(1), ["snapshot a=1"]);
+    assertEquals(await respond(clerk, { prefix: "{s}secret/" }).text(), retry);
+    await admin.remove("app");
+    await store.simulation.sleep(clerkWatchWaitMs + 1_000);
+    assertEquals([tab.hasEnded, await respond(clerk, tagged, tab.ids[0]).text()], [true, retry]);
+    assertEquals(warnings.lines.length, 1);
+    assertMatch(warnings.lines[0]!, /eventStream\(\) has ended a stream.*token/);
+  });
+
+  test("refuses wrong arguments at once, and keeps its own copy of the target", async (_, clerk) => {
+    const request = new Request("http://localhost/");
+    const assertRefused = (message: string, ...args: unknown[]) =>
+      assertThrows(() => Reflect.apply(eventStream, null, args), ClerkError, message);
+    assertRefused("is no Clerk", request, tagged, clerk);
+    assertRefused("give an object with a key or a prefix", clerk, "{s}/", request);
+    assertRefused("both a key and a prefix", clerk, { key: "a", prefix: "a" }, request);
+    assertRefused("is no Request", clerk, tagged);
+    assertRefused("is no Request", clerk, tagged, { method: "GET", headers: {} });
+    const target = { ...tagged };
+    const tab = new Tab(clerk, target);
+    target.prefix = "secret/";
+    assertEquals(await tab.receive(1), ["snapshot a=1"]);
+  });
+}
+
+slow.test("eventStream: a prefix of several shards gets a new snapshot instead of resuming", () =>
+  withShardedStore(async (store) => {
+    using warnings = captureWarnings();
+    const clerk = store.clerk();
+    const all = { prefix: "" };
+    const tab = new Tab(clerk, all);
+    await tab.receive(1);
+    for (const key of ["a", "b", "c"]) await clerk.put(key, "1");
+    assertEquals((await tab.receive(4)).sort(), ["a=1", "b=1", "c=1", "snapshot"]);
+    for (const id of tab.ids) assertEquals(await new Tab(clerk, all, id).receive(1), ["snapshot a=1 b=1 c=1"]);
+    assertEquals(warnings.lines, []);
+  }));
+
+Deno.test("eventStream: a tab whose next change is not in the history gets a snapshot", () =>
+  withPlainStore(async (store) => {
+    const clerk = store.clerk();
+    await clerk.put("{s}/a", "1");
+    await assertRejects(() => clerk.watch(tagged, { fromIndex: 2 }).next(), CompactedError);
+    assertEquals(await new Tab(clerk, tagged, "1").receive(1), ["snapshot a=1"]);
+  }));
+
+Deno.test("eventStream: a server's graceful close ends its Clerks' streams before it waits", async () => {
+  const server = await KvServer.inMemory();
+  const clerk = server.clerk();
+  const tab = new Tab(clerk);
+  await tab.receive(1);
+  const web = Promise.withResolvers<void>();
+  const closed = server.close({ graceMs: 60_000, waitFor: web.promise });
+  assertEquals([await respond(server.clerk()).text(), tab.hasEnded], [retry, true]);
+  web.resolve();
+  await closed;
+});
+
+Deno.test("eventStream: the plain close of a server without a port ends its Clerks' streams", async () => {
+  const server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const tab = new Tab(clerk);
+  await tab.receive(1);
+  await server.close();
+  assertEquals([await respond(clerk).text(), tab.hasEnded], [retry, true]);
+});
