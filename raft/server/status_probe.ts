@@ -4,7 +4,7 @@
  * @module
  */
 import { IntendedCluster } from "../members/shared/intended_cluster.ts";
-import { type Answer, type Route, Survey } from "../members/shared/server_survey.ts";
+import { type Answer, type Route, ServerSurvey } from "../members/shared/server_survey.ts";
 import type { HelloReply } from "../wire/hello.ts";
 import { RpcClient } from "../wire/rpc_client.ts";
 import { type AskStatusOptions, requestStatus, type ServiceStatus } from "./status.ts";
@@ -35,7 +35,7 @@ export async function askLeader(
   options: Omit<AskStatusOptions, "cluster">,
 ): Promise<(StatusAnswer & Route) | null> {
   const intended = new IntendedCluster([], { clusterId });
-  return await new Survey((route) => probeStatus(route, options), { ...options, intended }).findLeader(addresses);
+  return await new ServerSurvey((route) => probeStatus(route, options), { ...options, intended }).findLeader(addresses);
 }
 
 /** Returns what a survey needs to know of a status. */

@@ -15,7 +15,7 @@ import { roundTripTimeoutMs } from "../../wire/limits.ts";
 import { leaderTarget, relayProblemOf } from "../../wire/relay_hello.ts";
 import { IntendedCluster } from "../shared/intended_cluster.ts";
 import { type About, NodeClient } from "../shared/protocol.ts";
-import { type Answer, type Route, Survey } from "../shared/server_survey.ts";
+import { type Answer, type Route, ServerSurvey } from "../shared/server_survey.ts";
 import type { MembersClientOptions } from "./options.ts";
 
 /** A node's answer, with the connection on which it came. */
@@ -40,7 +40,10 @@ export class LeaderDialler {
   /** Connects to the leader, trying `first` first. Rejects with an `AddressError` if no node can ever answer. */
   async leader(first: Route | undefined): Promise<Connected & Route> {
     const opened = new Set<NodeClient>();
-    const survey = new Survey((route) => this.#probe(route, opened), { ...this.options, intended: this.#intended });
+    const survey = new ServerSurvey((route) => this.#probe(route, opened), {
+      ...this.options,
+      intended: this.#intended,
+    });
     try {
       const leader = await survey.findLeader(this.#addresses, first);
       if (leader !== null) {

@@ -12,7 +12,7 @@ import type { KnownCluster } from "../shared/known_cluster.ts";
 import { type ForeignNode, isInactive } from "./findings.ts";
 import { areRelated, descendsFrom, replaces } from "./lineage.ts";
 import type { Verdict } from "./may_serve.ts";
-import { describeMissing, silenceMs } from "./survey.ts";
+import { describeMissing, silenceMs } from "./contact_survey.ts";
 
 /** A node's meta file, with its name and the path of its directory. */
 type Advised = Meta & AdvisedDirectory & { readonly directory: string };

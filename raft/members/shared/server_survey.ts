@@ -41,7 +41,7 @@ export interface Failure {
   readonly reason: unknown;
 }
 
-/** The options of a {@link Survey}. */
+/** The options of a {@link ServerSurvey}. */
 interface SurveyOptions {
   readonly network: Network;
   readonly clock: Clock;
@@ -53,7 +53,7 @@ interface SurveyOptions {
 }
 
 /** One pass over the servers of a cluster. */
-export class Survey<Status extends Answer> {
+export class ServerSurvey<Status extends Answer> {
   /** The servers of the intended cluster that have answered. */
   readonly nodes: (Status & Route)[] = [];
   readonly failures: Failure[] = [];

@@ -34,7 +34,7 @@ export interface MissingContact {
 }
 
 /** One round of requests. It owns the connections to the contacts that answered. */
-export class Survey implements Disposable {
+export class ContactSurvey implements Disposable {
   readonly found: Contact[] = [];
   readonly missing: MissingContact[] = [];
   /** When the round began, in monotonic milliseconds. */
