@@ -129,7 +129,8 @@ export class ServerSurvey<Status extends Answer> {
   async #admit(node: Status & Route, identify: Identify, members: readonly string[]): Promise<boolean> {
     const { address, server } = node;
     const { intended, network, clock, signal } = this.#options;
-    const inquiry = { network, clock, signal, identify, members, isVouchedFor: this.#hasAdmitted(server.clusterId) };
+    const isAlreadyAdmitted = this.#hasAdmitted(server.clusterId);
+    const inquiry = { network, clock, signal, identify, members, isAlreadyAdmitted };
     const reason = await intended.whyRefused(address, server, inquiry);
     signal?.throwIfAborted();
     if (reason !== null) {

@@ -13,6 +13,8 @@ type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
 /** Tests with a race of their own, which may pass or fail. Today's form has the same assertions, without the race. */
 export const racyTests: Reasons = {};
 
+const renamedTestimony = "It spells the internal field `testimony.witnesses`, which is now `successor.givenNodes`.";
+
 /** Tests that fail because of a deliberate change. */
 export const acceptedFailures: Reasons = {
   "tests/kv/shards/stalls_test.ts": {
@@ -22,5 +24,20 @@ export const acceptedFailures: Reasons = {
   "tests/raft/common/ports/cancellable_test.ts": {
     "withSignal: gives Node no cause to warn of too many listeners, on either signal":
       "It expects no listener on the caller's signal. All running iterators now share one, of which Node does not warn.",
+  },
+  "tests/raft/members/shared/cluster_rule_test.ts": {
+    "cluster rule: use, if the survey has admitted its cluster":
+      "It spells the internal field `isVouchedFor`, which is now `isAlreadyAdmitted`.",
+    "cluster rule: use, if a given node belongs to it": renamedTestimony,
+    "cluster rule: refuse, if it has another name": renamedTestimony,
+    "cluster rule: use, if a given node has given way to it": renamedTestimony,
+    "cluster rule: refuse, if the own cluster has a leader": renamedTestimony,
+    "cluster rule: refuse, if it has run beside the own cluster": renamedTestimony,
+    "cluster rule: use, if it runs on a member's directory": renamedTestimony,
+    "cluster rule: use, if it is a recovery, and the given nodes wait": renamedTestimony,
+    "cluster rule: refuse, if a given node is in the own cluster": renamedTestimony,
+    "cluster rule: use, if no given node has survived": renamedTestimony,
+    "cluster rule: a recovery is refused while a given node is a running member that does not know it":
+      renamedTestimony,
   },
 };

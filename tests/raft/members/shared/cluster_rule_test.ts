@@ -1,7 +1,13 @@
 /** One example for each row of the table that decides which cluster a client uses. */
 import { assertEquals, assertNotEquals } from "@std/assert";
 import { givenWayMessages, hasGivenWayTo } from "../../../../raft/common/encoding/wire_messages.ts";
-import { decide, type Facts, rows, type Verdict, type Witness } from "../../../../raft/members/shared/cluster_rule.ts";
+import {
+  decide,
+  type Decision,
+  type Facts,
+  type GivenNode,
+  rows,
+} from "../../../../raft/members/shared/cluster_rule.ts";
 
 /** A client of the confirmed cluster "own" meets an unrelated one at a reported address. */
 const base: Facts = {
@@ -13,49 +19,49 @@ const base: Facts = {
   relation: "none",
   hasOwnName: true,
   isGiven: false,
-  isVouchedFor: false,
+  isAlreadyAdmitted: false,
   isEverywhere: false,
   isKnownCopy: false,
   isInDoubt: false,
 };
 
-const witness = (more: Partial<Witness> = {}): Witness => ({
+const givenNode = (more: Partial<GivenNode> = {}): GivenNode => ({
   clusterId: "own",
   hasLeader: false,
   waiting: "",
   knowsServer: false,
   ...more,
 });
-const successor = (witnesses: Witness[], isRecovery = false): Partial<Facts> => ({
+const successor = (givenNodes: GivenNode[], isRecovery = false): Partial<Facts> => ({
   relation: "successor",
-  testimony: { witnesses, isRecovery },
+  successor: { givenNodes, isRecovery },
 });
 const newClient = { isConfirmed: false, isGiven: true, isInDoubt: true };
 const rival = (clusterId: string, isLarger: boolean) => ({
   ...newClient,
   rival: { clusterId, isLarger, addresses: [] },
 });
-const removed = witness({ waiting: "n1 waits: the cluster does not know n1" });
+const removed = givenNode({ waiting: "n1 waits: the cluster does not know n1" });
 
-const examples: Record<string, readonly [Verdict, Partial<Facts>]> = {
+const examples: Record<string, readonly [Decision, Partial<Facts>]> = {
   "a given node is in no cluster yet": ["use", { clusterId: "", isGiven: true }],
   "it is the own cluster": ["use", { clusterId: "own" }],
-  "the survey has admitted its cluster": ["use", { isVouchedFor: true }],
+  "the survey has admitted its cluster": ["use", { isAlreadyAdmitted: true }],
   "an operator was given a relative": ["use", { isOperator: true, isGiven: true, relation: "sibling" }],
   "it precedes the confirmed cluster": ["refuse", { relation: "predecessor", isGiven: true, isEverywhere: true }],
 
   "it is at a given address": ["use", { relation: "successor", isGiven: true }],
   "the own cluster is pinned": ["refuse", { relation: "successor", isPinned: true }],
   "the given nodes were not asked": ["ask", { relation: "successor" }],
-  "a given node belongs to it": ["use", { ...successor([witness({ clusterId: "other" })]), hasOwnName: false }],
+  "a given node belongs to it": ["use", { ...successor([givenNode({ clusterId: "other" })]), hasOwnName: false }],
   "it has another name": ["refuse", { ...successor([]), hasOwnName: false }],
-  "a given node has given way to it": ["use", successor([witness({ waiting: givenWayMessages.found("other") })])],
-  "the own cluster has a leader": ["refuse", successor([witness({ hasLeader: true, knowsServer: true })])],
+  "a given node has given way to it": ["use", successor([givenNode({ waiting: givenWayMessages.found("other") })])],
+  "the own cluster has a leader": ["refuse", successor([givenNode({ hasLeader: true, knowsServer: true })])],
   "it has run beside the own cluster": ["refuse", { ...successor([]), isKnownCopy: true }],
-  "it runs on a member's directory": ["use", successor([witness({ knowsServer: true })])],
+  "it runs on a member's directory": ["use", successor([givenNode({ knowsServer: true })])],
   "it is a recovery, and the given nodes wait": ["use", successor([removed], true)],
   "a given node is in the own cluster": ["refuse", successor([removed])],
-  "no given node has survived": ["use", successor([witness({ clusterId: "third", hasLeader: true })])],
+  "no given node has survived": ["use", successor([givenNode({ clusterId: "third", hasLeader: true })])],
 
   "it is at a reported address": ["refuse", { isConfirmed: false }],
   "it has replaced the own cluster": ["use", { isGiven: true, isEverywhere: true }],
@@ -66,13 +72,13 @@ const examples: Record<string, readonly [Verdict, Partial<Facts>]> = {
   "nothing speaks against it": ["use", rival("third", false)],
 };
 
-for (const [name, [verdict, changes]] of Object.entries(examples)) {
-  Deno.test(`cluster rule: ${verdict}, if ${name}`, () => {
+for (const [name, [decision, changes]] of Object.entries(examples)) {
+  Deno.test(`cluster rule: ${decision}, if ${name}`, () => {
     const facts = { ...base, ...changes };
-    assertEquals(decide(facts), verdict);
+    assertEquals(decide(facts), decision);
     const table = facts.relation === "successor" ? rows.successor : rows.other;
     const [, next = "refuse"] = table.find(([other, , applies]) => other !== name && applies(facts)) ?? [];
-    assertNotEquals(next, verdict, "the example does not depend on its row");
+    assertNotEquals(next, decision, "the example does not depend on its row");
   });
 }
 
@@ -87,7 +93,7 @@ Deno.test("cluster rule: an operator refuses an unrelated cluster, and a relativ
 });
 
 Deno.test("cluster rule: a recovery is refused while a given node is a running member that does not know it", () => {
-  assertEquals(decide({ ...base, ...successor([removed, witness()], true) }), "refuse");
+  assertEquals(decide({ ...base, ...successor([removed, givenNode()], true) }), "refuse");
 });
 
 Deno.test("cluster rule: before its cluster is confirmed, a client may use a predecessor at a given address", () => {
