@@ -47,8 +47,12 @@ async function serve(handler: Handler): Promise<WebServer> {
 /** Sends a request, and reads the response in the background. */
 async function open({ port }: WebServer, headers = {}, method = "GET") {
   const left = new AbortController();
-  const { status, body } = await fetch(`http://${hostname}:${port}/`, { method, headers, signal: left.signal });
-  assertEquals(status, 200);
+  const { status, body, headers: received } = await fetch(`http://${hostname}:${port}/`, {
+    method,
+    headers,
+    signal: left.signal,
+  });
+  assertEquals([status, received.get("connection")], [200, "close"]);
   const tab = {
     text: "",
     hasEnded: false,
