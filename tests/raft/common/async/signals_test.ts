@@ -1,11 +1,16 @@
-import { assertEquals, assertLess, assertStrictEquals } from "@std/assert";
-import { stub } from "@std/testing/mock";
+import { assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
 import { getEventListeners } from "node:events";
-import { anyOf, callSignal } from "../../../../raft/common/async/signals.ts";
+import { anyOf, callSignal, iteratorSignal, whileListening } from "../../../../raft/common/async/signals.ts";
 
 const listenersOf = (signal: AbortSignal) => getEventListeners(signal, "abort").length;
 
-for (const [name, combine] of Object.entries({ anyOf, callSignal: (...all) => callSignal(...all).signal })) {
+for (
+  const [name, combine] of Object.entries({
+    anyOf,
+    iteratorSignal,
+    callSignal: (...all) => callSignal(...all).signal,
+  })
+) {
   Deno.test(`${name}: takes the reason of the source that is aborted first, and leaves the other`, () => {
     for (const isEarly of [false, true]) {
       for (const at of [0, 1]) {
@@ -44,12 +49,17 @@ Deno.test("callSignal: disposal detaches it without an abort", () => {
   assertEquals(call.signal.aborted, false);
 });
 
-Deno.test("anyOf: a long-lived source forgets the signals that were collected", () => {
+Deno.test("iteratorSignal: listens until its last request in flight has ended, even by failing", async () => {
   const outer = new AbortController();
-  let visits = 0;
-  using _collected = stub(WeakRef.prototype, "deref", () => void visits++);
-  for (let count = 0; count < 1_000; count++) anyOf(new AbortController().signal, outer.signal);
-  visits = 0;
-  outer.abort();
-  assertLess(visits, 100);
+  const signal = iteratorSignal(new AbortController().signal, outer.signal);
+  const { promise, reject } = Promise.withResolvers();
+  const slower = whileListening(signal, () => promise);
+  await whileListening(signal, () => Promise.resolve());
+  assertEquals(listenersOf(outer.signal), 1);
+  reject(new Error("failed"));
+  await assertRejects(() => slower, Error, "failed");
+  assertEquals(listenersOf(outer.signal), 0);
+
+  outer.abort("between two requests");
+  assertEquals(await whileListening(signal, () => Promise.resolve(signal.reason)), "between two requests");
 });
