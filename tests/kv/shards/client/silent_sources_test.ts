@@ -134,3 +134,37 @@ slow.test("silent sources: a silent group counts only if the receiver needs data
     assertMatch(warnings.lines.join(), /group 3: none of its servers answers/);
   });
 });
+
+slow.test("silent sources: a change that has waited long for the controller still asks the source again", async () => {
+  await inWorld(smallSecondGroup, async (world, simulation) => {
+    const controller = world.controller();
+    await controller.join(world.groups(1, 2));
+    await controller.settled(numberOf(await controller.move(1, 1)));
+    await fillShard(world);
+    world.kill("c1");
+    world.turnOff(1);
+    const moving = controller.move(1, 2);
+    await simulation.sleep(4_000);
+    world.start("c1");
+    await simulation.sleep(2_000);
+    world.turnOn(1);
+    assertEquals((await moving).kind, "fullReceiver");
+  });
+});
+
+for (const delayMs of [0, 1_000]) {
+  slow.test(`silent sources: a shard that is still at a group that has left counts, ${delayMs} ms later`, async () => {
+    await inWorld({ ...smallSecondGroup, groups: [1, 2, 3] }, async (world, simulation) => {
+      using warnings = captureWarnings();
+      const controller = world.controller();
+      await controller.join(world.groups(1));
+      await fillShard(world);
+      await controller.settled(numberOf(await controller.join(world.groups(3))));
+      await controller.settled(numberOf(await controller.move(1, 1)));
+      world.cutOff(world.namesOf(1), world.namesOf(3));
+      await controller.leave([1]);
+      await simulation.sleep(delayMs);
+      assertEquals([(await controller.join(world.groups(2))).kind, warnings.lines], ["fullReceiver", []]);
+    });
+  });
+}
