@@ -115,6 +115,28 @@ test("voters stay through a failover", async (app, simulation) => {
   assertEquals(await app.countsAfterRestart(), none);
 });
 
+test(
+  "a voter stays through an election for a claim that the dead leader has not committed",
+  async (app, simulation) => {
+    const { leader, followers: [late, early] } = app;
+    for (const id of app.cluster.ids) app.queueOn(id);
+    app.work(late, () => simulation.sleep(1_000));
+    await app.queueOn(late).add(null, { delayMs: 1_450 });
+    await simulation.sleep(1_000);
+    const closed = app.close(early, { graceMs: 5_000 });
+    await simulation.sleep(440);
+    const { node } = app.cluster.server(early).service;
+    const { index } = node.status().last;
+    while (node.status().last.index === index) await simulation.sleep(0.1);
+    app.cluster.kill(leader, "power");
+    // The election takes long enough for the close to notice it.
+    simulation.network.disconnect(late, "hold");
+    simulation.clock.after(700, () => simulation.network.reconnect(late));
+    await Promise.all([closed, app.close(late, { graceMs: 5_000 })]);
+    assertEquals([app.attempts, await app.countsAfterRestart()], [[1], none]);
+  },
+);
+
 test("a voter does not stay for a dead worker, or for a queue that it has not opened", async (app, simulation) => {
   await app.cluster.client().queue("other").add(null);
   app.cluster.client().queue("other").work(never, quiet);
@@ -165,6 +187,15 @@ for (const gapMs of [0, 300, 2_000]) {
     for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 600, 1_000);
   });
 }
+
+test("the last instance of an idle app leaves within a second, although it has inherited the leadership", async (app) => {
+  for (const id of app.cluster.ids) app.work(id, () => {});
+  await app.simulation.sleep(1_000);
+  const closes = [app.leader, ...app.followers].map((id, at) =>
+    app.simulation.sleep(at * 290).then(() => app.close(id, { graceMs: 8_000 }))
+  );
+  for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 600, 1_000);
+});
 
 test("a leader that is cut off keeps the bound, although its transfer would take longer", async (app, simulation) => {
   const { leader } = app;
