@@ -38,6 +38,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     distances: "run between distant nodes",
     locks: "lock passed on by a release",
     queues: "job taken from a dead worker",
+    stops: "attempt handed back by a close",
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
     layers: "command forwarded",

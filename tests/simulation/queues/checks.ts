@@ -24,6 +24,12 @@ export interface JobHistory {
   retries: number;
 }
 
+/** Returns the history of a job that is about to be added. */
+export function newHistory(number: number, id: string): JobHistory {
+  const outcomes = { removed: false, hasReturned: false, mustStayFailed: false, completions: [], failures: [] };
+  return { number, id, added: "unknown", ...outcomes, retries: 0 };
+}
+
 export const attempts = 3;
 /** The error that handlers pass to `fail`. */
 export const hopeless = "hopeless";

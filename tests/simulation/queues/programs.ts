@@ -8,7 +8,7 @@ import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import type { Counters } from "../reports/counters.ts";
-import { addedKey, attempts, doneKey, failedKey, hopeless, type JobHistory } from "./checks.ts";
+import { addedKey, attempts, doneKey, failedKey, hopeless, type JobHistory, newHistory } from "./checks.ts";
 import { type AnyClerk, queueName } from "./store.ts";
 
 const jobTimeoutMs = 2_000;
@@ -79,15 +79,7 @@ export class Programs {
   #newJob(reusedId = this.#random.pick(reusedIds)): JobHistory {
     const number = this.jobs.length;
     const id = this.#random.chance(0.25) ? reusedId : `job/${number}`;
-    const outcomes = {
-      removed: false,
-      hasReturned: false,
-      mustStayFailed: false,
-      completions: [],
-      failures: [],
-      retries: 0,
-    };
-    const job: JobHistory = { number, id, added: "unknown", ...outcomes };
+    const job = newHistory(number, id);
     this.jobs.push(job);
     return job;
   }

@@ -70,6 +70,11 @@ export class QueueStore {
     return new clients.Clerk(this.cluster.addresses, options);
   }
 
+  /** Returns the server that an app on `machine` embeds; null if the store is sharded. */
+  embeddable(machine: string): KvServer | null {
+    return this.isSharded ? null : this.cluster.server(machine) as KvServer;
+  }
+
   /** Moves the queue to the other group, and waits until it has arrived. */
   async move(): Promise<void> {
     await using controller = this.#controller();

@@ -6,6 +6,7 @@
  * @module
  */
 import { nonVoterEvents } from "../non_voters/operator.ts";
+import { stopSituations, voterStayed } from "../queues/stops/situations.ts";
 
 /** Faults, as named in reports. */
 export const faultNames = [
@@ -148,6 +149,8 @@ export const rareNames = [
   "failure committed with writes",
   "job added by a completion",
   "job run by an earlier release",
+  ...stopSituations,
+  voterStayed,
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",

@@ -1,0 +1,25 @@
+/**
+ * What the scenario "stops" must reach, on a plain and on a sharded store.
+ *
+ * @module
+ */
+
+/** The situations, as named in reports. */
+export const stopSituations = [
+  "one instance closed",
+  "some instances closed",
+  "all instances closed",
+  "leader killed during a close",
+  "majority killed during a close",
+  "attempt completed during a close",
+  "attempt completed after a failover in a close",
+  "attempt handed back by a close",
+  "attempt lost in a kill or an outage",
+  "request answered during a close",
+  "elected work returned during a close",
+  "elected work outlived a close",
+  "work under a lock outlived a close",
+] as const;
+
+/** Only an embedded voter can reach this one. */
+export const voterStayed = "voter stayed for another instance's job";
