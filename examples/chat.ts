@@ -24,10 +24,13 @@ const chat = await replicate({
   },
 });
 
+const stopping = new AbortController();
+
 /** Streams the latest messages as server-sent events, at the start and after each change, until the tab closes. */
 function events(): ReadableStream<string> {
   const answers = chat.follow(({ messages }) => [...messages.values({ from: messages.size - 100 })], {
     onStale: console.error,
+    signal: stopping.signal,
   });
   return ReadableStream.from(answers)
     .pipeThrough(new TransformStream({ transform: (value, to) => to.enqueue(`data: ${JSON.stringify(value)}\n\n`) }));
@@ -49,10 +52,7 @@ const page = `<!doctype html><meta name="viewport" content="width=device-width">
     all.innerText = JSON.parse(data).map(({ name, text }) => (name + ": " + text).replace(/\\s/g, " ")).join("\\n");
 </script>`;
 
-// Closing hands over the leadership, so the other nodes need not wait for an election.
-Deno.addSignalListener("SIGTERM", () => chat.close().then(() => Deno.exit()));
-
-Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
+const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
   if (request.method === "POST") {
     const { name, text } = await request.json();
     const idempotencyKey = request.headers.get("idempotency-key");
@@ -64,4 +64,12 @@ Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (r
   }
   const body = events().pipeThrough(new TextEncoderStream());
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
+});
+
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", async () => {
+  stopping.abort(); // ends the streams
+  await Promise.race([web.shutdown(), new Promise((resolve) => setTimeout(resolve, 5000))]); // a client may stall
+  await chat.close();
+  Deno.exit();
 });

@@ -26,9 +26,11 @@ let known: readonly string[] = [];
 const select = ({ on }: { on: ReadonlySet<string> }): string[] => [...on];
 const onStale = ({ message }: Error): void => console.error(`${id} keeps its last known flags: ${message}`);
 
+const stopping = new AbortController();
+
 /** Streams the flags as server-sent events, at the start and after each change, until the tab closes. */
 function events(): ReadableStream<string> {
-  return ReadableStream.from(flags.follow(select, { onStale }))
+  return ReadableStream.from(flags.follow(select, { onStale, signal: stopping.signal }))
     .pipeThrough(new TransformStream({ transform: (value, to) => to.enqueue(`data: ${JSON.stringify(value)}\n\n`) }));
 }
 
@@ -49,10 +51,7 @@ const page = (): string =>
   };
 </script>`;
 
-// Closing hands over the leadership, so the other nodes need not wait for an election.
-Deno.addSignalListener("SIGTERM", () => flags.close().then(() => Deno.exit()));
-
-Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({ method, url }) => {
+const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({ method, url }) => {
   const name = decodeURIComponent(new URL(url).pathname.slice(1));
   if (method === "PUT" || method === "DELETE") {
     await (method === "PUT" ? flags.call.enable(name) : flags.call.disable(name));
@@ -61,6 +60,14 @@ Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async ({
   if (name !== "events") return new Response(page(), { headers: { "content-type": "text/html; charset=utf-8" } });
   const body = events().pipeThrough(new TextEncoderStream());
   return new Response(body, { headers: { "content-type": "text/event-stream" } });
+});
+
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", async () => {
+  stopping.abort(); // ends the streams
+  await Promise.race([web.shutdown(), new Promise((resolve) => setTimeout(resolve, 5000))]); // a client may stall
+  await flags.close();
+  Deno.exit();
 });
 
 for await (known of flags.follow(select, { onStale }));

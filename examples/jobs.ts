@@ -44,12 +44,16 @@ const queue = await replicate({
   },
 });
 
-// Closing hands over the leadership, so the other nodes need not wait for an election.
-Deno.addSignalListener("SIGTERM", () => queue.close().then(() => Deno.exit()));
-
-Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
+const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
   if (new URL(request.url).pathname === "/echo") return new Response(`${id} received: ${await request.text()}\n`);
   if (request.method !== "POST") return Response.json(await queue.read(({ pending }) => pending));
   const idempotencyKey = request.headers.get("idempotency-key");
   return Response.json(await queue.call.add(await request.json(), { idempotencyKey }), { status: 202 });
+});
+
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", async () => {
+  await Promise.race([web.shutdown(), new Promise((resolve) => setTimeout(resolve, 5000))]); // a client may stall
+  await queue.close();
+  Deno.exit();
 });

@@ -26,10 +26,7 @@ const limiter = await replicate({
   },
 });
 
-// Closing hands over the leadership, so the other nodes need not wait for an election.
-Deno.addSignalListener("SIGTERM", () => limiter.close().then(() => Deno.exit()));
-
-Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request, { remoteAddr }) => {
+const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request, { remoteAddr }) => {
   const client = request.headers.get("x-api-key") ?? remoteAddr.hostname;
   // Fails open: without a quorum, all requests pass.
   const count = await limiter.call.count(client, { timeoutMs: 500 }).catch((error) => {
@@ -39,4 +36,11 @@ Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (r
   if (count <= maxRequests) return new Response(`Hello ${client}, this is ${id}\n`);
   const headers = { "retry-after": `${windowMs / 1000}` };
   return new Response(`Too many requests: wait ${windowMs / 1000} s\n`, { status: 429, headers });
+});
+
+// Closing hands over the leadership, so the other nodes need not wait for an election.
+Deno.addSignalListener("SIGTERM", async () => {
+  await Promise.race([web.shutdown(), new Promise((resolve) => setTimeout(resolve, 5000))]); // a client may stall
+  await limiter.close();
+  Deno.exit();
 });

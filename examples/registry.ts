@@ -12,14 +12,11 @@ const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
 const port = 8000 + Number(id.slice(1));
 
-// On SIGTERM, unregister and resign before the node closes, so that the others need not wait for the leases to expire.
-const stop = new AbortController();
-Deno.addSignalListener("SIGTERM", () => stop.abort());
-
 // Each instance embeds a node of the store. With a separate cluster, use `new Clerk(addresses)` instead.
-await using server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: `./data/registry/${id}` });
-await using clerk = server.clerk();
+const server = await KvServer.start({ id, listen: peers[id] ?? "", peers, dataDir: `./data/registry/${id}` });
+const clerk = server.clerk();
 const election = clerk.election("registry", { leaseMs: 3_000 });
+const stop = new AbortController();
 
 /** Keeps this instance registered until it stops. Registers again if the lease is lost, as in an outage. */
 async function register(): Promise<void> {
@@ -69,10 +66,19 @@ async function instances(): Promise<Record<string, string>> {
   return Object.fromEntries(entries.map(({ key, value }) => [key.slice("instances/".length), String(value)]));
 }
 
-await using _web = Deno.serve({ hostname: "127.0.0.1", port }, async () =>
+const web = Deno.serve({ hostname: "127.0.0.1", port }, async () =>
   Response.json({
     leader: (await election.leader())?.value ?? null,
     instances: await instances(),
     partitions: await clerk.getJson("partitions"),
   }));
-await Promise.all([register(), election.run(assignOrLog, { value: id, signal: stop.signal })]);
+const registration = register();
+
+// It unregisters and resigns before the node closes, so that the others need not wait for the leases to expire.
+Deno.addSignalListener("SIGTERM", async () => {
+  stop.abort();
+  await server.close({ graceMs: 5000, waitFor: Promise.all([web.shutdown(), registration]) });
+  Deno.exit();
+});
+
+await election.run(assignOrLog, { value: id });
