@@ -117,10 +117,10 @@ function promisedBy(program: string): string {
 const clone = await makeClone();
 addEventListener("unload", () => Deno.removeSync(clone, { recursive: true }));
 
-async function paste(name: string, checksOutput: boolean, isExact: boolean): Promise<void> {
-  const blocks = blocksOf(withFreePorts(await Deno.readTextFile(`${root}/${name}`))).filter((block) =>
-    !block.isElsewhere
-  );
+const read = (name: string): string => Deno.readTextFileSync(`${root}/${name}`);
+
+async function paste(name: string, page: string, checksOutput: boolean, isExact: boolean): Promise<void> {
+  const blocks = blocksOf(withFreePorts(page)).filter((block) => !block.isElsewhere);
   assert(blocks.length > 0, "there is nothing to paste");
   const shown: string[] = [];
   const promised = new Map<string, string>();
@@ -139,7 +139,8 @@ async function paste(name: string, checksOutput: boolean, isExact: boolean): Pro
     else if (language === "console" && isExact) {
       // A change of members reports its progress on standard error. Only the last line is the same in every run.
       const commands = consoleOf(text).commands.replace(/^balsa member (?!list).*/gm, "$& 2>&1 | tail -n 1");
-      script.push(`{\n${commands}\n} > block-${at}.out`);
+      const awaited = commands.split("\n").map((line) => commandsOf(line)).join("\n");
+      script.push(`{\n${awaited}\n} > block-${at}.out`);
       outputs.set(`block-${at}.out`, outputOf(text));
     } else if (language === "console") {
       const typed = consoleOf(text);
@@ -195,6 +196,20 @@ const guides = [
   "labs",
 ];
 for (const guide of guides) {
-  Deno.test(`docs/${guide}.md works when pasted into a shell, block by block`, () =>
-    paste(`docs/${guide}.md`, guidesWithOutput.includes(guide), exactGuides.includes(guide)));
+  const name = `docs/${guide}.md`;
+  Deno.test(`${name} works when pasted into a shell, block by block`, () =>
+    paste(name, read(name), guidesWithOutput.includes(guide), exactGuides.includes(guide)));
 }
+
+Deno.test("the README's app runs as three instances, survives the loss of one, and stops by one call", async () => {
+  const section = read("README.md").split(/^## /m).find((text) => text.startsWith("Run an app as three instances"));
+  // 137 is a death by SIGKILL. Without the app's handler, SIGTERM would give 143.
+  const exitCodes = [
+    "```console",
+    "$ for pid in $n1 $n2 $n3; do wait $pid && echo 0 || echo $?; done",
+    "137",
+    "0",
+    "0",
+  ];
+  await paste("README.md", [section, ...exitCodes, "```"].join("\n"), true, true);
+});

@@ -37,7 +37,7 @@ Deno.test("the README's commands run a node and a shell beside it", async () => 
   await using stack = new AsyncDisposableStack();
   const text = read("README.md").replace("./data/node", temporaryDirectory(stack));
   const section = text.slice(text.indexOf("## Run a node"));
-  const [node, shell] = [...section.matchAll(/^deno (?:task )?(.*)/gm)].map(([, words]) => words.split(" "));
+  const [node, shell] = [...section.matchAll(/^(?:\$ )?deno (?:task )?(.*)/gm)].map(([, words]) => words.split(" "));
   // Tests run in parallel, so this one leaves the default port alone, and follows the node's advice.
   const command = [Deno.execPath(), ...node, "--listen", "127.0.0.1:0"];
   // An empty cache that may not be filled shows that the node needs no registry.

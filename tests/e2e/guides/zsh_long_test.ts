@@ -13,6 +13,7 @@ import { freePorts } from "../../support/free_ports.ts";
 import { pathWithNpm12 } from "../../support/npm.ts";
 import { testNeeding } from "../../support/requirements.ts";
 import { shellCommand, Terminal } from "../../support/terminal.ts";
+import { until } from "../../support/until.ts";
 
 const root = new URL("../../../", import.meta.url);
 const outputOf = (program, ...args) => execFileSync(program, args, { cwd: root, encoding: "utf8" }).trim();
@@ -70,23 +71,26 @@ async function run(terminal, commands, input = []) {
   return shown;
 }
 
-/** Runs the commands of a `console` block, and checks their output. */
+/** Runs the commands of a `console` block, and checks their output. A web app in the background gets time to start. */
 async function runConsole(terminal, text) {
   for (const part of text.split(/^\$ /m).slice(1)) {
     const [command, ...lines] = part.trimEnd().split("\n");
     const shown = await run(terminal, command, part.match(/(?<=^balsa> ).*/gm) ?? []);
+    const [, port] = / (\d+) & /.exec(command) ?? [];
+    if (port) await until(`the app on port ${port}`, () => terminal.shown.includes(`//127.0.0.1:${port}/`));
     for (const line of lines.filter((line) => !/^balsa> |…/.test(line))) assertStringIncludes(shown, line);
   }
 }
 
 /** Returns a page with free ports, and the command that makes clients use the first. */
 function readWithFreePorts(name) {
-  const ports = freePorts(4);
+  const named = ["7001", "7002", "7003", "7011", "7012", "7013", "8001", "8002", "8003", "4507"];
+  const ports = freePorts(named.length);
   const page = Deno.readTextFileSync(new URL(name, root))
     .replace(/task start$/gm, "$& --port 7001")
     .replace(/(?<=node(?:\.ts)?) --data/g, " --listen 127.0.0.1:7001$&")
-    .replace(/task serve$/gm, "$& 4507")
-    .replace(/\b(?:700[1-3]|4507)\b/g, (port) => ports[port === "4507" ? 3 : port - 7001]);
+    .replace(/task serve(?=`)/g, "$& 4507")
+    .replace(/\b\d{4}\b/g, (port) => ports[named.indexOf(port)] ?? port);
   return { page, setup: `export BALSA_SERVERS=127.0.0.1:${ports[0]}` };
 }
 
@@ -97,21 +101,30 @@ testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () =>
   const [alias] = /alias deno=[^`]+/.exec(page);
   const terminal = await openTerminal(`${setup}; ${alias}`);
   const servers = [];
+  const serve = async (command) => {
+    servers.push(await openTerminal(alias));
+    await paste(servers.at(-1), command, /listening|Serving/);
+  };
   for (const { language, introduction, file, text } of blocksOf(page)) {
+    const [, server] = /run `([^`]*)` in another terminal/.exec(introduction) ?? [];
+    if (server) await serve(server);
     if (language === "console") {
-      await runConsole(terminal, `${text}balsa> ${/Type `(.*?)`/.exec(page)[1]}\n2 of 3 nodes are up`);
+      await runConsole(terminal, text);
+    } else if (language === "js") {
+      Deno.writeTextFileSync(`${clone}/${file}`, text);
     } else if (language === "ts") {
       Deno.writeTextFileSync(`${clone}/${file}`, text);
-      const command = /`([^`]*deno run [^`]*)`/.exec(introduction)?.[1] ?? `deno run -A ${file}`;
+      const [, command] = /`([^`]*deno run [^`]*)`/.exec(introduction);
       assertStringIncludes(await run(terminal, command), `${/console\.log.* \/\/ (.*)/.exec(text)[1]}\n`);
     } else if (needsOwnTerminal(introduction)) {
-      servers.push(await openTerminal(alias));
-      await paste(servers.at(-1), text, /listening|Serving/);
+      await serve(text);
+    } else if (text.includes("task start")) {
+      const [, failover] = /type `(.*?)`/.exec(page);
+      assertStringIncludes(await run(terminal, text, ["put reader ada", failover]), "2 of 3 nodes are up");
     } else {
-      await run(terminal, text.replace("task test", "$& tests/docs/tasks_test.ts"), ["put reader ada"]);
+      await run(terminal, text.replace("task test", "$& tests/docs/tasks_test.ts"));
     }
   }
-  // npx exits before its server does, whose last lines may follow the prompt.
   for (const server of servers) await server.type("\x03", /exit \d+> /);
 });
 
