@@ -47,6 +47,22 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     assertMatch(await inApp("node store.mjs"), /^blue-green$/m);
   });
 
+  await test.step("the client calls a node, and has the classes of the main module", async () => {
+    await Deno.writeTextFile(
+      `${app}/client.mjs`,
+      `import { Clerk, ClerkError } from "@balsa/balsa/client";
+      import * as balsa from "@balsa/balsa";
+      const server = await balsa.KvServer.start({ listen: "127.0.0.1:${freePorts(1)[0]}", dataDir: "data/client" });
+      const clerk = new Clerk([server.address]);
+      await clerk.put("color", "blue");
+      const error = await server.clerk().get("").catch((error) => error);
+      console.log(await clerk.get("color"), clerk instanceof balsa.Clerk, error instanceof ClerkError);
+      await clerk.close();
+      await server.close();`,
+    );
+    assertMatch(await inApp("node client.mjs"), /^blue true true$/m);
+  });
+
   await test.step("npx balsa opens a shell on three nodes", async () => {
     const start = `npx --no balsa start --port ${consecutivePorts(3)[0]}`;
     assertMatch(await inApp(`printf 'put color blue\\nget color\\n' | ${start}`), /^blue$/m);
