@@ -67,4 +67,12 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     const start = `npx --no balsa start --port ${consecutivePorts(3)[0]}`;
     assertMatch(await inApp(`printf 'put color blue\\nget color\\n' | ${start}`), /^blue$/m);
   });
+
+  await test.step("a node runs its own copy of the command, whose code is cached for other V8 flags", async () => {
+    const copies = (): number => [...Deno.readDirSync(join(env.XDG_CACHE_HOME, "balsa"))].length;
+    await inApp("node_modules/.bin/balsa get --help");
+    assertEquals(copies(), 1);
+    assertMatch(await inApp("node_modules/.bin/balsa node --help"), /--data/);
+    assertEquals(copies(), 2);
+  });
 });
