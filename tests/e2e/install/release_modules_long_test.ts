@@ -11,6 +11,7 @@ import { join } from "node:path";
 import { KvServer } from "../../../mod.ts";
 import { readEntryPoints } from "../../../tools/npm.ts";
 import { buildReleaseModules } from "../../../tools/release_modules.ts";
+import { buildReleaseTypes } from "../../../tools/release_types.ts";
 import { root } from "../../../tools/targets.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
@@ -46,7 +47,7 @@ Deno.test("the modules of a release work from a URL", async (test) => {
   using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-modules-"));
   const release = join(folder.path, "release");
   await Deno.mkdir(release);
-  await buildReleaseModules(release);
+  await buildReleaseTypes(release, await buildReleaseModules(release));
 
   /** The size of each file that the last program has requested. */
   const requested = new Map<string, number>();
