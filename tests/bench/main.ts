@@ -36,6 +36,7 @@ import { relay } from "./sections/relay.ts";
 import { releases } from "./sections/releases.ts";
 import { slowCatchUp } from "./sections/slow_catch_up.ts";
 import { shardJoin } from "./sections/shard_join.ts";
+import { shortPrograms } from "./sections/short_programs.ts";
 import { steady, steadyBulk, steadyMap, steadyRecovery, steadySingle, steadyTables } from "./sections/steady.ts";
 import { tls } from "./sections/tls.ts";
 import { idleWatches, watches } from "./sections/watches.ts";
@@ -62,6 +63,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "http": http,
   "web": web,
   "embedded": embedded,
+  "short-programs": shortPrograms,
   "expiry": expiry,
   "steady-expiry": steadyExpiry,
   "log-length": logLength,
