@@ -13,6 +13,8 @@ import { editsSince } from "./edits.ts";
 const repositoryTests = [
   /^tests\/(?:tidy|tiers|run_long|quick_long|wine_long)_test/,
   /^tests\/(?:tidy|support|bench|line_coverage|simulation\/mutants)\//,
+  // The explorer reads the private fields of the core.
+  /^tests\/explorer\//,
   /^tests\/docs\/(?:flags|links|tasks|version)_test/,
   /^tests\/releases\/(?:suite|record_|names_)/,
 ];
