@@ -41,7 +41,7 @@ export interface Bounds {
   readonly changes?: readonly string[];
   /** The number of terms with elections, after term 1. */
   readonly terms: number;
-  /** No proposal or change of voters goes beyond this index. A new leader's no-op may. */
+  /** No proposal or change of voters goes beyond this index. A new leader's no-op may, and the C_new that follows it. */
   readonly maxIndex: number;
   /** The maximum number of messages in flight between two steps. */
   readonly inFlight: number;

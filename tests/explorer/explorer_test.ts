@@ -1,7 +1,7 @@
 /** Tests of the explorer itself, above all that it loses no state. `scenarios_long_test.ts` runs the scenarios. */
 import { assert, assertEquals, assertNotEquals, assertStringIncludes } from "@std/assert";
 import { catalogue } from "../simulation/mutants/catalogue.ts";
-import { loadMutatedCore } from "../simulation/mutants/exploration.ts";
+import { exploreMutant, loadMutatedCore } from "../simulation/mutants/exploration.ts";
 import { slow } from "../support/slow.ts";
 import { Cluster } from "./cluster.ts";
 import { loadCore } from "./core_copy.ts";
@@ -10,7 +10,7 @@ import { copyOf, identityOf, ignoredFields } from "./identity.ts";
 import { Network } from "./network.ts";
 import { NodeModel } from "./node.ts";
 import { describeResult } from "./report.ts";
-import { scenarioNames, scenarioOf } from "./scenarios.ts";
+import { largerScenarioOf, scenarioNames, scenarioOf } from "./scenarios.ts";
 import { search } from "./search.ts";
 import { situations } from "./situations.ts";
 import { firstMessageSlot, noMessage } from "./state.ts";
@@ -46,6 +46,61 @@ Deno.test("explorer: a search that gives up does not pass", () => {
 Deno.test("explorer: some scenario must reach each situation", () => {
   const required = scenarioNames.flatMap((name) => scenarioOf(name).mustReach);
   assertEquals(Object.keys(situations).filter((situation) => !required.includes(situation)), []);
+});
+
+Deno.test("explorer: a feature that only the larger bounds have must show there", () => {
+  assert(!scenarioOf("logs").mustReach.includes("a leader crashes"));
+  assert(largerScenarioOf("logs").mustReach.includes("a leader crashes"));
+});
+
+slow.test("explorer: without features, no situation occurs that needs one, or needs another term", () => {
+  const all = Object.keys(situations);
+  const reachedIn = (terms) => {
+    const { missed } = explore(core, small("logs", { terms, features: [], mustReach: all }));
+    return new Set(all).difference(new Set(missed));
+  };
+  const inOneTerm = [
+    "a vote is refused",
+    "a leader is elected",
+    "a follower rejects entries",
+    "an entry arrives twice",
+  ];
+  const inTwoTerms = [
+    "a leader hears from its successor",
+    "a message of an earlier term arrives",
+    "a log is truncated",
+    "a second leader commits",
+    "a majority has an entry of an earlier term, and the leader does not commit it",
+  ];
+  assertEquals(reachedIn(1), new Set(inOneTerm));
+  assertEquals(reachedIn(2), new Set([...inOneTerm, ...inTwoTerms]));
+});
+
+slow.test("explorer: with one message in flight, none overtakes another", () => {
+  const result = explore(core, { ...scenarioOf("reordering"), inFlight: 1 });
+  assertEquals(result.missed, ["an entry arrives after a later one of the same leader"]);
+});
+
+// The invariants overlap, so one of them could stop working and every mutant would still be caught.
+slow.test("explorer: each invariant is the first to catch some mutant", async () => {
+  const expected = {
+    "quorum-off-by-one": "election-safety",
+    "own-vote-counted-before-durable": "election-safety",
+    "snapshot-trusted-by-length": "commit-agreement",
+    "change-without-joint-consensus": "leader-completeness",
+    "read-before-the-no-op": "linearizable-read",
+    "configuration-kept-at-truncation": "configuration-matches-log",
+    "non-voter-campaigns": "candidate-is-voter",
+    "durable-index-kept-at-truncation": "durable-log",
+    "append-acknowledged-before-durable": "durable-log",
+    "second-vote-in-a-term": "core-invariants",
+    "leader-gives-in": "core-invariants",
+  };
+  const found = {};
+  for (const mutant of catalogue.filter(({ name }) => name in expected)) {
+    found[mutant.name] = (await exploreMutant(mutant))?.verdict.invariant;
+  }
+  assertEquals(found, expected);
 });
 
 Deno.test("explorer: a new field of the core is part of a state's identity, whatever its name", () => {
@@ -128,6 +183,13 @@ slow.test("explorer: what the core throws is a violation", async () => {
   const throwing = await loadCore((_, text) => text.replace('this.role = "leader";', 'invariant(false, "planted");'));
   const result = explore(throwing, small("logs"));
   assertStringIncludes(describeResult(result), 'Now the core of a throws "Invariant broken: planted".');
+});
+
+slow.test("explorer: a second write in flight is a violation", async () => {
+  const hasty = await loadCore((_, text) =>
+    text.replace("const persist = this.#inFlight === null", "const persist = true")
+  );
+  assertStringIncludes(describeResult(explore(hasty, small("disks"))), "Cannot start a write: another is in flight");
 });
 
 const smallScenarios = {

@@ -3,7 +3,7 @@
  *
  * | Invariant                   | Statement                                                                     |
  * | --------------------------- | ----------------------------------------------------------------------------- |
- * | `election-safety`           | A term has at most one leader, ever.                                          |
+ * | `election-safety`           | A term is won at most once, even by the same node.                            |
  * | `commit-agreement`          | Whatever any two nodes have ever committed at an index is the same entry.     |
  * | `leader-completeness`       | Whoever could be elected after a power failure has every committed entry.     |
  * | `linearizable-read`         | A read sees every entry that was committed before it began.                   |
@@ -12,7 +12,7 @@
  * | `durable-log`               | What a node counts as durable, or has acknowledged, is on its disk.           |
  * | `core-invariants`           | The core throws nothing, and passes the checks of `core_invariants.ts`.       |
  *
- * An entry is identified by its index and term. That is enough, because a term has one leader, and `core-invariants`
+ * An entry is identified by its index and term. That is enough, because a term is won once, and `core-invariants`
  * includes that a leader only appends. Majorities and active configurations are computed here, because the core's own
  * functions for them are under test.
  *
@@ -72,13 +72,27 @@ function configurationsFrom(log: RaftLog, index: LogIndex): Configuration[] {
   return configurations;
 }
 
-function durableLog({ after: { id, raft, disk }, hasLostEntries }: Step): string | null {
-  if (hasLostEntries) return `${id} has acknowledged entries that it no longer has`;
-  const { log } = raft.state;
-  for (let index = disk.snapshot.last.index + 1; index <= log.persistedIndex; index++) {
-    if (termOnDisk(disk, index) !== log.termAt(index)) return `${id} counts entry ${index} as durable, but it is not`;
+function durableLog(step: Step): string | null {
+  const { id, raft: { state: { log } }, disk } = step.after;
+  if (step.hasLostEntries) return `${id} has acknowledged entries that it no longer has`;
+  const claimed = Math.max(log.persistedIndex, acknowledgedIn(step));
+  for (let index = disk.snapshot.last.index + 1; index <= claimed; index++) {
+    const term = termOnDisk(disk, index);
+    if (term === undefined || term !== log.termAt(index)) {
+      return `${id} counts entry ${index} as durable, but it is not`;
+    }
   }
   return null;
+}
+
+/**
+ * Returns the highest index that a step acknowledges in the node's current term, or 0. The entries of an earlier term's
+ * acknowledgement may have been replaced while it waited for its write.
+ */
+function acknowledgedIn({ sent, after }: Step): LogIndex {
+  const replies = sent.filter((message) => message.type === "AppendEntriesReply");
+  const current = replies.filter(({ success, term }) => success && term === after.raft.currentTerm);
+  return Math.max(0, ...current.map(({ matchIndex }) => matchIndex));
 }
 
 // Invariants of the cluster's history. Nodes forget, so the past is part of a state, like a history variable in TLA+.
@@ -98,8 +112,8 @@ export interface History {
 /** What a step adds to the history. Many steps have the same observation. */
 export interface Observation {
   readonly id: NodeId;
-  /** The term that the node leads after the step, or null. */
-  readonly leads: Term | null;
+  /** The term that the node begins to lead in the step, or null. */
+  readonly wins: Term | null;
   /** The node's committed entries, from the last one of its snapshot on. */
   readonly committed: readonly EntryId[];
   readonly startsRead: boolean;
@@ -115,9 +129,10 @@ const historyInvariants: Record<string, (history: History, observation: Observat
   "linearizable-read": linearizableRead,
 };
 
-function electionSafety({ leaders }: History, { id, leads }: Observation): string | null {
-  const leader = leads === null ? undefined : leaders.get(leads);
-  return leader === undefined || leader === id ? null : `${leader} and ${id} have both led term ${leads}`;
+function electionSafety({ leaders }: History, { id, wins }: Observation): string | null {
+  const leader = wins === null ? undefined : leaders.get(wins);
+  if (leader === undefined) return null;
+  return leader === id ? `${id} has won term ${wins} twice` : `${leader} and ${id} have both led term ${wins}`;
 }
 
 function commitAgreement(history: History, { id, committed }: Observation): string | null {
@@ -148,7 +163,7 @@ export function observe(step: Step): Observation {
   }
   return {
     id,
-    leads: raft.role === "leader" ? raft.currentTerm : null,
+    wins: termLedBy(step.after) === termLedBy(step.before) ? null : termLedBy(step.after),
     committed,
     startsRead: step.event.type === "read",
     readIndex: step.read?.kind === "ready" ? step.read.index : null,
@@ -156,12 +171,16 @@ export function observe(step: Step): Observation {
   };
 }
 
+function termLedBy({ raft }: Node): Term | null {
+  return raft.role === "leader" ? raft.currentTerm : null;
+}
+
 /** Checks the invariants of the history, and returns it with one more observation. */
 export function historyAfter(before: History, observation: Observation): History {
-  const { id, leads, committed, startsRead } = observation;
+  const { id, wins, committed, startsRead } = observation;
   const history = startsRead ? { ...before, committedBeforeRead: before.committed.length } : before;
   return {
-    leaders: leads === null ? history.leaders : new Map(history.leaders).set(leads, id),
+    leaders: wins === null ? history.leaders : new Map(history.leaders).set(wins, id),
     committed: [...history.committed, ...committed.filter(({ index }) => index > history.committed.length)],
     committedBeforeRead: history.committedBeforeRead,
     violation: observation.violation ?? firstViolation(historyInvariants, history, observation),

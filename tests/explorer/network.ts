@@ -1,7 +1,8 @@
 /**
  * The model of the network: a set of at most `inFlight` messages, of which any may be delivered next.
  *
- * - **Delay and reordering**: a message may stay in the set for any number of steps.
+ * - **Delay**: a message may stay in the set for any number of steps.
+ * - **Reordering** takes two messages in flight. With one, whatever is sent while a message is delayed is lost.
  * - **Loss**: when a step leaves more messages than fit, every choice of those that stay is tried. Smaller choices are
  *   not, because a message that stays and is never delivered is as good as lost.
  * - **Duplication**: if the bounds allow it, a delivered message is among those that may stay.

@@ -1,8 +1,8 @@
 /**
  * The model of a node: the production core, a disk, and a driver that carries out each Ready as `ready.ts` specifies.
  *
- * There is no clock. Whatever a timer would trigger is an event that may happen at any moment, and a voter campaigns
- * without a PreVote. The driver takes a Ready after each event, and applies committed entries at once.
+ * There is no clock. Campaigns, heartbeats and stepping down are events that may happen at any moment. What else a timer
+ * would trigger never happens: a PreVote, a heartbeat round without a read, a snapshot that is sent again. The driver takes a Ready after each event, and applies committed entries at once.
  *
  * @module
  */
@@ -15,7 +15,7 @@ import type { Configuration, EntryId, NodeId } from "../../raft/core/types.ts";
 import { currentVersion } from "../../raft/core/version.ts";
 import { type Bounds, type Feature, ids } from "./bounds.ts";
 import type { Core } from "./core_copy.ts";
-import { type Disk, withSnapshot, withWrite } from "./disk.ts";
+import { type Disk, diskWith, withSnapshot, withWrite } from "./disk.ts";
 import { copyOf } from "./identity.ts";
 
 /** The state of a node. */
@@ -81,11 +81,8 @@ export class NodeModel {
 
   /** Returns a node of a cluster that has not had an election yet. */
   initial(id: NodeId): Node {
-    return this.#start(id, {
-      hardState: { currentTerm: firstEntry.term, votedFor: null },
-      snapshot: { last: firstEntry, configuration: this.#configuration([...this.#bounds.voters]) },
-      entries: [],
-    });
+    const snapshot = { last: firstEntry, configuration: this.#configuration([...this.#bounds.voters]) };
+    return this.#start(id, diskWith({ currentTerm: firstEntry.term, votedFor: null }, snapshot, []));
   }
 
   /** Returns what can happen to a node, other than the arrival of a message. */
@@ -96,8 +93,7 @@ export class NodeModel {
     if (role === "candidate" && this.#has("repeated vote requests")) events.push({ type: "repeatVoteRequests" });
     if (raft.leader !== null && this.#has("reads")) events.push({ type: "read" });
     if (this.#has("crashes")) events.push({ type: "crash" });
-    // The disk does one thing at a time.
-    if (write !== null) return [...events, { type: "finishWrite" }];
+    if (write !== null) events.push({ type: "finishWrite" });
     if (incoming !== null) events.push({ type: "storeSnapshot" });
     if (log.lastApplied > log.snapshot.last.index && this.#has("snapshots")) events.push({ type: "takeSnapshot" });
     return events;
@@ -176,6 +172,7 @@ export class NodeModel {
     if (ready.entryLoads.length > 0) throw new Error("Cannot load entries: the model neither evicts nor pins any");
     if (ready.lostEntries !== null) step.hasLostEntries = true;
     sent.push(...ready.messages);
+    if (node.write !== null && ready.persist !== null) throw new Error("Cannot start a write: another is in flight");
     node.write ??= ready.persist;
     const applied = ready.committedEntries.at(-1) ?? ready.restoreSnapshot?.last;
     if (applied !== undefined) node.raft.step({ type: "applied", index: applied.index });
@@ -187,7 +184,8 @@ export class NodeModel {
     if (!this.#has("slow disks")) finishWrite(step);
   }
 
-  #start(id: NodeId, disk: Disk): Node {
+  #start(id: NodeId, { hardState, snapshot, entries }: Disk): Node {
+    const disk = diskWith(hardState, snapshot, entries);
     const raft = new this.#core.Raft({ ...settings, id, maxAppendEntries: this.#has("batches") ? 100 : 1 }, disk);
     letTimePass(raft);
     return { id, raft, disk, write: null, incoming: null };

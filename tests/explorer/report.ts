@@ -12,7 +12,7 @@ import type { Node, NodeEvent, Step } from "./node.ts";
 /** Describes bounds in one line. */
 export function describeBounds({ voters, changes = [], terms, maxIndex, inFlight, features }: Bounds): string {
   const members = [voters, ...changes].join(" to ");
-  return [`voters ${members}`, `terms ${terms}`, `last index ${maxIndex}`, `in flight ${inFlight}`, ...features]
+  return [`voters ${members}`, `terms ${terms}`, `max index ${maxIndex}`, `in flight ${inFlight}`, ...features]
     .join(", ");
 }
 

@@ -7,12 +7,12 @@
  *
  * @module
  */
-import type { Bounds } from "./bounds.ts";
 import type { Scenario } from "./explore.ts";
+import { evidenceOf } from "./situations.ts";
 
-/** A scenario, and how its larger form differs. */
+/** A scenario, and how its larger form differs. `mustReach` leaves out what {@link evidenceOf} adds. */
 interface Definition extends Scenario {
-  readonly larger: Partial<Bounds>;
+  readonly larger: Partial<Scenario>;
 }
 
 const definitions = {
@@ -41,7 +41,6 @@ const definitions = {
     features: ["stepping down"],
     larger: { features: ["stepping down", "crashes"] },
     mustReach: [
-      "a leader steps down",
       "a leader hears from its successor",
       "a message of an earlier term arrives",
       "a follower rejects entries",
@@ -57,13 +56,17 @@ const definitions = {
     inFlight: 1,
     features: ["proposals", "batches", "duplicates"],
     larger: { features: ["proposals", "batches", "duplicates", "crashes"] },
-    mustReach: [
-      "a proposal is committed",
-      "several entries arrive together",
-      "an entry arrives twice",
-      "a log is truncated",
-      "a second leader commits",
-    ],
+    mustReach: ["a log is truncated", "a second leader commits"],
+  },
+  // One message can overtake another only if both are in flight.
+  "reordering": {
+    voters: "abc",
+    terms: 1,
+    maxIndex: 3,
+    inFlight: 2,
+    features: ["proposals", "duplicates"],
+    larger: { features: ["proposals", "duplicates", "crashes"] },
+    mustReach: ["an entry arrives after a later one of the same leader", "a follower rejects entries"],
   },
   // Leader Completeness is checked on the disks, so it finds an early acknowledgement without a crash.
   "disks": {
@@ -74,7 +77,6 @@ const definitions = {
     features: ["slow disks"],
     larger: { features: ["slow disks", "crashes"] },
     mustReach: [
-      "a follower has an entry on disk before its leader",
       "entries are replaced while they are being written",
       "a second leader commits",
     ],
@@ -87,7 +89,6 @@ const definitions = {
     features: ["reads"],
     larger: { inFlight: 2 },
     mustReach: [
-      "a leader serves a read",
       "a follower serves a read",
       "a second leader serves a read",
       "a deposed leader refuses a read",
@@ -101,9 +102,25 @@ const definitions = {
     features: ["snapshots"],
     larger: { features: ["snapshots", "crashes"] },
     mustReach: [
-      "a snapshot is installed",
       "a snapshot replaces a conflicting log",
       "a snapshot is stored after its term has ended",
+    ],
+  },
+  // A snapshot does not wait for the log's writes, so either may reach the disk first.
+  "installs": {
+    voters: "abc",
+    terms: 1,
+    maxIndex: 2,
+    inFlight: 1,
+    features: ["snapshots", "slow disks", "crashes"],
+    larger: {
+      terms: 2,
+      features: ["snapshots", "slow disks"],
+      mustReach: ["a snapshot is installed during a write", "a snapshot replaces a conflicting log"],
+    },
+    mustReach: [
+      "a snapshot is installed during a write",
+      "a node restarts with a snapshot of a term that it has not stored",
     ],
   },
   "grow": {
@@ -170,7 +187,6 @@ const definitions = {
     features: ["transfers"],
     larger: { maxIndex: 3, features: ["transfers", "proposals"] },
     mustReach: [
-      "the target of a transfer is elected",
       "a leader votes for its successor",
       "a transfer is abandoned after its TimeoutNow",
     ],
@@ -182,7 +198,7 @@ const definitions = {
     inFlight: 1,
     features: ["non-voters", "slow disks", "crashes"],
     larger: { maxIndex: 3, features: ["non-voters", "slow disks", "crashes", "proposals"] },
-    mustReach: ["a follower has an entry on disk before its leader", "a crash loses entries"],
+    mustReach: ["a crash loses entries"],
   },
 } satisfies Record<string, Definition>;
 
@@ -194,10 +210,15 @@ export const scenarioNames = Object.keys(definitions) as readonly ScenarioName[]
 
 /** Returns a scenario with the bounds of the gate. */
 export function scenarioOf(name: ScenarioName): Scenario {
-  return definitions[name];
+  return withEvidence(definitions[name]);
 }
 
 /** Returns a scenario with the bounds of `test:weekly`. */
 export function largerScenarioOf(name: ScenarioName): Scenario {
-  return { ...definitions[name], ...definitions[name].larger };
+  return withEvidence({ ...definitions[name], ...definitions[name].larger });
+}
+
+function withEvidence(scenario: Scenario): Scenario {
+  const evidence = scenario.features.map((feature) => evidenceOf[feature]);
+  return { ...scenario, mustReach: [...scenario.mustReach, ...evidence] };
 }

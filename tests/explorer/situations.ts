@@ -6,6 +6,7 @@
  */
 import type { Message } from "../../raft/core/message.ts";
 import type { Entry, LogIndex } from "../../raft/core/types.ts";
+import type { Feature } from "./bounds.ts";
 import { identityOf } from "./identity.ts";
 import { firstEntry, type Node, type Step } from "./node.ts";
 
@@ -14,10 +15,12 @@ export const situations = {
   // Elections.
   "a vote is refused": ({ sent }) => sent.some((reply) => reply.type === "RequestVoteReply" && !reply.voteGranted),
   "a voter is asked again for a vote that it has cast": (step) =>
-    received(step, "RequestVote")?.from === step.before.raft.votedFor,
+    received(step, "RequestVote")?.from === step.before.raft.votedFor && isSameTerm(step),
   "a crash loses a vote": ({ before, event }) => event.type === "crash" && before.raft.state.isWritingVote,
   "a restarted node remembers its vote": ({ event, after }) => event.type === "crash" && after.raft.votedFor !== null,
+  "a candidate repeats a vote request": ({ event, sent }) => event.type === "repeatVoteRequests" && sent.length > 0,
   "a leader is elected": isElected,
+  "a leader crashes": ({ before, event }) => event.type === "crash" && leads(before),
   "a leader steps down": ({ event }) => event.type === "stepDown",
   "a leader hears from its successor": (step) =>
     leads(step.before) && received(step, "AppendEntries") !== null && !leads(step.after),
@@ -31,6 +34,11 @@ export const situations = {
     step.sent.some((reply) => reply.type === "AppendEntriesReply" && !reply.success),
   "an entry arrives twice": (step) =>
     received(step, "AppendEntries")?.entries.some((entry) => step.before.raft.state.log.contains(entry)) === true,
+  "an entry arrives after a later one of the same leader": (step) => {
+    const entry = received(step, "AppendEntries")?.entries.at(-1);
+    const { last } = step.before.raft.log;
+    return entry?.term === last.term && entry.index < last.index;
+  },
   "several entries arrive together": (step) => (received(step, "AppendEntries")?.entries.length ?? 0) > 1,
   "a proposal is committed": (step) => newlyCommitted(step).some(({ kind }) => kind === "command"),
   "a second leader commits": (step) => isLaterLeader(step.after) && newlyCommitted(step).length > 0,
@@ -64,6 +72,9 @@ export const situations = {
   "a snapshot brings a new configuration": (step) =>
     isInstalled(step) &&
     identityOf(step.before.raft.log.configuration) !== identityOf(step.after.raft.log.configuration),
+  "a snapshot is installed during a write": (step) => isInstalled(step) && step.before.write !== null,
+  "a node restarts with a snapshot of a term that it has not stored": ({ event, after: { disk } }) =>
+    event.type === "crash" && disk.hardState.currentTerm < disk.snapshot.last.term,
   "a snapshot is stored after its term has ended": ({ before, event }) =>
     event.type === "storeSnapshot" && before.incoming!.term < before.raft.currentTerm,
 
@@ -78,6 +89,11 @@ export const situations = {
     event.type === "receive" && after.raft.state.log.configurationIndex < before.raft.state.log.configurationIndex,
   "a removed leader steps down": (step) =>
     step.event.type === "receive" && isSameTerm(step) && leads(step.before) && !leads(step.after),
+  "a non-voter acknowledges an entry": (step) => {
+    const reply = received(step, "AppendEntriesReply");
+    const { nonVoters = [] } = step.after.raft.log.configuration;
+    return reply?.success === true && reply.matchIndex > firstEntry.index && nonVoters.includes(reply.from);
+  },
 
   // Leadership transfer.
   "the target of a transfer is elected": (step) => isElected(step) && step.after.raft.state.leadershipTransfer,
@@ -89,6 +105,22 @@ export const situations = {
 
 /** The name of a situation. */
 export type Situation = keyof typeof situations;
+
+/** The situation that shows each feature at work. Every scenario with the feature must reach it. */
+export const evidenceOf: Readonly<Record<Feature, Situation>> = {
+  "crashes": "a leader crashes",
+  "slow disks": "a follower has an entry on disk before its leader",
+  // A retransmission looks the same to a node, so `explorer_test.ts` checks that the network duplicates.
+  "duplicates": "an entry arrives twice",
+  "repeated vote requests": "a candidate repeats a vote request",
+  "stepping down": "a leader steps down",
+  "proposals": "a proposal is committed",
+  "batches": "several entries arrive together",
+  "reads": "a leader serves a read",
+  "snapshots": "a snapshot is installed",
+  "transfers": "the target of a transfer is elected",
+  "non-voters": "a non-voter acknowledges an entry",
+};
 
 function received<Type extends Message["type"]>({ event }: Step, type: Type): Extract<Message, { type: Type }> | null {
   const isMatch = event.type === "receive" && event.message.type === type;

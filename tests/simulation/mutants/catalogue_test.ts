@@ -7,6 +7,7 @@ import { itemsOf, seedsOf } from "../../support/test_shard.ts";
 import { parseArguments } from "./arguments.ts";
 import { catalogue } from "./catalogue.ts";
 import { checkNames, exemptChecks } from "./checks.ts";
+import { isInCore } from "./exploration.ts";
 import { knownBugs } from "./known_bugs.ts";
 import { formatCatches, parseCatches, readCatches } from "./last_catches.ts";
 import { editsOf, locate, patched, trialName } from "./mutant.ts";
@@ -21,6 +22,11 @@ Deno.test("each mutant has a unique name that --filter can take", () => {
 Deno.test("every known bug of other Raft systems has a mutant", () => {
   const covered = new Set(catalogue.map(({ knownBug }) => knownBug));
   assertEquals(Object.keys(knownBugs).filter((number) => !covered.has(Number(number))), []);
+});
+
+Deno.test("every mutant of the core names a scenario of the explorer, or says why none exposes it", () => {
+  const isSettled = ({ exploredIn, beyondExplorer }) => (exploredIn === undefined) !== (beyondExplorer === undefined);
+  assertEquals(catalogue.filter((mutant) => isInCore(mutant) && !isSettled(mutant)).map(({ name }) => name), []);
 });
 
 Deno.test("every check that a mutant names exists", () => {

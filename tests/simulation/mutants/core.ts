@@ -17,6 +17,7 @@ export const coreMutants: readonly Mutant[] = [
       "    switch (message.type) {",
     whyItMatters:
       "a node with a stale term never learns the current term; if no other node can win, no leader is elected",
+    beyondExplorer: "it harms only liveness",
     focus: "elections",
   },
   {
@@ -31,6 +32,7 @@ export const coreMutants: readonly Mutant[] = [
       replace: 'if (election === null || state.role !== "candidate") return;',
     }],
     whyItMatters: "each election times out while its votes are being written, so slow disks never get a leader",
+    beyondExplorer: "it harms only liveness",
     focus: "syncs",
     provokes: ["liveness"],
   },
@@ -42,6 +44,7 @@ export const coreMutants: readonly Mutant[] = [
     find: 'return state.role === "leader" || state.ticksSinceLeader < state.config.electionTimeoutTicks;',
     replace: 'return state.role === "leader";',
     whyItMatters: "a node that cannot hear the leader deposes it repeatedly",
+    beyondExplorer: "it harms only liveness",
   },
   {
     name: "second-vote-in-a-term",
@@ -73,6 +76,20 @@ export const coreMutants: readonly Mutant[] = [
     whyItMatters: "a power loss between the reply and the write lets the node vote again",
     exploredIn: "votes",
     provokes: ["durable-vote"],
+  },
+  {
+    name: "own-vote-counted-before-durable",
+    origin: "paper Figure 2, persistent state: a sole voter sends no request that would wait for its write",
+    file: "raft/core/candidate.ts",
+    find: "  state.becomeCandidate(leadershipTransfer);\n",
+    replace: "  state.becomeCandidate(leadershipTransfer);\n  countVote(state, state.config.id, true);\n",
+    also: [{
+      file: "raft/core/state.ts",
+      find: "invariant(this.effects.durableHardState.currentTerm === this.currentTerm,",
+      replace: "invariant(this.effects.durableHardState.currentTerm <= this.currentTerm,",
+    }],
+    whyItMatters: "a sole voter wins a term again after a crash, and two different entries get the same index and term",
+    exploredIn: "non-voters",
   },
   {
     name: "up-to-date-without-terms",
@@ -113,6 +130,7 @@ export const coreMutants: readonly Mutant[] = [
     replace: "const marked = (next.nonVoters ?? current.nonVoters ?? [])" +
       ".filter((id) => next.learners.includes(id)).map(nameOf);",
     whyItMatters: "a non-voter with a new disk becomes a voter, and the majority grows unnoticed",
+    beyondExplorer: "it takes a member that returns with a new disk, and so with a fourth id",
     provokes: ["non-voters"],
   },
   {
@@ -123,6 +141,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "minTicks + Math.floor(random() * minTicks);",
     replace: "minTicks + Math.floor(random() * 0);",
     whyItMatters: "split votes repeat indefinitely",
+    beyondExplorer: "it harms only liveness",
     focus: "elections",
     provokes: ["random-timeouts"],
   },
@@ -166,6 +185,15 @@ export const coreMutants: readonly Mutant[] = [
     whyItMatters: "one log mixes entries from two histories",
     exploredIn: "logs",
     provokes: ["log-matching"],
+  },
+  {
+    name: "truncation-without-a-conflict",
+    origin: "paper Figure 2, AppendEntries, receiver step 3: only a conflicting entry is deleted",
+    file: "raft/core/log.ts",
+    find: "if (this.contains(entry)) continue;",
+    replace: "if (entry.index <= this.#commitIndex) continue;",
+    whyItMatters: "a message that was overtaken deletes entries that the follower has acknowledged",
+    exploredIn: "reordering",
   },
   {
     name: "consistency-check-left-out",
@@ -358,6 +386,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "leadership.roundTimes.of(reply.readRound);",
     replace: "state.tickedAtMs;",
     whyItMatters: "a reply that was delayed, or queued while the leader was paused, starts a new lease",
+    beyondExplorer: "without a clock, no leader asks for a lease",
     focus: "leases",
     provokes: ["leader-lease"],
   },
@@ -379,6 +408,7 @@ export const coreMutants: readonly Mutant[] = [
     find: "if (!reply.success) return handleRejection(state, progress, reply);",
     replace: "if (!reply.success) return reply.matchIndex < 0 ? handleRejection(state, progress, reply) : undefined;",
     whyItMatters: "a follower with a conflicting log is never repaired",
+    beyondExplorer: "it harms only liveness",
   },
   {
     name: "early-heartbeat-asks-no-promise",
@@ -400,5 +430,23 @@ export const coreMutants: readonly Mutant[] = [
     whyItMatters: "a follower with a long, conflicting log treats that log as committed",
     exploredIn: "snapshots",
     focus: "tails",
+  },
+  {
+    name: "stored-log-kept-at-a-snapshot",
+    origin: "paper Figure 13, receiver step 7: discard the entire log",
+    file: "raft/core/ready.ts",
+    find: "    this.#logStart = snapshot;\n",
+    replace: "",
+    whyItMatters: "later entries are appended to a log that does not lead up to them, so a restart loses them",
+    exploredIn: "catch-up",
+  },
+  {
+    name: "snapshot-term-forgotten-at-restart",
+    origin: "a received snapshot may be durable before its leader's term is",
+    file: "raft/core/state.ts",
+    find: "const isBehind = initial.hardState.currentTerm < this.log.last.term;",
+    replace: "const isBehind = initial.hardState.currentTerm < 0;",
+    whyItMatters: "a restarted node follows leaders of terms before that of its snapshot",
+    exploredIn: "installs",
   },
 ];

@@ -32,6 +32,8 @@ export interface Mutant extends Edit {
   readonly also?: readonly Edit[];
   /** The explorer's scenario that exposes the bug. The simulation follows only if that finds nothing. */
   readonly exploredIn?: ScenarioName;
+  /** Why the explorer cannot expose a bug in `raft/core/`. Each such mutant has either this or `exploredIn`. */
+  readonly beyondExplorer?: string;
   /**
    * The `--focus` that exposes the bug quickly. A focus restricts a run to one family of faults or to one scenario.
    * Runs with this focus are tried before runs without a focus.
