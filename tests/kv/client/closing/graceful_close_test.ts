@@ -98,6 +98,16 @@ testBoth("a graceful close waits for a chain of calls, from the Clerk's first", 
   assertEquals(await world.clerk.get("k"), "12");
 });
 
+testBoth("a graceful close waits for an update, also while that sends nothing", async (world, simulation) => {
+  const appendSlowly = (value) => simulation.sleep(100).then(() => `${value ?? ""}x`);
+  // They conflict, so one also pauses before its next attempt.
+  const clerks = ["w1", "w2"].map((machine) => world.clerkOn(machine));
+  const updates = clerks.map((clerk) => codeOf(clerk.update("k", appendSlowly)));
+  const [tookMs] = await Promise.all([close(world, { graceMs: 5_000 }), clerks[1].close({ graceMs: 5_000 })]);
+  assertEquals([await Promise.all(updates), await world.clerk.get("k")], [["ok", "ok"], "xx"]);
+  assertBetween(tookMs, 100, 500);
+});
+
 testBoth("a graceful close aborts elected work, and resigns once that has returned", async (world, simulation) => {
   const { running, signal } = await lead(world, (lead) => untilAborted(lead).then(() => simulation.sleep(1_500)));
   const closed = close(world, { graceMs: 5_000 });
@@ -150,6 +160,16 @@ testBoth("without a majority, an idle client does not use its grace period", asy
   await lead(world, untilAborted);
   simulation.network.disconnect("w1");
   assertBetween(await close(world, { graceMs: 8_000 }), 500, 1_000);
+});
+
+testBoth("without a majority, an election's observer does not use the grace period", async (world, simulation) => {
+  const observer = world.clerkOn("w1").election("e").observe();
+  await observer.next();
+  const next = codeOf(observer.next());
+  simulation.network.disconnect("w1");
+  await simulation.sleep(500);
+  assertBetween(await close(world, { graceMs: 8_000 }), 500, 1_000);
+  assertEquals(await next, "closed");
 });
 
 test("a worker does not delay a graceful close with its last sweep", async (world, simulation) => {
