@@ -1,0 +1,39 @@
+/** Programs from before `close` had options still type check, and work. */
+import { assert, assertEquals } from "@std/assert";
+import { Clerk, type CloseOptions, type KvServer, ShardClerk } from "../../../../mod.ts";
+
+const nowhere = ["127.0.0.1:1"];
+
+Deno.test("close: a subclass or a stand-in can have parameters of its own", async () => {
+  const seen: unknown[] = [];
+  class WithReason extends Clerk {
+    override close(reason?: string): Promise<void> {
+      seen.push(reason);
+      return super.close();
+    }
+  }
+  class WithOptions extends ShardClerk {
+    override close({ flush = false }: { flush?: boolean } = {}): Promise<void> {
+      seen.push(flush);
+      return super.close();
+    }
+  }
+  const standIn: Pick<KvServer, "close"> = { close: (force = false) => Promise.resolve(void seen.push(force)) };
+  await new WithReason(nowhere).close("deploy");
+  await new WithOptions(nowhere).close({ flush: true });
+  await standIn.close();
+  assertEquals(seen, ["deploy", true, false]);
+});
+
+Deno.test("close: it can be a listener, and its options are still checked", async () => {
+  const clerk = new Clerk(nowhere);
+  const listener: (event: Event) => Promise<void> = clerk.close.bind(clerk);
+  await listener(new Event("unload"));
+  assert(await clerk.get("k").catch(({ code }) => code === "closed"));
+  const passOn = (options?: CloseOptions): Promise<void> => clerk.close(options);
+  await passOn();
+  // @ts-expect-error The name is misspelled.
+  await clerk.close({ graceMs: undefined, waitfor: Promise.resolve() });
+  // @ts-expect-error The time belongs in `graceMs`.
+  await clerk.close(5_000);
+});
