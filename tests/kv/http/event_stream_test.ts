@@ -297,6 +297,16 @@ Deno.test("eventStream: a tab whose next change is not in the history gets a sna
     assertEquals(await new Tab(clerk, tagged, "1").receive(1), ["snapshot a=1"]);
   }));
 
+Deno.test("eventStream: a keepalive has no id while the store stands still", () =>
+  withPlainStore(async (store) => {
+    const clerk = store.clerk();
+    await clerk.put("{s}/a", "1");
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    await store.simulation.sleep(6_000);
+    assertMatch(tab.text, /\n\n:\n\n$/);
+  }));
+
 Deno.test("eventStream: a server's graceful close ends its Clerks' streams before it waits", async () => {
   const server = await KvServer.inMemory();
   const clerk = server.clerk();

@@ -1,6 +1,6 @@
 /** `close({ graceMs, waitFor })` of a KvServer, in an app of three instances. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { ClerkError, KvServer } from "../../../mod.ts";
+import { ClerkError, KvServer, MembersClient } from "../../../mod.ts";
 import { maxQueueNames } from "../../../kv/server/embedded_clerks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -150,6 +150,24 @@ test("a voter does not stay for a dead worker, or for a queue that it has not op
   assertBetween(await app.close(bystander, { graceMs: 8_000 }), 0, 500);
 });
 
+test("voters stay for a non-voter's job, but a non-voter stays for none", async (app, simulation) => {
+  const { cluster } = app;
+  const voters = cluster.ids;
+  const members = new MembersClient(cluster.addresses, cluster.platform("admin"));
+  for (const id of ["busy", "idle"]) {
+    await cluster.start(id, { join: cluster.addresses });
+    await members.add(id, cluster.address(id), { voter: false });
+    app.queueOn(id);
+  }
+  await app.runJob("busy", () => simulation.sleep(2_000));
+  const [idleMs, ...othersMs] = await Promise.all(
+    ["idle", "busy", ...voters].map((id) => app.close(id, { graceMs: 5_000 })),
+  );
+  assertBetween(idleMs, 0, 500);
+  for (const tookMs of othersMs) assertBetween(tookMs, 1_900, 3_000);
+  assertEquals(await app.countsAfterRestart(), none);
+});
+
 test("another instance's endless job cannot extend the bound", async (app) => {
   await app.runJob(app.followers[0], never);
   assertBetween(await app.close(app.leader, { graceMs: 1_000 }), 2_000, 3_000);
@@ -265,6 +283,21 @@ Deno.test("graceful close: a server without a port waits for no other instance",
   const closed = server.close({ graceMs: 5_000 });
   await clock.until("the close", () => server.status().state === "stopped", 200);
   await closed;
+});
+
+Deno.test("the plain close of a server without a port does not crash a program with a lead() in the background", async () => {
+  const server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const started = Promise.withResolvers();
+  const leading = clerk.election("e").lead(({ signal }) => {
+    started.resolve();
+    return new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
+  });
+  await started.promise;
+  await server.close();
+  // The test fails at a rejection that is still unhandled in the next turn of the event loop.
+  await new Promise((resolve) => setTimeout(resolve));
+  assertEquals((await assertRejects(() => leading, ClerkError)).code, "lockLost");
 });
 
 slow.test("graceful close: a server does not keep its idle Clerks alive", async () => {
