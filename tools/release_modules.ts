@@ -12,10 +12,10 @@
  * @module
  */
 import { basename } from "node:path";
-import { build, stop } from "npm:esbuild@0.25.12";
+import { stop } from "npm:esbuild@0.25.12";
 import { licenceComment } from "./licence.ts";
 import { readEntryPoints } from "./npm.ts";
-import { compact, forNode, rootPath } from "./targets.ts";
+import { buildShipped, rootPath } from "./targets.ts";
 
 /** An entry point of the package. */
 export interface Module {
@@ -37,15 +37,12 @@ function selfTypes(name: string): string {
 /** Writes the code of the `.ts` set, and returns its modules. */
 async function buildChunks(target: string): Promise<Module[]> {
   const entryPoints = await readEntryPoints();
-  const { metafile } = await build({
-    ...forNode,
-    ...compact,
+  const metafile = await buildShipped({
     entryPoints,
     outdir: target,
     splitting: true,
     entryNames: `${chunkPrefix}[name]`,
     footer: { js: licenceComment() },
-    metafile: true,
   });
   const outputs = new Map(Object.entries(metafile.outputs).map(([file, output]) => [basename(file, ".js"), output]));
   const modules: Module[] = [];
@@ -63,9 +60,7 @@ async function buildChunks(target: string): Promise<Module[]> {
 async function buildBundle(target: string, modules: readonly Module[]): Promise<void> {
   const parts = modules.filter(({ name }) => name !== "mod");
   const namespaces = parts.map(({ name, path }) => `export * as ${name} from "./${path}";`);
-  await build({
-    ...forNode,
-    ...compact,
+  await buildShipped({
     stdin: { contents: ['export * from "./mod.ts";', ...namespaces].join("\n"), resolveDir: rootPath },
     outfile: `${target}/mod.js`,
     banner: { js: selfTypes("mod") },

@@ -15,6 +15,7 @@ import { buildReleaseTypes } from "../../../tools/release_types.ts";
 import { root } from "../../../tools/targets.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
+import { assertHintsForBundlers } from "./bundler_hints.ts";
 import { recipes, servedFrom } from "./install_recipes.ts";
 
 /** Uses every module of a set together, and prints the results that depend on shared classes. */
@@ -88,6 +89,8 @@ Deno.test("the modules of a release work from a URL", async (test) => {
       console.log(await clerk.get("color"));`;
     assertMatch(await run(servedFrom(host, recipes.runWithPermissions), program), /^green$/m);
   });
+
+  await test.step("the modules tell a bundler to leave a computed import alone", () => assertHintsForBundlers(release));
 
   await test.step("mod.js is one file", async () => {
     const program = `import { KvServer } from "${host}/mod.js"; console.log(typeof KvServer.start);`;
