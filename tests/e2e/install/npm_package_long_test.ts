@@ -13,6 +13,7 @@ import manifest from "../../../package.json" with { type: "json" };
 import { rootPath } from "../../../tools/targets.ts";
 import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
+import { assertHintsForBundlers } from "./bundler_hints.ts";
 import { recipes } from "./install_recipes.ts";
 
 /** Runs a shell command that must succeed, and returns its standard output. */
@@ -68,11 +69,14 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     assertMatch(await inApp(`printf 'put color blue\\nget color\\n' | ${start}`), /^blue$/m);
   });
 
-  await test.step("a node runs its own copy of the command, whose code is cached for other V8 flags", async () => {
+  await test.step("a node needs no other copy of the command, so a filled cache may be read-only", async () => {
     const copies = (): number => [...Deno.readDirSync(join(env.XDG_CACHE_HOME, "balsa"))].length;
     await inApp("node_modules/.bin/balsa get --help");
-    assertEquals(copies(), 1);
     assertMatch(await inApp("node_modules/.bin/balsa node --help"), /--data/);
-    assertEquals(copies(), 2);
+    assertEquals(copies(), 1);
+  });
+
+  await test.step("the modules tell a bundler to leave a computed import alone", () => {
+    for (const folder of ["", "cjs"]) assertHintsForBundlers(join(app, "node_modules/@balsa/balsa", folder));
   });
 });
