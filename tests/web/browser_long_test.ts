@@ -261,7 +261,8 @@ async function findClerkMethods(page: BrowserPage, site: string): Promise<void> 
   const methods = await page.texts("#methods .docEntryHeader .font-bold");
   // These come from the class itself, from its base class, and from that class's base class.
   for (const name of ["status", "grantLease", "put", "transaction"]) assert(methods.includes(name), name);
-  assertEquals(methods.filter((name) => name === "close" || name === "execute"), ["close"]);
+  // `close` has two overloads, and hides the one that it overrides.
+  assertEquals(methods.filter((name) => name === "close" || name === "execute"), ["close", "close"]);
 }
 
 Deno.test({

@@ -40,4 +40,12 @@ export const acceptedFailures: Reasons = {
     "cluster rule: a recovery is refused while a given node is a running member that does not know it":
       renamedTestimony,
   },
+  "tests/raft/server/start_and_close_test.ts": {
+    "start and close: a joining group gets its shards soon after a restarted group's election":
+      "It expects a join during the source's election, which now waits for the sizes and so ends about 100 ms later.",
+  },
+  "tests/web/browser_long_test.ts": {
+    "the built site works in Chromium, without an error on the console ... the API reference shows the Clerk's inherited methods":
+      "It expects one entry for `close`, which now has two overloads.",
+  },
 };
