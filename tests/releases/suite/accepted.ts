@@ -40,6 +40,10 @@ export const acceptedFailures: Reasons = {
     "cluster rule: a recovery is refused while a given node is a running member that does not know it":
       renamedTestimony,
   },
+  "tests/raft/common/monitoring/alerts_and_dashboard_test.ts": {
+    "docs/metrics.md lists every metric and every event, exactly as the code defines them":
+      "It compares with the released page, whose descriptions of `fieldMissing` and `callRanTwice` were reworded.",
+  },
   "tests/raft/server/start_and_close_test.ts": {
     "start and close: a joining group gets its shards soon after a restarted group's election":
       "It expects a join during the source's election, which now waits for the sizes and so ends about 100 ms later.",

@@ -21,7 +21,7 @@ export const queueMutants: readonly Mutant[] = [
     origin: "returning after a failed complete() does not complete the job",
     file: "kv/client/queue/attempt.ts",
     find: "&& this.#refusal !== null)",
-    replace: "&& this.#refusal !== null && this.#isCompleted)",
+    replace: "&& this.#refusal !== null && this.#committed !== null)",
     whyItMatters: "a job disappears without its writes",
     focus: "queues",
     swarm: "shards",
