@@ -1,6 +1,6 @@
 /** Programs from before `close` had options still type check, and work. */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk, type CloseOptions, type KvServer, ShardClerk } from "../../../../mod.ts";
+import { Clerk, type CloseOptions, KvServer, ShardClerk } from "../../../../mod.ts";
 
 const nowhere = ["127.0.0.1:1"];
 
@@ -23,6 +23,22 @@ Deno.test("close: a subclass or a stand-in can have parameters of its own", asyn
   await new WithOptions(nowhere).close({ flush: true });
   await standIn.close();
   assertEquals(seen, ["deploy", true, false]);
+});
+
+Deno.test("close: a wrapper can pass on whatever it is given", async () => {
+  const clerk = new Clerk(nowhere);
+  const sharded = new ShardClerk(nowhere);
+  const seen: unknown[] = [];
+  const closeClerk = clerk.close.bind(clerk);
+  const closeSharded = sharded.close;
+  clerk.close = (...args) => closeClerk(...args).then(() => void seen.push("plain"));
+  sharded.close = (...args) => closeSharded.apply(sharded, args).then(() => void seen.push("sharded"));
+  await using server = await KvServer.inMemory();
+  const spy: Pick<KvServer, "close"> = { close: (...args) => server.close(...args) };
+  await clerk.close();
+  await sharded.close();
+  await spy.close();
+  assertEquals(seen, ["plain", "sharded"]);
 });
 
 Deno.test("close: it can be a listener, and its options are still checked", async () => {

@@ -1,6 +1,6 @@
 /** Programs from before `postpone`, `fail` and `graceMs` still type check, and work. */
 import { assertEquals } from "@std/assert";
-import type { JobHandler, Queue, QueueJob } from "../../../../kv/mod.ts";
+import type { JobHandler, Queue, QueueJob, RunningJob } from "../../../../kv/mod.ts";
 import { test } from "./world.ts";
 
 const { signal } = new AbortController();
@@ -73,6 +73,21 @@ test("a handler that a spy on work() has captured still takes a hand-built job",
   world.queue.work(...call);
   await world.drained();
   assertEquals(seen, ["by hand", "a"]);
+});
+
+test("fail() can be wrapped, or replaced by a stand-in with a second parameter of its own", async (world) => {
+  const seen: unknown[] = [];
+  const standIn: Pick<RunningJob, "fail"> = { fail: (error: unknown, why = "own") => Promise.resolve(error === why) };
+  await world.add("a");
+  world.queue.work(async (job) => {
+    const spied: RunningJob = { ...job, fail: (...args) => job.fail(...args) };
+    // @ts-expect-error The name is misspelled.
+    const _misspelled = () => job.fail("bad", { writes: [] });
+    seen.push(await standIn.fail("own"), await spied.fail("bad"));
+  }, { onError: () => {} });
+  await world.drained();
+  assertEquals(seen, [true, true]);
+  assertEquals((await world.queue.counts()).failed, 1);
 });
 
 // Mocha and Jest pass a `done` callback to a hook that declares a parameter, and then refuse its promise.
