@@ -5,8 +5,6 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { mkdtempDisposableSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { KvServer } from "../../../mod.ts";
 import { readEntryPoints } from "../../../tools/npm.ts";
@@ -45,8 +43,9 @@ function programFor(host: string, extension: string): string {
 }
 
 Deno.test("the modules of a release work from a URL", async (test) => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-modules-"));
-  const release = join(folder.path, "release");
+  const folder = await Deno.makeTempDir({ prefix: "balsa-modules-" });
+  await using _removal = { [Symbol.asyncDispose]: () => Deno.remove(folder, { recursive: true }) };
+  const release = join(folder, "release");
   await Deno.mkdir(release);
   await buildReleaseTypes(release, await buildReleaseModules(release));
 
@@ -63,15 +62,15 @@ Deno.test("the modules of a release work from a URL", async (test) => {
   /** Writes the main program, runs a command that must succeed, and returns its standard output. */
   const run = async (line: string, program: string): Promise<string> => {
     requested.clear();
-    await Deno.writeTextFile(join(folder.path, "main.ts"), program);
-    const env = { NO_COLOR: "1", NO_PROXY: "127.0.0.1", DENO_DIR: join(folder.path, "cache") };
-    await using shell = new Subprocess(["sh", "-ec", line], { cwd: folder.path, env });
+    await Deno.writeTextFile(join(folder, "main.ts"), program);
+    const env = { NO_COLOR: "1", NO_PROXY: "127.0.0.1", DENO_DIR: join(folder, "cache") };
+    await using shell = new Subprocess(["sh", "-ec", line], { cwd: folder, env });
     assertEquals(await shell.exit(300_000), 0, `${line}\n${shell.printed}`);
     return shell.output.trim();
   };
 
   await test.step("client.ts calls a node, and loads less than half of the code", async () => {
-    await using server = await KvServer.start({ listen: freeAddress(), dataDir: `${folder.path}/node`, onEvent() {} });
+    await using server = await KvServer.start({ listen: freeAddress(), dataDir: `${folder}/node`, onEvent() {} });
     const program = `import { Clerk } from "${host}/client.ts";
       await using clerk = new Clerk(["${server.address}"]);
       await clerk.put("color", "blue");
