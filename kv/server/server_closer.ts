@@ -15,7 +15,7 @@ import { EmbeddedClerks } from "./embedded_clerks.ts";
 import type { RunningKvService } from "./server.ts";
 import { VoterStay } from "./voter_stay.ts";
 import { GracefulClose } from "../client/closing/graceful_close.ts";
-import { type CloseOptions, graceOf, isGraceful } from "../client/closing/options.ts";
+import { type CloseOptions, graceOf, isGraceful, warnIfMeantAsGrace } from "../client/closing/options.ts";
 import { Closing } from "../../raft/common/async/closing.ts";
 import { within } from "../../raft/common/async/waiting.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
@@ -48,8 +48,9 @@ export class ServerCloser {
   }
 
   /** See `KvServer.close`. */
-  close(options: CloseOptions): Promise<void> {
+  close(options: unknown): Promise<void> {
     if (isGraceful(options)) return this.#closeGracefully(options);
+    warnIfMeantAsGrace(options);
     if (this.#gracefulClose !== null) return this.#gracefulClose.ended;
     const closingClerks = this.clerks.closers.flatMap(({ ended }) => ended ?? []);
     if (closingClerks.length === 0) return this.#closeNode();

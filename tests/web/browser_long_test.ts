@@ -261,8 +261,7 @@ async function findClerkMethods(page: BrowserPage, site: string): Promise<void> 
   const methods = await page.texts("#methods .docEntryHeader .font-bold");
   // These come from the class itself, from its base class, and from that class's base class.
   for (const name of ["status", "grantLease", "put", "transaction"]) assert(methods.includes(name), name);
-  // `close` has two overloads, and hides the one that it overrides.
-  assertEquals(methods.filter((name) => name === "close" || name === "execute"), ["close", "close"]);
+  assertEquals(methods.filter((name) => name === "close" || name === "execute"), ["close"]);
 }
 
 Deno.test({

@@ -48,8 +48,4 @@ export const acceptedFailures: Reasons = {
     "start and close: a joining group gets its shards soon after a restarted group's election":
       "It expects a join during the source's election, which now waits for the sizes and so ends about 100 ms later.",
   },
-  "tests/web/browser_long_test.ts": {
-    "the built site works in Chromium, without an error on the console ... the API reference shows the Clerk's inherited methods":
-      "It expects one entry for `close`, which now has two overloads.",
-  },
 };

@@ -41,15 +41,23 @@ Deno.test("close: a wrapper can pass on whatever it is given", async () => {
   assertEquals(seen, ["plain", "sharded"]);
 });
 
-Deno.test("close: it can be a listener, and its options are still checked", async () => {
+Deno.test("close: one loop can close a worker, a Clerk and a server", async () => {
+  const server = await KvServer.inMemory();
+  const clerk = server.clerk();
+  const worker = clerk.queue("jobs").work(() => {});
+  for (const part of [worker, clerk, new ShardClerk(nowhere), server]) await part.close();
+  assert(await clerk.get("k").catch(({ code }) => code === "closed"));
+});
+
+Deno.test("close: it can be a listener", async () => {
   const clerk = new Clerk(nowhere);
   const listener: (event: Event) => Promise<void> = clerk.close.bind(clerk);
   await listener(new Event("unload"));
   assert(await clerk.get("k").catch(({ code }) => code === "closed"));
   const passOn = (options?: CloseOptions): Promise<void> => clerk.close(options);
   await passOn();
-  // @ts-expect-error The name is misspelled.
-  await clerk.close({ graceMs: undefined, waitfor: Promise.resolve() });
-  // @ts-expect-error The time belongs in `graceMs`.
-  await clerk.close(5_000);
+  // @ts-expect-error `close` takes any value, but a program can still have its options checked.
+  await passOn({ waitfor: Promise.resolve() });
+  const onError: (error: unknown) => void = clerk.close.bind(clerk);
+  onError(new Error("lost"));
 });

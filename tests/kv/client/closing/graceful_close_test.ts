@@ -214,6 +214,22 @@ testBoth("without graceMs, a close is immediate, whatever else is passed", async
   assertEquals(warnings.lines, []);
 });
 
+Deno.test("a close warns of a time that is not given as graceMs", async () => {
+  const mistakes = [[5_000, "a number"], [{ gracems: 1 }, 'the option "gracems"'], [
+    { timeoutMs: 1 },
+    'the option "timeoutMs"',
+  ]];
+  for (const [given, ignored] of mistakes) {
+    for (const closable of [new Clerk(["127.0.0.1:1"]), new ShardClerk(["127.0.0.1:1"]), await KvServer.inMemory()]) {
+      using warnings = captureWarnings();
+      await closable.close(255);
+      assertEquals(warnings.lines, []);
+      await closable.close(given);
+      assertEquals(warnings.lines, [`Balsa: close() ignores ${ignored}; give { graceMs }`]);
+    }
+  }
+});
+
 test("a bad graceMs is refused, and a bad waitFor causes a warning", async (world) => {
   using warnings = captureWarnings();
   const clerk = world.clerkOn("w1");

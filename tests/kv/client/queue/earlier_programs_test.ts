@@ -82,7 +82,8 @@ test("fail() can be wrapped, or replaced by a stand-in with a second parameter o
   world.queue.work(async (job) => {
     const spied: RunningJob = { ...job, fail: (...args) => job.fail(...args) };
     // @ts-expect-error The name is misspelled.
-    const _misspelled = () => job.fail("bad", { writes: [] });
+    void (() => job.fail("bad", { writes: [] }));
+    void (() => job.fail("bad", { then: ["a"].map((key) => ({ kind: "delete", key })) }));
     seen.push(await standIn.fail("own"), await spied.fail("bad"));
   }, { onError: () => {} });
   await world.drained();
