@@ -8,6 +8,7 @@ import { startRelay } from "../support/cutting_relay.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
+import { nodeModule, nodeVariables, writeApp } from "./guide_app.ts";
 import { blockOf, blocksOf } from "./guide_blocks.ts";
 
 /** Instances of the recipe, each with a node. */
@@ -24,33 +25,18 @@ class Instances implements AsyncDisposable {
     this.sites = addresses.splice(0, count);
     this.#monitors = addresses;
     const guide = Deno.readTextFileSync(new URL("../../docs/frameworks.md", import.meta.url));
-    const imports = {
-      "@balsa/balsa": import.meta.resolve("../../mod.ts"),
-      "@balsa/balsa/http": import.meta.resolve("../../kv/http/mod.ts"),
-    };
-    const files = {
-      "deno.json": JSON.stringify({ imports }),
-      // The change that the guide describes for several instances.
-      "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("{ KvServer }", "{ KvServer, nodeFromEnv }")
-        .replace('dataDir: "./data/web"', "...nodeFromEnv()").replace(
-          "server.clerk()",
-          `server.clerk(${clerkOptions})`,
-        ),
+    writeApp(this.#folder, {
+      "balsa.mjs": nodeModule.replace("server.clerk()", `server.clerk(${clerkOptions})`),
       "updates.mjs": blockOf("frameworks", "updates.mjs"),
       "updates.html": blocksOf(guide).find(({ introduction }) => introduction.includes("`updates.html`"))!.text,
-    };
-    for (const [name, text] of Object.entries(files)) Deno.writeTextFileSync(`${this.#folder}/${name}`, text);
+    });
   }
 
   async start(at: number): Promise<void> {
     const env = {
       NO_COLOR: "1",
       PORT: this.sites[at]!.split(":")[1]!,
-      BALSA_ID: `n${at}`,
-      BALSA_LISTEN: this.nodes[at]!,
-      BALSA_HTTP: this.#monitors[at]!,
-      BALSA_PEERS: this.nodes.map((address, at) => `n${at}=${address}`).join(),
-      BALSA_DATA: `./data/n${at}`,
+      ...nodeVariables(at, this.nodes, this.#monitors),
     };
     const app = new Subprocess([Deno.execPath(), "run", "-A", "updates.mjs"], { cwd: this.#folder, env });
     this.#running.set(at, app);

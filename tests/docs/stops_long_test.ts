@@ -7,6 +7,7 @@ import { freePorts } from "../support/free_ports.ts";
 import { scaled } from "../support/scaled.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
+import { nodeModule, nodeVariables, writeApp } from "./guide_app.ts";
 import { blockOf } from "./guide_blocks.ts";
 
 const all = [0, 1, 2];
@@ -16,20 +17,13 @@ const graceMs = Number(/graceMs: (\d+)/.exec(app)![1]);
 /** Writes files to a new folder that can import Balsa, and returns its path. */
 function install(stack: AsyncDisposableStack, files: Record<string, string>): string {
   const folder = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
-  const imports = {
-    "@balsa/balsa": import.meta.resolve("../../mod.ts"),
-    "@balsa/balsa/http": import.meta.resolve("../../kv/http/mod.ts"),
-  };
-  for (const [name, text] of Object.entries({ ...files, "deno.json": JSON.stringify({ imports, lock: false }) })) {
-    Deno.writeTextFileSync(`${folder}/${name}`, text);
-  }
+  writeApp(folder, files);
   return folder;
 }
 
 /** The guide's files. Jobs and elected work also print their steps, and a job takes `JOB_MS`. */
 const files = {
-  "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("{ KvServer }", "{ KvServer, nodeFromEnv }")
-    .replace('dataDir: "./data/web"', "...nodeFromEnv()"),
+  "balsa.mjs": nodeModule,
   "scores.mjs": app.replace("goals.work(", "workSlowly(") + `
     function workSlowly(handler) {
       goals.work(async (job) => {
@@ -73,11 +67,7 @@ class Instances {
       NO_COLOR: "1",
       JOB_MS: at === 0 ? "1500" : "200",
       PORT: `${this.ports[at]}`,
-      BALSA_ID: `n${at}`,
-      BALSA_LISTEN: this.nodes[at]!,
-      BALSA_HTTP: this.#probes[at]!,
-      BALSA_PEERS: this.nodes.map((address, at) => `n${at}=${address}`).join(),
-      BALSA_DATA: `./data/n${at}`,
+      ...nodeVariables(at, this.nodes, this.#probes),
     };
     const process = new Subprocess([Deno.execPath(), "run", "-A", "scores.mjs"], { cwd: this.#folder, env });
     this.#running[at] = this.#stack.use(process);
