@@ -2,7 +2,8 @@
  * The model of a node: the production core, a disk, and a driver that carries out each Ready as `ready.ts` specifies.
  *
  * There is no clock. Campaigns, heartbeats and stepping down are events that may happen at any moment. What else a timer
- * would trigger never happens: a PreVote, a heartbeat round without a read, a snapshot that is sent again. The driver takes a Ready after each event, and applies committed entries at once.
+ * would trigger never happens: a PreVote, a heartbeat round without a read, a snapshot that is sent again. The driver
+ * takes a Ready after each event, and applies committed entries at once.
  *
  * @module
  */
