@@ -15,7 +15,7 @@ import { EmbeddedClerks } from "./embedded_clerks.ts";
 import type { RunningKvService } from "./server.ts";
 import { VoterStay } from "./voter_stay.ts";
 import { GracefulClose } from "../client/closing/graceful_close.ts";
-import { type CloseOptions, graceOf, isGraceful, warnIfMeantAsGrace } from "../client/closing/options.ts";
+import { type Grace, graceOf } from "../client/closing/options.ts";
 import { Closing } from "../../raft/common/async/closing.ts";
 import { within } from "../../raft/common/async/waiting.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
@@ -49,17 +49,18 @@ export class ServerCloser {
 
   /** See `KvServer.close`. */
   close(options: unknown): Promise<void> {
-    if (isGraceful(options)) return this.#closeGracefully(options);
-    warnIfMeantAsGrace(options);
+    const grace = graceOf(options);
+    if (grace !== null) return this.#closeGracefully(grace);
     if (this.#gracefulClose !== null) return this.#gracefulClose.ended;
     const closingClerks = this.clerks.closers.flatMap(({ ended }) => ended ?? []);
     if (closingClerks.length === 0) return this.#closeNode();
     return Promise.allSettled(closingClerks).then(() => this.#gracefulClose?.ended ?? this.#closeNode());
   }
 
-  async #closeGracefully(options: CloseOptions): Promise<void> {
-    const grace = graceOf(options);
-    if (this.#isNodeClosing) return await this.#closeNode();
+  async #closeGracefully(grace: Grace): Promise<void> {
+    // A plain close leaves the Clerks open, and with them their workers and elections.
+    const isOnlyNodeLeft = this.#isNodeClosing && this.#gracefulClose === null && this.clerks.closers.length === 0;
+    if (isOnlyNodeLeft) return await this.#closeNode();
     const close = this.#gracefulClose ?? this.#begin();
     close.request(grace);
     await close.ended;

@@ -10,6 +10,7 @@ import { throttleDisk } from "../../support/throttled_disk.ts";
 import { assertBetween, never } from "../client/queue/world.ts";
 
 const none = { waiting: 0, delayed: 0, running: 0, failed: 0 };
+const untilAborted = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
 const quiet = { attempts: 1, onError() {} };
 
 class App {
@@ -194,8 +195,7 @@ for (const gapMs of [0, 300, 2_000]) {
     await app.cluster.client().put("session", "v", { ttlMs: 60_000 });
     for (const id of app.cluster.ids) {
       app.work(id, () => {});
-      const work = ({ signal }) => new Promise((resolve) => signal.addEventListener("abort", resolve));
-      void app.cluster.server(id).clerk().election("e").run(work);
+      void app.cluster.server(id).clerk().election("e").run(untilAborted);
     }
     await app.simulation.sleep(1_000);
     const order = [...app.followers, app.leader];
@@ -266,13 +266,18 @@ test("the earliest deadline of the server and a Clerk counts", async (app) => {
   assertEquals((await Promise.all(ends)).map((tookMs) => Math.floor(tookMs / 200) * 200), [1_000, 200, 1_000, 1_000]);
 });
 
-test("a plain close leaves the Clerks open, and a later graceful one does not wait", async (app) => {
+test("a plain close leaves the Clerks open, and a later graceful one stops them in order", async (app, simulation) => {
   const { leader } = app;
   const clerk = app.cluster.server(leader).clerk();
-  await clerk.put("k", "2");
-  await app.close(leader, { waitFor: never() });
+  const elected = clerk.election("e").run(untilAborted);
+  await app.runJob(leader, () => simulation.sleep(2_000));
+  await app.close(leader);
+  assertEquals(await clerk.get("k"), "v");
+  assertBetween(await app.close(leader, { graceMs: 5_000 }), 1_000, 2_500);
+  assertEquals((await assertRejects(() => clerk.get("k"), ClerkError)).code, "closed");
+  await elected;
   assertEquals(await app.close(leader, { graceMs: 5_000, waitFor: never() }), 0);
-  assertEquals(await clerk.get("k"), "2");
+  assertEquals(await app.countsAfterRestart(), none);
 });
 
 Deno.test("graceful close: a server without a port waits for no other instance", async () => {

@@ -13,5 +13,21 @@ type Reasons = Readonly<Record<string, Readonly<Record<string, string>>>>;
 /** Tests with a race of their own, which may pass or fail. Today's form has the same assertions, without the race. */
 export const racyTests: Reasons = {};
 
+const loneWaitFor = "It expects no warning of a waitFor without graceMs, which is still ignored.";
+const badGrace = "It expects close() to reject a bad graceMs and to stay open. It now warns, and closes.";
+
 /** Tests that fail because of a deliberate change. */
-export const acceptedFailures: Reasons = {};
+export const acceptedFailures: Reasons = {
+  "tests/kv/client/closing/graceful_close_test.ts": {
+    "queue: without graceMs, a close is immediate, whatever else is passed": loneWaitFor,
+    "sharded queue: without graceMs, a close is immediate, whatever else is passed": loneWaitFor,
+    "queue: a bad graceMs is refused, and a bad waitFor causes a warning": badGrace,
+  },
+  "tests/kv/client/queue/endings_test.ts": {
+    "queue: close() works as a listener, and refuses a bad grace period": badGrace,
+  },
+  "tests/kv/server/graceful_close_test.ts": {
+    "graceful close: a plain close leaves the Clerks open, and a later graceful one does not wait":
+      "It expects a graceful close after a plain one to leave the Clerks running.",
+  },
+};

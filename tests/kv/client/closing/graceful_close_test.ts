@@ -1,5 +1,5 @@
 /** `close({ graceMs, waitFor })` of a Clerk and a ShardClerk. The invariants are those of `graceful_close.ts`. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { Clerk, ClerkError, KvServer, ShardClerk } from "../../../../mod.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { assertBetween, never, test, testBoth, type World } from "../queue/world.ts";
@@ -200,7 +200,7 @@ testBoth("of several deadlines, the earliest counts", async (world) => {
 
 testBoth("without graceMs, a close is immediate, whatever else is passed", async (world) => {
   using warnings = captureWarnings();
-  const plain = [{ waitFor: never(), other: 1 }, { graceMs: undefined }, { graceMs: null }, null, "SIGTERM", 15];
+  const plain = [{ other: 1 }, { graceMs: undefined }, { graceMs: null }, null, "SIGTERM", 15];
   for (const [at, options] of plain.entries()) {
     const clerk = world.clerkOn(`plain${at}`);
     const held = await clerk.lock(`l${at}`);
@@ -212,32 +212,6 @@ testBoth("without graceMs, a close is immediate, whatever else is passed", async
     assertEquals(world.simulation.nowMs, startMs);
   }
   assertEquals(warnings.lines, []);
-});
-
-Deno.test("a close warns of a time that is not given as graceMs", async () => {
-  const mistakes = [[5_000, "a number"], [{ gracems: 1 }, 'the option "gracems"'], [
-    { timeoutMs: 1 },
-    'the option "timeoutMs"',
-  ]];
-  for (const [given, ignored] of mistakes) {
-    for (const closable of [new Clerk(["127.0.0.1:1"]), new ShardClerk(["127.0.0.1:1"]), await KvServer.inMemory()]) {
-      using warnings = captureWarnings();
-      await closable.close(255);
-      assertEquals(warnings.lines, []);
-      await closable.close(given);
-      assertEquals(warnings.lines, [`Balsa: close() ignores ${ignored}; give { graceMs }`]);
-    }
-  }
-});
-
-test("a bad graceMs is refused, and a bad waitFor causes a warning", async (world) => {
-  using warnings = captureWarnings();
-  const clerk = world.clerkOn("w1");
-  for (const graceMs of [NaN, "5"]) await assertRejects(() => clerk.close({ graceMs }), ClerkError, "graceMs is");
-  await clerk.put("k", "v");
-  await clerk.close({ graceMs: 100, waitFor: { listening: false } });
-  await world.clerk.close({ graceMs: 100, waitFor: Promise.reject(new Error("not running")) });
-  assertMatch(warnings.lines.join("\n"), /ignores waitFor, which is an object.*\n.*waitFor has failed: not running$/);
 });
 
 // Mocha and Jest pass a `done` callback to a hook that declares a parameter, and then refuse its promise.

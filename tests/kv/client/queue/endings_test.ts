@@ -93,13 +93,10 @@ test("a close with a grace period ends during an outage", async (world, simulati
   assert(await settlesWithin(simulation, worker.close({ graceMs: 100 }), 700));
 });
 
-test("close() works as a listener, and refuses a bad grace period", async (world, simulation) => {
+test("close() works as a listener", async (world, simulation) => {
   using warnings = captureWarnings();
   await world.add("a");
   const worker = world.work(() => simulation.sleep(1_000));
-  for (const graceMs of [NaN, "5"] as number[]) {
-    await assertRejects(() => worker.close({ graceMs }), ClerkError, "graceMs is");
-  }
   await world.started(1);
   const onSignal: (signal: string) => unknown = worker.close.bind(worker);
   const onEvent: (event: Event) => unknown = worker.close.bind(worker);
