@@ -4,18 +4,22 @@
  * @module
  */
 import type { ClientCloser } from "../client/closing/client_closer.ts";
+import type { GracefulClose } from "../client/closing/graceful_close.ts";
 
 /** A program may name a queue after each of its users, so only the names that were opened last are kept. */
 export const maxQueueNames = 1_000;
 
-/** The open Clerks of a server. It does not keep them alive: one with work is held by its timers and connections. */
+/**
+ * The open Clerks of a server. It does not keep them alive: one with work or a pending call is held by its timers and
+ * connections.
+ */
 export class EmbeddedClerks {
   readonly #closers = new Set<WeakRef<ClientCloser>>();
   readonly #collected = new FinalizationRegistry<WeakRef<ClientCloser>>((ref) => this.#closers.delete(ref));
   /** In the order in which they were last opened. */
   readonly #queueNames = new Set<string>();
-  /** The end of the server's graceful close, while that runs. */
-  #serverClosed: Promise<void> | null = null;
+  /** The server's graceful close, until it closes the Clerks. */
+  #serverClose: GracefulClose | null = null;
 
   get closers(): ClientCloser[] {
     return [...this.#closers].flatMap((ref) => ref.deref() ?? []);
@@ -33,8 +37,8 @@ export class EmbeddedClerks {
     this.#collected.register(closer, ref);
     lifetime.onEnd(() => this.#closers.delete(ref));
     lifetime.reportQueuesTo((name) => this.#queueOpened(name));
-    if (this.#serverClosed === null) return;
-    closer.serverCloses(this.#serverClosed);
+    if (this.#serverClose === null) return;
+    closer.serverCloses(this.#serverClose);
     lifetime.intake.end();
   }
 
@@ -47,14 +51,14 @@ export class EmbeddedClerks {
   }
 
   /** Makes the Clerks take part in the server's graceful close, also those that are made until {@link closeAll}. */
-  serverCloses(ended: Promise<void>): void {
-    this.#serverClosed = ended;
-    for (const closer of this.closers) closer.serverCloses(ended);
+  serverCloses(close: GracefulClose): void {
+    this.#serverClose = close;
+    for (const closer of this.closers) closer.serverCloses(close);
   }
 
   /** Closes the Clerks at once. */
   async closeAll(): Promise<void> {
-    this.#serverClosed = null;
+    this.#serverClose = null;
     await Promise.all(this.closers.map(({ client }) => client.closeNow()));
   }
 }

@@ -73,19 +73,21 @@ export class ServerCloser {
       clock,
       isNeeded: async () => !isPrivate && await stay.isNeeded(this.clerks.queueNames),
       clients: () => this.clerks.closers.map(({ client }) => client),
-      finish: (close) => this.#finish(close),
+      finish: (close) => {
+        stay[Symbol.dispose]();
+        // If the node fails to close, a later call tries again.
+        return this.#finish(close).finally(() => this.#gracefulClose = null);
+      },
     });
+    service.announceClose(() => close.isBusy());
     this.#gracefulClose = close;
-    this.clerks.serverCloses(close.ended);
+    this.clerks.serverCloses(close);
     return close;
   }
 
   async #finish(close: GracefulClose): Promise<void> {
     const { clock } = this.#server;
     await within(clock, close.remainingMs(clerksClosedMs), this.clerks.closeAll());
-
-    // If the node fails to close, a later call tries again.
-    this.#gracefulClose = null;
     const closed = this.#closeNode();
     if (await within(clock, close.remainingMs(nodeStoppedMs), closed) === null) this.#endTransfer();
     await closed;

@@ -8,6 +8,7 @@
  * - its data directory is gone, its disk is full, or a write has been in flight for 5 s;
  * - its state lags 5 s behind the leader's log, or as the leader, it needs 5 s to commit a write;
  * - it cannot run its `replicate()` program;
+ * - a graceful close has begun, so that an operator does not stop the next node;
  * - its shard group serves no keys, because the controller contradicts it or has not answered since the group's last
  *   election. A new group is ready before it joins, even if there is no controller yet.
  *

@@ -154,8 +154,9 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   async #dispose(): Promise<void> {
+    const bookkeeping: InternalCallOptions = { isBookkeeping: true };
     try {
-      await this.release();
+      await this.release(bookkeeping);
     } catch (error) {
       if (!(error instanceof ClerkError)) throw error;
     }
@@ -178,7 +179,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     // Combining signals would be much of the cost of a renewal.
     using gone = lifetime?.server === undefined ? null : whenGone(lifetime.server);
     try {
-      const isHeld = await renew({ timeoutMs, scope, signal: gone?.signal });
+      const isHeld = await renew({ timeoutMs, scope, signal: gone?.signal, isBookkeeping: true });
       if (this.#hasEnded) return;
       if (!isHeld) {
         this.#expiresAtMs = -Infinity;

@@ -105,7 +105,9 @@ export class Lock {
     const attempt = `acquire lock ${quote(this.name)}`;
     const polled = new PolledLock(this.#clerk, this.name);
     const timeoutReason = "another client, or another call of this client, holds it";
-    const pollOptions = { ...options, attempt, timeoutReason, nextMs: () => polled.heldUntilMs };
+    const nextMs = (): number => polled.heldUntilMs;
+    // A standby may wait for days, so a graceful close does not wait with it.
+    const pollOptions = { ...options, attempt, timeoutReason, nextMs, isBookkeeping: true };
     return await poll(this.#clerk, pollOptions, async (limits) => {
       if (polled.isWithinLease && await polled.isHeld(limits)) return undefined;
       const result = await this.#attempt(limits);
@@ -176,7 +178,7 @@ export class Lock {
     if (result.kind !== "acquired" || server?.isGone) return;
     // A call to a server that is gone would keep the process alive until its timeout.
     const gone = whenGone(server);
-    const options = { timeoutMs: this.#leaseMs, scope, signal: gone.signal };
+    const options = { timeoutMs: this.#leaseMs, scope, signal: gone.signal, isBookkeeping: true };
     this.#clerk.releaseLock(this.name, result.token, options).catch(() => {}).finally(() => gone[Symbol.dispose]());
   }
 

@@ -11,7 +11,6 @@ import { persist, type WorkerContext } from "./context.ts";
 import { step } from "../transactions/step.ts";
 import type { HeldLock } from "../locks/lock.ts";
 import { allowManyListeners } from "../../../raft/common/async/signals.ts";
-import { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 
 /** The workers that have free slots, as one of them sees it. */
 export class Peers {
@@ -87,7 +86,7 @@ export class Peers {
     if (signal.aborted) return;
     const write = value === null ? step.delete(name) : step.put(name, value);
     allowManyListeners(signal);
-    const limits = { timeoutMs: settings.leaseMs, signal, scope: new ClusterScope() };
+    const limits = { timeoutMs: settings.leaseMs, signal, isBookkeeping: true };
     await clerk.transaction({ compare: [{ lock: name, token }], then: [write] }, limits).catch(() => {
       this.#hasFailed = true;
     });

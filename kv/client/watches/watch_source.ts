@@ -44,7 +44,7 @@ export class StoreWatchSource implements WatchSource {
 
   async readAll(signal: AbortSignal): Promise<WatchedState> {
     const range = (query: RangeOptions): Promise<Page<RangeEntry>> =>
-      this.#timed(0, this.#client.range({ ...query, timeoutMs: Infinity, scope: this.#scope }));
+      this.#timed(0, this.#client.range({ ...query, timeoutMs: Infinity, scope: this.#scope, isBookkeeping: true }));
     try {
       return await readWatched(this.#poll.bind(this), range, this.#selection, signal);
     } catch (error) {

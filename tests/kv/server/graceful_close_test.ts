@@ -148,7 +148,7 @@ test("a voter does not stay for a dead worker, or for a queue that it has not op
   await simulation.sleep(2_000);
   const [bystander] = app.followers;
   assertBetween(await app.close(app.leader, { graceMs: 8_000 }), 600, 1_000);
-  assertBetween(await app.close(bystander, { graceMs: 8_000 }), 0, 500);
+  assertBetween(await app.close(bystander, { graceMs: 8_000 }), 600, 1_000);
 });
 
 test("voters stay for a non-voter's job, but a non-voter stays for none", async (app, simulation) => {
@@ -250,13 +250,130 @@ for (const first of ["server", "clerk"]) {
     const request = simulation.sleep(1_000).then(() => clerk.increment("late"));
     void { server, clerk }[first].close({ graceMs: 5_000, waitFor: request });
     const startMs = simulation.nowMs;
-    await Promise.race([server, clerk].flatMap((one) => [one.close(), one[Symbol.asyncDispose]()]));
+    const disposals = (first === "clerk" ? [server, clerk] : [server]).map((one) => one[Symbol.asyncDispose]());
+    await Promise.race([server.close(), clerk.close(), ...disposals]);
     assertBetween(simulation.nowMs - startMs, 1_000, 1_500);
     assertEquals(await request, 1);
     await server.close();
     assertEquals(server.status().state, "stopped");
   });
 }
+
+test(
+  "a job with a Clerk of its own ends during a stop, and that Clerk works until the end",
+  async (app, simulation) => {
+    const server = app.cluster.server(app.leader);
+    let own;
+    await app.runJob(app.leader, async () => {
+      await using clerk = server.clerk();
+      own = clerk;
+      await simulation.sleep(1_000);
+      await clerk.increment("sent");
+    });
+    const request = simulation.sleep(1_500).then(() => own.increment("sent"));
+    assertBetween(await app.close(app.leader, { graceMs: 5_000, waitFor: request }), 1_500, 1_800);
+    assertEquals(await request, 2);
+    assertEquals((await assertRejects(() => own.get("k"), ClerkError)).code, "closed");
+    assertEquals([app.attempts, await app.countsAfterRestart()], [[1], none]);
+  },
+);
+
+for (
+  const [service, run] of Object.entries({
+    "a worker": (clerk) => clerk.queue("q").work(() => {}),
+    "an election": (clerk) => clerk.election("e").run(untilAborted),
+  })
+) {
+  test(`the disposal of a Clerk that has run ${service} waits for the stop`, async (app, simulation) => {
+    const server = app.cluster.server(app.leader);
+    const clerk = server.clerk();
+    run(clerk);
+    void server.close({ graceMs: 5_000 });
+    await simulation.sleep(300);
+    await clerk[Symbol.asyncDispose]();
+    assertEquals(server.status().state, "stopped");
+  });
+}
+
+test("a wait with a timeout fails while the node still closes, so that its request can answer", async (app) => {
+  const server = app.cluster.server(app.leader);
+  const clerk = server.clerk();
+  await app.cluster.client().lock("l");
+  const stateAtFailure = (wait) => wait.catch(() => server.status().state);
+  const states = [{ timeoutMs: 60_000 }, {}].map((options) => stateAtFailure(clerk.lock("l", options)));
+  await server.close({ graceMs: 5_000 });
+  assertEquals(await Promise.all(states), ["running", "stopped"]);
+});
+
+test("a node reports that it is closing, and whether it still has work", async (app, simulation) => {
+  const [id] = app.followers;
+  const server = app.cluster.server(id);
+  const ask = async () => {
+    const { notReady, closing } = await app.cluster.client().status(server.address);
+    return [notReady, closing];
+  };
+  await app.cluster.until("readiness", () => server.status().notReady === "");
+  assertEquals(await ask(), ["", undefined]);
+  const closed = server.close({ graceMs: 5_000, waitFor: simulation.sleep(200) });
+  assertEquals(server.status().notReady, "the node is closing");
+  assertEquals(await ask(), ["the node is closing", "busy"]);
+  await simulation.sleep(300);
+  assertEquals(await ask(), ["the node is closing", "idle"]);
+  await closed;
+  assertEquals(server.status().closing, undefined);
+});
+
+for (const role of ["leader", "follower", "non-voter"]) {
+  test(`without a queue, voters stay for the request and the resignation of a ${role}`, async (app, simulation) => {
+    const { cluster } = app;
+    const voters = cluster.ids;
+    const busy = { leader: app.leader, follower: app.followers[0] }[role] ?? "n4";
+    if (role === "non-voter") {
+      await cluster.start(busy, { join: cluster.addresses });
+      const members = new MembersClient(cluster.addresses, cluster.platform("admin"));
+      await members.add(busy, cluster.address(busy), { voter: false });
+    }
+    const clerk = cluster.server(busy).clerk();
+    void clerk.election("e").run((lead) => untilAborted(lead).then(() => simulation.sleep(2_500)));
+    await cluster.until("a leader", async () => await clerk.election("e").leader() !== null);
+    const others = voters.filter((id) => id !== busy).map((id) => app.close(id, { graceMs: 5_000 }));
+    await simulation.sleep(500);
+    const request = simulation.sleep(2_000).then(() => clerk.increment("paid"));
+    await app.close(busy, { graceMs: 5_000, waitFor: request });
+    assertEquals(await request, 1);
+    for (const tookMs of await Promise.all(others)) assertBetween(tookMs, 3_000, 3_500);
+    await cluster.stopAll();
+    await cluster.startAll();
+    assertEquals(await cluster.client().election("e").leader(), null);
+  });
+}
+
+test("a closing instance that is busy for good cannot extend another's bound", async (app) => {
+  void app.close(app.followers[0], { graceMs: 60_000, waitFor: never() });
+  assertBetween(await app.close(app.leader, { graceMs: 1_000 }), 2_000, 3_000);
+});
+
+test("a peer that is silent, or falls silent while it is busy, holds nobody", async (app, simulation) => {
+  const { leader, followers: [busy, idle] } = app;
+  void app.close(busy, { graceMs: 60_000, waitFor: never() });
+  simulation.clock.after(2_000, () => simulation.network.disconnect(busy, "hold"));
+  assertBetween(await app.close(idle, { graceMs: 60_000 }), 2_500, 2_800);
+  assertBetween(await app.close(leader, { graceMs: 60_000 }), 600, 1_000);
+});
+
+test("a voter asks again on a new connection", async (app, simulation) => {
+  const [late, early] = app.followers;
+  await app.cluster.stop(late);
+  const closed = app.close(early, { graceMs: 5_000 });
+  await simulation.sleep(100);
+  await app.cluster.start(late);
+  await app.close(late, { graceMs: 5_000, waitFor: simulation.sleep(2_000) });
+  assertBetween(await closed, 2_000, 2_600);
+});
+
+test("a sole member without a queue stays for nobody", async (app) => {
+  assertBetween(await app.close(app.leader, { graceMs: 5_000 }), 0, 100);
+}, { size: 1 });
 
 test("the earliest deadline of the server and a Clerk counts", async (app) => {
   const server = app.cluster.server(app.leader);
@@ -305,15 +422,51 @@ Deno.test("the plain close of a server without a port does not crash a program w
   assertEquals((await assertRejects(() => leading, ClerkError)).code, "lockLost");
 });
 
+/** Runs a program that can call `gc()`, and returns its output. */
+async function outputOf(program) {
+  const server = JSON.stringify(import.meta.resolve("../../../kv/kv_server.ts"));
+  const args = ["eval", "--no-config", "--v8-flags=--expose-gc", `import { KvServer } from ${server}; ${program}`];
+  const { stdout } = await new Deno.Command(Deno.execPath(), { args, env: { NO_COLOR: "1" } }).output();
+  return new TextDecoder().decode(stdout).replace(/\D\[\d+m/g, "").trim();
+}
+
 slow.test("graceful close: a server does not keep its idle Clerks alive", async () => {
   const program = `
-    import { KvServer } from ${JSON.stringify(import.meta.resolve("../../../kv/kv_server.ts"))};
     await using server = await KvServer.inMemory();
     const clerks = Array.from({ length: 100 }, () => new WeakRef(server.clerk()));
     await new Promise((resolve) => setTimeout(resolve));
     gc();
     console.log(clerks.filter((clerk) => clerk.deref() !== undefined).length);`;
-  const args = ["eval", "--no-config", "--v8-flags=--expose-gc", program];
-  const { stdout } = await new Deno.Command(Deno.execPath(), { args, env: { NO_COLOR: "1" } }).output();
-  assertEquals(new TextDecoder().decode(stdout).replace(/\D\[\d+m/g, "").trim(), "0");
+  assertEquals(await outputOf(program), "0");
+});
+
+slow.test("graceful close: it ends the pending call of a Clerk that nobody holds", async () => {
+  const program = `
+    import { MemoryPlatform } from ${JSON.stringify(import.meta.resolve("../../../mod.ts"))};
+    // The other member never starts, so the call stays pending.
+    const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
+    const platform = new MemoryPlatform();
+    const server = await KvServer.start({ id: "n1", listen: peers.n1, peers, dataDir: "n1", platform, onEvent() {} });
+    const call = server.clerk({ timeoutMs: 5000 }).put("k", "v").catch(({ code }) => code);
+    await new Promise((resolve) => setTimeout(resolve));
+    gc();
+    await server.close({ graceMs: 0 });
+    console.log(await call);`;
+  assertEquals(await outputOf(program), "closed");
+});
+
+slow.test("graceful close: no background loop ends the process, and one that catches the error gets it", async () => {
+  const program = `
+    const server = await KvServer.inMemory();
+    const clerk = server.clerk();
+    const loop = async (items) => { for await (const _ of items); };
+    await clerk.lock("l");
+    loop(clerk.follow("k"));
+    loop(clerk.election("e").observe());
+    clerk.lock("l");
+    loop(clerk.follow("k")).catch(({ code }) => console.log(code));
+    await server.close({ graceMs: 1000 });
+    console.log(server.status().state);
+    Deno.exit();`;
+  assertEquals(await outputOf(program), "closed\nstopped");
 });

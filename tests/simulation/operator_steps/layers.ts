@@ -29,16 +29,16 @@ const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 const timeoutMs = 1_000;
 
 /** The bundle has its own class for a closed port, and would take the simulator's for silence. */
-const refusalName = 'name="ConnectionRefusedError"';
+const refusalName = /name ?= ?"ConnectionRefusedError"/;
 const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==="ConnectionRefusedError"}';
 
-/** Loads the code of release 0.7.0. */
-export async function loadRelease(): Promise<Library> {
+/** Loads the code of a release, for use in the simulator. */
+export async function loadRelease(release = "0.7.0"): Promise<Library> {
   const directory = await Deno.makeTempDir();
   try {
-    const url = new URL(await unpackBundle("0.7.0", directory));
+    const url = new URL(await unpackBundle(release, directory));
     const code = await Deno.readTextFile(url);
-    await Deno.writeTextFile(url, code.replace(refusalName, `${refusalName};${recognizeRefusal}`));
+    await Deno.writeTextFile(url, code.replace(refusalName, `$&;${recognizeRefusal}`));
     return await import(url.href);
   } finally {
     await Deno.remove(directory, { recursive: true });

@@ -30,6 +30,8 @@ const queueShard = shardOf("q", shardCount);
 export class QueueStore {
   readonly cluster: SimulatedCluster<KvServer | ShardServer, { quotaBytes: number }, null, unknown>;
   readonly isSharded: boolean;
+  /** The nodes of a plain store that run an earlier release, with its server. */
+  readonly olderServers = new Map<string, typeof KvServer>();
   /** The group that has the queue, or to which it is moving. */
   #group = 1;
 
@@ -94,7 +96,7 @@ export class QueueStore {
   }
 
   #startServer(options: NodeOptions): Promise<KvServer | ShardServer> {
-    if (!this.isSharded) return KvServer.start(options);
+    if (!this.isSharded) return (this.olderServers.get(options.id) ?? KvServer).start(options);
     const { id, listen } = options;
     const alone = { ...options, peers: { [id]: listen } };
     const controllers = this.#controllers;

@@ -6,7 +6,7 @@
  * @module
  */
 import { nonVoterEvents } from "../non_voters/operator.ts";
-import { stopSituations, voterStayed } from "../queues/stops/situations.ts";
+import { stopSituations, voterSituations } from "../queues/stops/situations.ts";
 
 /** Faults, as named in reports. */
 export const faultNames = [
@@ -150,7 +150,7 @@ export const rareNames = [
   "job added by a completion",
   "job run by an earlier release",
   ...stopSituations,
-  voterStayed,
+  ...voterSituations,
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",

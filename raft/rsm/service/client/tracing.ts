@@ -88,10 +88,10 @@ export function traceMethods<Client extends object>(
     const traced = (...values: unknown[]): Promise<unknown> => {
       // The options come last, and have a default value, so `method.length` does not count them.
       const optionalValues = values.slice(method.length);
-      const { sinceMs, scope }: ServiceCallOptions = Object(optionalValues.at(-1));
+      const { sinceMs, scope, isBookkeeping }: ServiceCallOptions = Object(optionalValues.at(-1));
       // The parts of a larger call get no span. They start synchronously, or carry that call's start time or scope.
       const isPartOfCall = isInCall || sinceMs !== undefined || scope !== undefined;
-      if (isPartOfCall) return method.apply(client, values);
+      if (isPartOfCall || isBookkeeping) return method.apply(client, values);
       isInCall = true;
       const result = inSpan(tracing, name, () => method.apply(client, values));
       isInCall = false;

@@ -1,6 +1,8 @@
 /** `close({ graceMs, waitFor })` of a Clerk and a ShardClerk. The invariants are those of `graceful_close.ts`. */
 import { assert, assertEquals } from "@std/assert";
-import { Clerk, ClerkError, KvServer, ShardClerk } from "../../../../mod.ts";
+import { cronCoordinator, oncePerTick } from "../../../../kv/adapters/mod.ts";
+import { Clerk, ClerkError, KvServer, Lock, ShardClerk } from "../../../../mod.ts";
+import { queueName } from "../../../simulation/queues/store.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { assertBetween, never, test, testBoth, type World } from "../queue/world.ts";
 
@@ -106,6 +108,83 @@ testBoth("a graceful close waits for an update, also while that sends nothing", 
   const [tookMs] = await Promise.all([close(world, { graceMs: 5_000 }), clerks[1].close({ graceMs: 5_000 })]);
   assertEquals([await Promise.all(updates), await world.clerk.get("k")], [["ok", "ok"], "xx"]);
   assertBetween(tookMs, 100, 500);
+});
+
+testBoth("a graceful close waits for a claimed tick of a schedule", async (world, simulation) => {
+  const clerk = world.clerkOn("w1");
+  const tick = oncePerTick(clerk, "report", () => simulation.sleep(1_000).then(() => clerk.put("report", "sent")))();
+  assertBetween(await close(world, { graceMs: 5_000 }), 1_000, 1_200);
+  await tick;
+  assertEquals(await world.clerk.get("report"), "sent");
+});
+
+testBoth(
+  "a graceful close waits for node-cron's ticks until they end, or their time does",
+  async (world, simulation) => {
+    const coordinator = cronCoordinator(world.clerkOn("w1"));
+    await cronCoordinator(world.clerk).shouldRun("another's");
+    const claims = [["ends", 30_000], ["dies", 1_000], ["another's", 30_000], ["without a time"]];
+    assertEquals(await Promise.all(claims.map((claim) => coordinator.shouldRun(...claim))), [true, true, false, true]);
+    simulation.clock.after(500, () => coordinator.onComplete("ends"));
+    assertBetween(await close(world, { graceMs: 5_000 }), 1_000, 1_100);
+  },
+);
+
+const pendingCalls = {
+  "tryAcquire()": (clerk) => new Lock(clerk, "l").tryAcquire(),
+  "release()": (_clerk, held) => held.release(),
+  "lease()": (clerk) => clerk.lease().then(({ id }) => clerk.put("k", "v", { lease: id })),
+  "status()": (clerk, _held, world) => clerk.status(world.store.cluster.addresses[0]),
+  "snapshot() or configuration()": (clerk) => clerk.configuration?.() ?? Array.fromAsync(clerk.snapshot()),
+};
+
+for (const [name, call] of Object.entries(pendingCalls)) {
+  testBoth(`a graceful close waits for a pending ${name}`, async (world, simulation) => {
+    const clerk = world.clerkOn("w1");
+    const held = await clerk.lock("held");
+    simulation.network.disconnect("w1", "hold");
+    simulation.clock.after(900, () => simulation.network.reconnect("w1"));
+    const outcome = codeOf(call(clerk, held, world));
+    assertBetween(await close(world, { graceMs: 5_000 }), 900, 1_500);
+    assertEquals(await outcome, "ok");
+  });
+}
+
+test("a graceful close does not wait for a snapshot that nobody reads", async (world) => {
+  await world.clerk.put("k", "v");
+  await world.clerkOn("w1").snapshot().next();
+  assertBetween(await close(world, { graceMs: 5_000 }), 0, 100);
+});
+
+const loop = (items) => Array.fromAsync(items);
+
+/** What a program leaves in the background. Each waits until its Clerk closes. */
+const backgroundWaits = {
+  watch: (clerk) => loop(clerk.watch({ prefix: "k" })),
+  watchJson: (clerk) => loop(clerk.watchJson({ key: "k" })),
+  follow: (clerk) => loop(clerk.follow("k")),
+  mirror: (clerk) => clerk.mirror({ prefix: "k" }, { timeoutMs: Infinity }),
+  observe: (clerk) => loop(clerk.election("e").observe()),
+  lock: (clerk) => clerk.lock("l"),
+  drained: (clerk) => clerk.queue(queueName).drained(),
+};
+
+testBoth("waits without a timeout fail as a graceful close returns, and not before", async (world, simulation) => {
+  const clerk = world.clerkOn("w1");
+  await world.add("a");
+  await world.clerk.lock("l");
+  await clerk.put("k", "1");
+  const ends = {};
+  const start = (name, wait) => wait(clerk).catch(({ code }) => ends[name] = [code, simulation.nowMs]);
+  const { mirror, ...others } = backgroundWaits;
+  for (const [name, wait] of Object.entries(others)) start(name, wait);
+  await simulation.sleep(500);
+  // Without answers, the mirror stays pending, and the Clerk takes its time to close.
+  simulation.network.disconnect("w1", "hold");
+  start("mirror", mirror);
+  await close(world, { graceMs: 100 });
+  const expected = Object.keys(backgroundWaits).map((name) => [name, ["closed", simulation.nowMs]]);
+  assertEquals(ends, Object.fromEntries(expected));
 });
 
 testBoth("a graceful close aborts elected work, and resigns once that has returned", async (world, simulation) => {

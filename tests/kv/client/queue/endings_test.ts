@@ -1,6 +1,6 @@
 /** Hand-backs, postponements and failures. */
-import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { ClerkError, type QueueJob, step } from "../../../../kv/mod.ts";
+import { assert, assertEquals, assertMatch } from "@std/assert";
+import { type QueueJob, step } from "../../../../kv/mod.ts";
 import { settlesWithin } from "../../../simulation/checks/healing_context.ts";
 import { captureWarnings } from "../../../support/warnings.ts";
 import { assertBetween, fail, never, numbers, test, testBoth } from "./world.ts";

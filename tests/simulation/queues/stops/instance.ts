@@ -1,10 +1,10 @@
 /**
- * One process of the app in the scenario "stops", from its start to its exit. It serves requests that add jobs, runs a
- * worker, takes part in an election, and takes turns with the others under a lock.
+ * One process of the app in the scenario "stops", from its start to its exit. It serves requests, takes part in an
+ * election, and takes turns with the others under a lock. If the app has a queue, requests add jobs, and it runs a worker.
  *
  * @module
  */
-import { ClerkError } from "../../../../kv/mod.ts";
+import { ClerkError, type Lead } from "../../../../kv/mod.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
 import type { KillOptions, SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Violation } from "../../checks/violation.ts";
@@ -13,7 +13,6 @@ import { type AnyClerk, queueName, type QueueStore } from "../store.ts";
 import type { Holders } from "./holders.ts";
 import type { Host, Jobs } from "./jobs.ts";
 import type { Round } from "./round.ts";
-import { voterStayed } from "./situations.ts";
 
 /** The hash tag puts them into the group that fails over. */
 export const lockName = `${queueName}lock`;
@@ -36,6 +35,7 @@ export interface App {
   readonly store: QueueStore;
   readonly jobs: Jobs;
   readonly holders: Holders;
+  readonly hasQueue: boolean;
   /** Whether requests arrive. */
   readonly hasVisitors: boolean;
 }
@@ -55,6 +55,8 @@ export class Instance implements Host {
   #lastWorkMs = 0;
   #deadlineMs = Infinity;
   #lastRound: Round | null = null;
+  /** The elected work that has returned last: its fencing token, and when. */
+  #lastTerm: { readonly token: number; readonly endedMs: number } | null = null;
 
   /** On a plain store, the server of `machine` must be running. */
   constructor(app: App, machine: string) {
@@ -63,10 +65,10 @@ export class Instance implements Host {
     this.machine = machine;
     this.clerk = server?.clerk({ timeoutMs: Infinity }) ?? app.store.clerk(machine);
     this.#closable = server ?? this.clerk;
-    app.jobs.work(this);
+    if (app.hasQueue) app.jobs.work(this);
     void this.#serve();
     this.#track(this.#takeTurns());
-    void this.clerk.election(electionName).run(({ signal }) => this.#lead(signal)).catch((error) => this.#fail(error));
+    void this.clerk.election(electionName).run((lead) => this.#lead(lead)).catch((error) => this.#fail(error));
   }
 
   get lastRound(): Round | null {
@@ -75,6 +77,14 @@ export class Instance implements Host {
 
   get hasRequests(): boolean {
     return [...this.#work].some(({ what }) => what === "a request");
+  }
+
+  /** Call it after the round, with the fencing token that now holds the election's lock. */
+  checkResignation(heldToken: number): void {
+    const term = this.#lastTerm;
+    if (term === null || !this.#lastRound?.mustStore(this.machine, term.endedMs)) return;
+    if (heldToken === term.token) throw new Violation("liveness", `${this.machine} has closed without resigning`);
+    this.#app.counters.add("elected leader resigned during a close");
   }
 
   /** Handles SIGTERM. Resolves when the process has exited, or was killed. */
@@ -108,21 +118,21 @@ export class Instance implements Host {
     const signalMs = simulation.nowMs;
     this.#deadlineMs = signalMs + graceMs;
     this.#lastRound = round;
-    round.closing(this.machine, this.#deadlineMs);
+    round.closing(this.machine, signalMs, this.#deadlineMs);
     const watchdog = this.clerk.clock.after(graceMs + overrunMs, () => {
       this.#fail(new Violation("liveness", `${this.machine} has not closed ${overrunMs} ms after its deadline`));
     });
     this.#signalled.abort();
     await this.#closable.close({ graceMs, waitFor: Promise.all(this.#tasks) });
     watchdog.cancel();
-    this.#checkClosed(signalMs);
+    this.#checkClosed(round, signalMs);
 
     // Until the exit, the work that ignores its signal runs on.
     await sleep(this.clerk.clock, random.pick([0, 300]));
     this.#exit("process");
   }
 
-  #checkClosed(signalMs: number): void {
+  #checkClosed(round: Round, signalMs: number): void {
     const { simulation: { nowMs }, counters, holders } = this.#app;
     const [work] = this.#work;
     if (work !== undefined && nowMs < this.#deadlineMs) {
@@ -131,7 +141,19 @@ export class Instance implements Host {
     if (holders.of(lockName) === this.machine) counters.add("work under a lock outlived a close");
     if (holders.of(electionName) === this.machine) counters.add("elected work outlived a close");
     const hasStayed = work === undefined && nowMs > Math.max(signalMs, this.#lastWorkMs) + idleStayMs;
-    if (hasStayed && this.#closable !== this.clerk) counters.add(voterStayed);
+    if (this.#closable !== this.clerk) this.#checkStay(round, hasStayed);
+  }
+
+  #checkStay(round: Round, hasStayed: boolean): void {
+    const { counters, hasQueue, hasVisitors, store } = this.#app;
+    if (hasQueue) return counters.add("voter stayed for another instance's job", Number(hasStayed));
+    if (round.isSingleClose) {
+      if (hasStayed) throw new Violation("liveness", `${this.machine} has stayed, although no other instance closes`);
+      return counters.add("idle voter left its busy peers", Number(hasVisitors));
+    }
+    if (!hasStayed) return;
+    counters.add("voter without a queue stayed for another instance");
+    if (store.olderServers.size > 0) counters.add("voter without a queue stayed beside an older one");
   }
 
   #exit(kind: KillOptions["kind"]): void {
@@ -149,9 +171,16 @@ export class Instance implements Host {
   }
 
   async #answer(): Promise<void> {
-    const { random, jobs, counters } = this.#app;
-    await sleep(this.clerk.clock, random.pick([0, 200, 800]));
-    await jobs.add(this.clerk);
+    const { simulation, random, jobs, counters, hasQueue } = this.#app;
+    await sleep(this.clerk.clock, random.pick(hasQueue ? [0, 200, 800] : [0, 200, 1_500]));
+    const sentMs = simulation.nowMs;
+    try {
+      await (hasQueue ? jobs.add(this.clerk) : this.clerk.increment("visits"));
+    } catch (error) {
+      if (!this.#lastRound?.mustStore(this.machine, sentMs)) throw error;
+      const details = JSON.stringify({ sentMs, round: this.#lastRound });
+      throw new Violation("liveness", `a request to ${this.machine} has failed in an orderly stop: ${details}`);
+    }
     if (this.#lastRound !== null) counters.add("request answered during a close");
   }
 
@@ -167,11 +196,12 @@ export class Instance implements Host {
   }
 
   /** The work takes its time to obey the signal, or never does. */
-  #lead(signal: AbortSignal): Promise<void> {
-    const { random, holders, counters } = this.#app;
+  #lead({ signal, token }: Lead): Promise<void> {
+    const { simulation, random, holders, counters } = this.#app;
     const work = async (): Promise<void> => {
       if (!signal.aborted) await new Promise((resolve) => signal.addEventListener("abort", resolve));
       await sleep(this.clerk.clock, random.pick([0, 400, endlessMs]));
+      this.#lastTerm = { token, endedMs: simulation.nowMs };
       if (this.#lastRound !== null) counters.add("elected work returned during a close");
     };
     return this.busyWith("elected work", () => holders.hold(electionName, this.machine, work));

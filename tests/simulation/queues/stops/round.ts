@@ -15,6 +15,9 @@
  *
  * So instances that close with the same `graceMs`, within {@link maxSkewMs} and without a kill, never lose an attempt.
  *
+ * A request or a resignation of a closing instance must be stored by the same rule, unless a node is killed. Release
+ * 0.14.0 neither reports such work nor stays for it, so the others count on its voter only until its signal.
+ *
  * @module
  */
 
@@ -39,19 +42,28 @@ export interface AttemptTimes {
 /** All times are virtual milliseconds. */
 export class Round {
   readonly #voters: readonly string[];
+  readonly #olderVoters: readonly string[];
+  readonly #signals = new Map<string, number>();
   readonly #deadlines = new Map<string, number>();
   readonly #kills = new Map<string, number>();
   #election: { readonly startMs: number; readonly endMs: number } | null = null;
 
-  constructor(voters: readonly string[]) {
+  constructor(voters: readonly string[], olderVoters: readonly string[]) {
     this.#voters = voters;
+    this.#olderVoters = olderVoters;
   }
 
   get hasFailedOver(): boolean {
     return this.#election !== null;
   }
 
-  closing(machine: string, deadlineMs: number): void {
+  /** Whether one instance closes, and nothing else happens. */
+  get isSingleClose(): boolean {
+    return this.#deadlines.size === 1 && this.#kills.size === 0;
+  }
+
+  closing(machine: string, signalMs: number, deadlineMs: number): void {
+    this.#signals.set(machine, signalMs);
     this.#deadlines.set(machine, deadlineMs);
   }
 
@@ -70,6 +82,16 @@ export class Round {
     const dueMs = Math.min(times.endedMs, this.#deadlines.get(machine) ?? Infinity);
     const [, majorityLimitMs = Infinity] = this.#voters.map((voter) => this.#limitMs(voter)).sort((a, b) => a - b);
     return this.#storedByMs(dueMs) > Math.min(this.#limitMs(machine), majorityLimitMs);
+  }
+
+  /** Whether a write that the closing instance on `machine` sends at `sentMs` must be stored. */
+  mustStore(machine: string, sentMs: number): boolean {
+    if (this.#kills.size > 0 || this.#olderVoters.includes(machine)) return false;
+    const limitOf = (voter: string): number =>
+      this.#olderVoters.includes(voter) ? this.#signals.get(voter) ?? Infinity : this.#limitMs(voter);
+    const [, majorityLimitMs = Infinity] = this.#voters.map(limitOf).sort((a, b) => a - b);
+    const dueMs = Math.max(sentMs, this.#signals.get(machine) ?? Infinity);
+    return dueMs + storeMs <= Math.min(this.#deadlines.get(machine) ?? Infinity, majorityLimitMs);
   }
 
   toJSON(): unknown {

@@ -17,9 +17,15 @@ export const stopSituations = [
   "attempt lost in a kill or an outage",
   "request answered during a close",
   "elected work returned during a close",
+  "elected leader resigned during a close",
   "elected work outlived a close",
   "work under a lock outlived a close",
 ] as const;
 
-/** Only an embedded voter can reach this one. */
-export const voterStayed = "voter stayed for another instance's job";
+/** Only an embedded voter can reach these. */
+export const voterSituations = [
+  "voter stayed for another instance's job",
+  "voter without a queue stayed for another instance",
+  "voter without a queue stayed beside an older one",
+  "idle voter left its busy peers",
+] as const;

@@ -1,16 +1,21 @@
 /**
  * One, some and all instances of an app stop with `close({ graceMs, waitFor })`, while leaders are killed, and start
- * again. Each instance embeds a voter; on a sharded store, it has a `ShardClerk` on a machine of its own.
+ * again. Each instance embeds a voter; on a sharded store, it has a `ShardClerk` on a machine of its own. Of
+ * the apps with embedded voters, half have no queue, and half have one instance of release 0.14.0.
  *
  * - No attempt is lost, except as `round.ts` allows.
+ * - Requests are answered, and the elected leader resigns, except as `round.ts` allows.
+ * - Without a queue, an idle instance that closes alone leaves within a second.
  * - Each job completes, and its writes commit once.
  * - No lock or leadership has two holders.
  * - A close takes at most `graceMs` and two seconds. Before its deadline, it cuts no call or work short.
  *
  * @module
  */
+import { electionKey } from "../../../../kv/client/locks/election.ts";
 import { type SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Violation } from "../../checks/violation.ts";
+import { type Library, loadRelease } from "../../operator_steps/layers.ts";
 import { Counters } from "../../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../../scenario.ts";
@@ -35,6 +40,14 @@ interface RoundPlan {
   readonly hasLateJob?: boolean;
 }
 
+/** The kind of app. */
+interface Variant {
+  readonly isSharded: boolean;
+  readonly hasQueue: boolean;
+  /** The release that one instance runs; null if all run this code. */
+  readonly older: Library | null;
+}
+
 class Stops implements Scenario, App {
   readonly simulation: Simulation;
   readonly counters = new Counters();
@@ -42,15 +55,18 @@ class Stops implements Scenario, App {
   readonly store: QueueStore;
   readonly jobs: Jobs;
   readonly holders = new Holders();
+  readonly hasQueue: boolean;
   hasVisitors = false;
   readonly #machines: readonly string[];
   readonly #instances = new Map<string, Instance>();
   #lateJobAdded = Promise.resolve();
 
-  constructor(seed: number, { record = false }: RunOptions, isSharded: boolean) {
+  constructor(seed: number, { record = false }: RunOptions, { isSharded, hasQueue, older }: Variant) {
     this.simulation = new Simulation({ seed: `stops ${seed} ${isSharded}`, record });
     this.random = this.simulation.random.stream("plan");
     this.store = new QueueStore(this.simulation, 3, isSharded);
+    if (older !== null) this.store.olderServers.set(this.random.pick(this.names), older.KvServer);
+    this.hasQueue = hasQueue;
     this.jobs = new Jobs(this.simulation, this.counters);
     this.#machines = isSharded ? ["w1", "w2", "w3"] : this.names;
   }
@@ -71,7 +87,7 @@ class Stops implements Scenario, App {
     const anyKill = (): RoundPlan["kills"] => random.pick(["nothing", "leader", "leader", "majority"] as const);
     const plans: RoundPlan[] = [
       { closes: 3, kills: "nothing" },
-      { closes: 3, kills: "leader", hasLateJob: true },
+      { closes: 3, kills: "leader", hasLateJob: this.hasQueue },
       ...([1, 2, 3] as const).map((closes) => ({ closes, kills: anyKill() })),
     ];
     for (const plan of random.shuffle(plans)) {
@@ -89,8 +105,10 @@ class Stops implements Scenario, App {
     this.hasVisitors = !hasLateJob;
     await simulation.sleep(random.between(1_000, 2_500));
 
-    const round = new Round(this.names);
-    const usualGraceMs = random.pick(gracePeriodsMs);
+    const round = new Round(this.names, [...this.store.olderServers.keys()]);
+    // Without a queue, only a long grace period shows whether a voter stays.
+    const needsTime = !this.hasQueue && kills === "nothing";
+    const usualGraceMs = needsTime ? Math.max(...gracePeriodsMs) : random.pick(gracePeriodsMs);
     const instances = random.shuffle([...this.#instances.values()]).slice(0, closes);
     const exits = instances.map(async (instance) => {
       await simulation.sleep(random.pick([0, maxSkewMs, random.between(0, maxSkewMs)]));
@@ -107,6 +125,8 @@ class Stops implements Scenario, App {
     this.hasVisitors = false;
     await simulation.sleep(random.between(0, 500));
     await this.#startMissing();
+    const { token } = await producer.lockState(electionKey(electionName));
+    for (const instance of instances) instance.checkResignation(token);
   }
 
   /** Resolves just before or after its claim has committed. */
@@ -174,7 +194,14 @@ class Stops implements Scenario, App {
   }
 }
 
+/** Loaded once, on first use. */
+let olderRelease: Promise<Library> | undefined;
+
 /** Runs the scenario for a seed. Failures of the system under test are reported, not thrown. */
-export function runStops(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  return runScenario(seed, options, new Stops(seed, options, isSharded));
+export async function runStops(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
+  const hasQueue = isSharded || seed % 2 === 1;
+  const hasOlder = !isSharded && Math.floor(seed / 2) % 2 === 1;
+  if (hasOlder) olderRelease ??= loadRelease("0.14.0");
+  const older = hasOlder ? await olderRelease ?? null : null;
+  return await runScenario(seed, options, new Stops(seed, options, { isSharded, hasQueue, older }));
 }

@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { slow } from "../../../support/slow.ts";
 import { type CounterName, Counters } from "../../reports/counters.ts";
-import { stopSituations, voterStayed } from "./situations.ts";
+import { stopSituations, voterSituations } from "./situations.ts";
 import { runStops } from "./stops.ts";
 
 /** A test runs only as many of these seeds as it needs to reach all situations. */
@@ -21,7 +21,7 @@ async function check(isSharded: boolean, situations: readonly CounterName[]): Pr
 }
 
 slow.test("instances with embedded voters stop, and lose no attempt while a majority is up", () =>
-  check(false, [...stopSituations, voterStayed]));
+  check(false, [...stopSituations, ...voterSituations]));
 
 slow.test("instances with ShardClerks stop, and lose no attempt while a majority is up", () =>
   check(true, stopSituations));

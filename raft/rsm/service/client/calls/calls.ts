@@ -39,6 +39,8 @@ export class Call {
   isAbandoned = false;
   /** The cluster that the call is restricted to, if any. */
   scope: ClusterScope | undefined = undefined;
+  /** See `ServiceCallOptions`. */
+  isBookkeeping = false;
   /** What the cluster lacked when it last refused the call, if anything. */
   shortage: "diskFull" | "overloaded" | null = null;
   /** Which server last refused the call, and why; empty if no server has. */

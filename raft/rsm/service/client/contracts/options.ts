@@ -55,6 +55,12 @@ export interface ServiceCallOptions {
    * @internal
    */
   readonly scope?: ClusterScope | undefined;
+  /**
+   * Whether the library makes the call for its own upkeep, and not on behalf of a call of the program.
+   *
+   * @internal
+   */
+  readonly isBookkeeping?: boolean;
 }
 
 /** Options of one read. */
@@ -72,6 +78,7 @@ export const serviceCallKinds: Kinds<ServiceCallOptions> = {
   signal: "signal",
   sinceMs: "unchecked",
   scope: "unchecked",
+  isBookkeeping: "unchecked",
 };
 
 /** The values of the option `consistency`. */
