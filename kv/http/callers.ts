@@ -68,6 +68,11 @@ export class Caller extends Budget {
     super(all);
     this.clerk = clerk;
   }
+
+  /** Ends its watches, and each later one as soon as it has started. Other requests still work. */
+  endStreams(): void {
+    this.clerk["lifetime"].intake.end();
+  }
 }
 
 /** The callers, keyed by token; "" stands for no token. */
@@ -78,6 +83,7 @@ export class Callers {
   readonly #callers = new Map<string, Caller>();
   readonly #usage = noUsage();
   readonly #unproven = new Budget(this.#usage);
+  #areStreamsEnded = false;
   #isClosed = false;
 
   constructor(connect: (token: string) => Clerk | ShardClerk, maxCallers: number) {
@@ -96,6 +102,7 @@ export class Callers {
     if (this.#callers.size >= this.#maxCallers) this.#evict();
     caller = new Caller(this.#connect(token), this.#usage);
     this.#callers.set(token, caller);
+    if (this.#areStreamsEnded) caller.endStreams();
     return caller;
   }
 
@@ -106,6 +113,17 @@ export class Callers {
   uploadBudget(token: string): Budget {
     const caller = this.#callers.get(token);
     return caller?.isProven ? caller : this.#unproven;
+  }
+
+  /** Whether requests are in flight. A watch counts only until it has started. */
+  get hasRequests(): boolean {
+    return this.#usage.requests > 0;
+  }
+
+  /** Calls {@link Caller.endStreams} on all present and future callers. */
+  endStreams(): void {
+    this.#areStreamsEnded = true;
+    for (const caller of this.#callers.values()) caller.endStreams();
   }
 
   /** Closes all Clerks, which ends their requests and watches. */

@@ -327,3 +327,15 @@ Deno.test("eventStream: the plain close of a server without a port ends its Cler
   await server.close();
   assertEquals([await respond(clerk).text(), tab.hasEnded], [retry, true]);
 });
+
+Deno.test("eventStream: only a request of HTTP/1 gets the header Connection, about which Node's HTTP/2 warns", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const connectionOf = (scheme: string, headers: Record<string, string>): string | null =>
+    eventStream(clerk, tagged, new Request(`${scheme}://localhost`, { headers })).headers.get("connection");
+  assertEquals(connectionOf("https", { host: "localhost", connection: "keep-alive" }), "close");
+  assertEquals(connectionOf("http", { host: "localhost" }), "close");
+  assertEquals(connectionOf("http", {}), null);
+  // SvelteKit copies `:authority` to `host`.
+  assertEquals(connectionOf("https", { host: "localhost" }), null);
+});

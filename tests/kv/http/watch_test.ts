@@ -114,3 +114,33 @@ slow.test("http: in a sharded store, a quiet watch advances too, and a watch end
     await simulation.sleep(20_000);
     assertEquals(stream.hasEnded, true);
   }));
+
+async function assertGracefulClose(client: ApiClient, simulation: Simulation): Promise<void> {
+  await client.send("PUT /v1/kv/a", "1");
+  const open = collect(await client.open("GET /v1/watch?key=a"));
+  const webServer = Promise.withResolvers<void>();
+  let isClosed = false;
+  void client.api.close({ graceMs: 5_000, waitFor: webServer.promise }).then(() => isClosed = true);
+  await simulation.sleep(100);
+  assert(open.hasEnded);
+  assertEquals((await client.send("GET /v1/kv/a")).text, "1");
+
+  // A new token gets a new Clerk.
+  const late = collect(await client.open("GET /v1/watch?key=a", { authorization: "Bearer late.secret" }));
+  const body = new TransformStream<Uint8Array, Uint8Array>();
+  const upload = client.open("PUT /v1/kv/a", {}, body.readable);
+  webServer.resolve();
+  await simulation.sleep(1_000);
+  assertEquals([late.hasEnded, isClosed], [true, false]);
+  await body.writable.close();
+  assert((await upload).ok);
+  await simulation.sleep(100);
+  assert(isClosed);
+  assertEquals(await client.brief("GET /v1/kv/a"), "503 closed");
+}
+
+Deno.test("http: a graceful close ends the watches at once, and lets other requests finish", () =>
+  withApi({}, (client, _, simulation) => assertGracefulClose(client, simulation)));
+
+slow.test("http: a graceful close does the same in a sharded store", () =>
+  withShardedApi((client, _, simulation) => assertGracefulClose(client, simulation)));
