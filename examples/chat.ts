@@ -6,6 +6,7 @@
  *     open http://127.0.0.1:8001 and http://127.0.0.1:8002
  */
 import { replicate, ReplicatedMap } from "@balsa/balsa";
+import { serve } from "./lib/serve.ts";
 
 const [id = "n1"] = Deno.args;
 const peers: Record<string, string> = { n1: "127.0.0.1:7001", n2: "127.0.0.1:7002", n3: "127.0.0.1:7003" };
@@ -52,7 +53,7 @@ const page = `<!doctype html><meta name="viewport" content="width=device-width">
     all.innerText = JSON.parse(data).map(({ name, text }) => (name + ": " + text).replace(/\\s/g, " ")).join("\\n");
 </script>`;
 
-const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
+const web = serve(8000 + Number(id.slice(1)), async (request) => {
   if (request.method === "POST") {
     const { name, text } = await request.json();
     const idempotencyKey = request.headers.get("idempotency-key");

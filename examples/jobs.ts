@@ -7,6 +7,7 @@
  *     curl 127.0.0.1:8002    # list the pending jobs
  */
 import { replicate, ReplicatedMap } from "@balsa/balsa";
+import { serve } from "./lib/serve.ts";
 
 interface Job {
   readonly url: string;
@@ -44,7 +45,7 @@ const queue = await replicate({
   },
 });
 
-const web = Deno.serve({ hostname: "127.0.0.1", port: 8000 + Number(id.slice(1)) }, async (request) => {
+const web = serve(8000 + Number(id.slice(1)), async (request) => {
   if (new URL(request.url).pathname === "/echo") return new Response(`${id} received: ${await request.text()}\n`);
   if (request.method !== "POST") return Response.json(await queue.read(({ pending }) => pending));
   const idempotencyKey = request.headers.get("idempotency-key");

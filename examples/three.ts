@@ -5,7 +5,8 @@
 const [name = ""] = Deno.args;
 const program = new URL(`${name}.ts`, import.meta.url);
 if (name === "" || name === "three" || !await Deno.stat(program).then(() => true, () => false)) {
-  const names = [...Deno.readDirSync(new URL(".", import.meta.url))].map((file) => file.name.replace(/\.ts$/, ""));
+  const files = [...Deno.readDirSync(new URL(".", import.meta.url))].map((file) => file.name);
+  const names = files.filter((file) => file.endsWith(".ts")).map((file) => file.replace(/\.ts$/, ""));
   console.error(`Usage: deno task example ${names.filter((one) => one !== "three").sort().join("|")}`);
   Deno.exit(2);
 }

@@ -4,6 +4,7 @@
  * @module
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
+import { cpSync } from "node:fs";
 import { isDeepStrictEqual } from "node:util";
 import { Clerk, connect, type Replicated, type ReplicatedMap } from "../../../mod.ts";
 import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
@@ -35,7 +36,7 @@ class Application extends Subprocess {
     assert(code.split("\n").length <= 101, `examples/${name}.ts has more than 100 lines`);
     for (const at of [0, 1, 2]) code = code.replaceAll(`:700${at + 1}`, `:${ports[at]}`);
     await Deno.writeTextFile(`${folder}/${name}.ts`, edit(code).replace("8000 +", `${numbered(3)} +`));
-    await Deno.copyFile(new URL("three.ts", examples), `${folder}/three.ts`);
+    for (const path of ["three.ts", "lib"]) cpSync(new URL(path, examples), `${folder}/${path}`, { recursive: true });
     const imports = { "@balsa/balsa": new URL("../mod.ts", examples).href };
     await Deno.writeTextFile(`${folder}/deno.json`, JSON.stringify({ imports }));
     const application = new Application(folder, name, ports.slice(3).map((port) => `http://127.0.0.1:${port}`));
