@@ -5,13 +5,17 @@
  */
 import { blockOf } from "./guide_blocks.ts";
 
-/** Writes files to a folder, and lets them import Balsa. */
+/** Writes files to a folder, and lets them import Balsa and the guide's `serve.mjs`. */
 export function writeApp(folder: string, files: Record<string, string>): void {
   const imports = {
     "@balsa/balsa": import.meta.resolve("../../mod.ts"),
     "@balsa/balsa/http": import.meta.resolve("../../kv/http/mod.ts"),
   };
-  for (const [name, text] of Object.entries({ ...files, "deno.json": JSON.stringify({ imports, lock: false }) })) {
+  const shared = {
+    "deno.json": JSON.stringify({ imports, lock: false }),
+    "serve.mjs": blockOf("frameworks", "serve.mjs"),
+  };
+  for (const [name, text] of Object.entries({ ...files, ...shared })) {
     Deno.writeTextFileSync(`${folder}/${name}`, text);
   }
 }

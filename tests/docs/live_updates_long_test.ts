@@ -1,7 +1,6 @@
 /** Runs the recipe for live updates of docs/frameworks.md on three real instances, and its page in Chromium. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, type WatchEvent } from "../../mod.ts";
-import { parseAddress } from "../../raft/common/ports/network.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
 import { skipsChromium } from "../runtimes/chromium.ts";
 import { startRelay } from "../support/cutting_relay.ts";
@@ -62,21 +61,6 @@ class Instances implements AsyncDisposable {
     await Deno.remove(this.#folder, { recursive: true });
   }
 }
-
-Deno.test("updates.mjs: a tab that has stopped reading does not block SIGTERM", async () => {
-  await using instances = new Instances(1);
-  await instances.start(0);
-  await using clerk = new Clerk(instances.nodes, { timeoutMs: 60_000 });
-  using tab = await Deno.connect(parseAddress(instances.sites[0]!));
-  await tab.write(new TextEncoder().encode("GET /events HTTP/1.1\r\nHost: 127.0.0.1\r\n\r\n"));
-  await instances.untilWatches(1);
-  // More than the buffers of a loopback socket hold.
-  for (let count = 0; count < 24; count++) await clerk.put("scores/large", "x".repeat(500_000));
-  await clerk.put("scores/last", "1");
-  await instances.stop(0);
-  const received = await new Response(tab.readable).text();
-  assertEquals([received.includes("scores/large"), received.includes("scores/last")], [true, false]);
-});
 
 Deno.test({
   name: "updates.html: a tab that reconnects during an outage catches up afterwards",

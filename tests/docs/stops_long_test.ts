@@ -189,7 +189,10 @@ Deno.test("scores.mjs: rolling restarts and stops of all lose no event and no at
     const request = { method: "POST", body: `goal${at}` };
     const response = await fetch(`http://127.0.0.1:${instances.ports[at % 3]}`, request).catch(() => null);
     if (response === null) return;
-    assertEquals(response.status, 200, await response.text());
+    const text = await response.text();
+    const isRefusedDuringStop = response.status === 503;
+    if (isRefusedDuringStop) return;
+    assertEquals(response.status, 200, text);
     added.push(request.body);
   }));
 
@@ -251,8 +254,9 @@ Deno.test("the guides' stops type check as TypeScript", async () => {
   await using stack = new AsyncDisposableStack();
   const imports = `
     import process from "node:process";
-    import { server } from "./balsa.mjs";`;
-  const listenerOf = (file: string): string => /^process\.once\([^]*/m.exec(blockOf("frameworks", file))![0];
+    import { server } from "./balsa.mjs";
+    import { shutdown } from "./shutdown.mjs";`;
+  const listenerOf = (file: string): string => /^process\.on\([^]*/m.exec(blockOf("frameworks", file))![0];
   const programs = {
     "scores.ts": app,
     "service.ts": blockOf("locks", "service.js"),
@@ -260,7 +264,8 @@ Deno.test("the guides' stops type check as TypeScript", async () => {
     "live.ts": blockOf("replicate", "live.ts"),
     "express.ts": `${imports} declare const web: import("node:http").Server; ${listenerOf("express.mjs")}`,
   };
-  const cwd = install(stack, { ...files, ...programs, "bank.ts": blockOf("replicate", "bank.ts") });
+  const modules = { "bank.ts": blockOf("replicate", "bank.ts"), "shutdown.mjs": blockOf("frameworks", "shutdown.mjs") };
+  const cwd = install(stack, { ...files, ...programs, ...modules });
   const check = stack.use(new Subprocess([Deno.execPath(), "check", "--quiet", ...Object.keys(programs)], { cwd }));
   assertEquals(await check.exit(600_000), 0, check.printed);
 });

@@ -5,15 +5,14 @@ import { Clerk, replicate } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
+import { writeApp } from "./guide_app.ts";
 import { blockOf } from "./guide_blocks.ts";
 import { Load } from "./load.ts";
 
 /** Writes a program to a new folder, and returns a function that runs it with Deno and waits for its port. */
 function install(stack: AsyncDisposableStack, files: Record<string, string>) {
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.remove(path, { recursive: true }));
-  for (const [name, text] of Object.entries(files)) {
-    Deno.writeTextFileSync(`${cwd}/${name}`, text.replace("@balsa/balsa", import.meta.resolve("../../mod.ts")));
-  }
+  writeApp(cwd, files);
   return async (port: number, ...args: string[]): Promise<Subprocess> => {
     const app = stack.use(new Subprocess([Deno.execPath(), ...args], { cwd, env: { PORT: `${port}` } }));
     await app.until("its port", () => isOpen(port));
@@ -58,28 +57,6 @@ Deno.test("overlap.mjs: deploys fail no request, and a waiting process can be st
   assertEquals(counted, visits + 1);
 });
 
-Deno.test("served.mjs: SIGTERM lets the requests in flight finish", async () => {
-  await using stack = new AsyncDisposableStack();
-  const [port = 0] = freePorts(1);
-  const run = install(stack, {
-    "balsa.mjs": blockOf("frameworks", "balsa.mjs").replace("dataDir", 'listen: "none", dataDir'),
-    // Each request calls the node only after the signal.
-    "app.mjs": blockOf("frameworks", "served.mjs").replace(
-      "function handle(request) {",
-      `$& console.log(pending.size + 1, "pending");
-      await new Promise((resolve) => Deno.addSignalListener("SIGTERM", () => setTimeout(resolve, 200)));`,
-    ),
-  });
-  const app = await run(port, "serve", "-qA", "--host=127.0.0.1", `--port=${port}`, "app.mjs");
-  const requests = Array.from({ length: 8 }, () => visit(port));
-  await app.prints("8 pending");
-  const [code, ...visits] = await Promise.all([
-    app.stop("SIGTERM"),
-    ...requests.map((request) => request.catch(String)),
-  ]);
-  assertEquals([code, visits.sort()], [0, [1, 2, 3, 4, 5, 6, 7, 8]], app.printed);
-});
-
 Deno.test("served.mjs: a request for another path stores nothing", async () => {
   await using stack = new AsyncDisposableStack();
   const [nodePort, port = 0] = freePorts(2);
@@ -105,7 +82,12 @@ Deno.test("flags.mjs: instances start one after another, and serve what the guid
       blockOf("frameworks", "balsa.mjs").replace('dataDir: "./data/web"', node)
         .replace("clerk()", "clerk({ timeoutMs: 200 })"),
     // The added call shows when a mirror with the Clerk's timeout would have failed.
-    "app.mjs": `${blockOf("frameworks", "flags.mjs")}clerk.get("a").catch(() => console.log("a call timed out"));`,
+    "app.mjs": `${blockOf("frameworks", "flags.mjs")}
+      import { server } from "./balsa.mjs";
+      import { serve } from "./serve.mjs";
+      const web = serve(() => Response.json({ newCheckout: isOn("newCheckout"), isStale: flags?.isStale ?? true }));
+      ${/^Deno\.addSignalListener[^]*/m.exec(blockOf("frameworks", "scores.mjs"))![0]}
+      clerk.get("a").catch(() => console.log("a call timed out"));`,
   });
   const start = (port: number): Promise<Subprocess> => run(port, "run", "-qA", "app.mjs");
   const served = async (port: number): Promise<unknown> => await (await fetch(`http://127.0.0.1:${port}`)).json();

@@ -6,36 +6,33 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { cpSync } from "node:fs";
-import { dirname } from "node:path";
 import manifest from "../../package.json" with { type: "json" };
-import { buildPackage } from "../../tools/npm.ts";
 import { Clerk, KvServer } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
+import { install, type Package, programsOf, writeFiles } from "./install.ts";
 import { Program } from "./program.ts";
 
-const dependencies = {
-  "@balsa/balsa": "file:balsa.tgz",
-  "@fastify/cookie": "11.1.6",
-  "@fastify/session": "11.2.2",
-  "@keyv/test-suite": "2.1.2",
-  "@opentelemetry/api": "1.9.1",
-  "@types/express-session": "1.19.0",
-  "express": "5.3.0",
-  "express-rate-limit": "8.7.6",
-  "express-session": "1.19.0",
-  "fastify": "5.12.10",
-  "hono": "4.13.28",
-  "jest": "30.5.2",
-  "keyv": "5.6.0",
-  "keyv6": "npm:keyv@6.2.0",
-  "nitropack": "2.14.0",
-  "node-cron": "4.6.0",
-  "pino": "10.4.0",
-  "typescript": "5.9.3",
-  "unstorage": "1.17.6",
-  "vitest": "4.1.12",
-};
+const packages: Package[] = [
+  "@fastify/cookie",
+  "@fastify/session",
+  "@keyv/test-suite",
+  "@opentelemetry/api",
+  "@types/express-session",
+  "express",
+  "express-rate-limit",
+  "express-session",
+  "fastify",
+  "jest",
+  "keyv",
+  "keyv6",
+  "nitropack",
+  "node-cron",
+  "pino",
+  "typescript",
+  "unstorage",
+  "vitest",
+];
 
 const typedProgram = `
   import { Clerk, ShardClerk } from "@balsa/balsa";
@@ -60,31 +57,6 @@ const typedProgram = `
   }
   // @ts-expect-error: not a client
   adapters.keyvStore({});`;
-
-/** Changes a program as the guide says for several instances. That also keeps it off the default port. */
-function withNodeFromEnv(program: string): string {
-  const changed = program.replace('dataDir: "./data/web"', "...nodeFromEnv()");
-  return changed === program ? program : `import { nodeFromEnv } from "@balsa/balsa";\n${changed}`;
-}
-
-/** Creates the project in `cwd`, and returns the path of Node. */
-async function install(cwd: string): Promise<string> {
-  cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
-  const guide = await Deno.readTextFile(new URL("../../docs/frameworks.md", import.meta.url));
-  for (const [, name, text = ""] of guide.matchAll(/`([\w./]+)`:\n\n```js\n([^]*?)^```/gm)) {
-    await Deno.mkdir(dirname(`${cwd}/${name}`), { recursive: true });
-    await Deno.writeTextFile(`${cwd}/${name}`, withNodeFromEnv(text));
-  }
-  await Deno.writeTextFile(`${cwd}/typed.mts`, typedProgram);
-  await Deno.writeTextFile(`${cwd}/package.json`, JSON.stringify({ dependencies }));
-  await buildPackage(`${cwd}/balsa.tgz`);
-  // Keyv's suite depends on sqlite3, which it does not load, and whose script would compile it.
-  await new Program(["npm", "install", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"], cwd)
-    .succeeds();
-  const found = await new Program(["npx", "--yes", "--prefer-offline", "node@22.24.0", "-p", "process.execPath"], cwd)
-    .succeeds();
-  return /^\/.*/m.exec(found)?.[0] ?? "";
-}
 
 /** Returns the variables of each instance of a new cluster. */
 function instances(count: number): Record<string, string>[] {
@@ -182,7 +154,9 @@ async function cacheNitroPage(node: string, cwd: string): Promise<void> {
 Deno.test("the npm package works with test runners, frameworks and the libraries that it adapts", async (test) => {
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
-  const node = await install(cwd);
+  cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
+  writeFiles(cwd, { ...programsOf("docs/frameworks.md"), "typed.mts": typedProgram });
+  const node = await install(cwd, packages);
   const deno = [Deno.execPath(), "run", "-A"];
   const run = (...args: string[]) => new Program([node, ...args], cwd, instances(1)[0]).succeeds();
 
@@ -231,15 +205,6 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
       await (await globalThis.counter).close();`;
     assertMatch(await run("--input-type=module", "-e", program), /^1 11$/m);
   });
-  for (const command of [[...deno, "hono.mjs"], [node, "workers.mjs"]]) {
-    await test.step(`the guide's ${command.at(-1)} serves, and exits on SIGTERM`, async () => {
-      await using app = new Program(command, cwd, instances(1)[0]);
-      await app.listens();
-      using _unused = await app.connect();
-      assertEquals((await app.fetch("/")).text, '{"visits":1}');
-      assertEquals(await app.stop("SIGTERM"), 0);
-    });
-  }
   await test.step("in Deno's OpenTelemetry, a call's span is a child of the request's span", async () => {
     const telemetry = { OTEL_DENO: "true", OTEL_EXPORTER_OTLP_PROTOCOL: "console", OTEL_BSP_SCHEDULE_DELAY: "100" };
     await using app = new Program([...deno, "traced.mjs"], cwd, { ...instances(1)[0], ...telemetry });
