@@ -11,6 +11,7 @@ import { maxValueBytes } from "../limits.ts";
 import type { Value } from "../values.ts";
 import { warnAbout } from "../../raft/common/arguments.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { isBytes } from "../../raft/common/encoding/realms.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Options of the adapters for Keyv, unstorage and sessions. */
@@ -64,5 +65,5 @@ export function writerOf(
 function isRefusedForSize(error: unknown, value: Value): boolean {
   if (error instanceof ClerkError && error.code === "storeFull") return true;
   if (typeof value === "string") return utf8Bytes(value) > maxValueBytes;
-  return value instanceof Uint8Array && value.length > maxValueBytes;
+  return isBytes(value) && value.length > maxValueBytes;
 }

@@ -9,6 +9,7 @@ import type { ReadResult } from "../state/store.ts";
 import type { Value } from "../values.ts";
 import { warnAbout } from "../../raft/common/arguments.ts";
 import { describeType } from "../../raft/common/encoding/fields.ts";
+import { isDate } from "../../raft/common/encoding/realms.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /**
@@ -82,7 +83,7 @@ function warnIfLossy(name: string, part: unknown): void {
 }
 
 function isInvalidDate(part: unknown): boolean {
-  return part instanceof Date && Number.isNaN(part.getTime());
+  return isDate(part) && Number.isNaN(part.getTime());
 }
 
 /** A replacer sees the result of `toJSON`. Returns the Buffer or invalid Date behind `part`, or else `part`. */

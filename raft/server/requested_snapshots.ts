@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { isBytes } from "../common/arguments.ts";
+import { isBytes } from "../common/encoding/realms.ts";
 import type { LogIndex } from "../core/types.ts";
 import { DiskFullError } from "../storage/storage.ts";
 import { NotDoneError } from "../node/pending/errors.ts";

@@ -7,6 +7,7 @@
  */
 import { Buffer } from "node:buffer";
 import type { CborValue } from "./cbor_value.ts";
+import { isBytes } from "./realms.ts";
 import { truncate } from "./truncate.ts";
 
 /** Limits of a string or byte array. */
@@ -75,8 +76,8 @@ export function textProblem(text: unknown, limits: TextLimits): string | null {
 
 /** Validates a string or byte array. Returns null if it is valid, otherwise the reason. */
 export function valueProblem(value: unknown, limits: TextLimits): string | null {
-  if (value instanceof Uint8Array) return sizeProblem(value.length, limits);
   if (typeof value !== "string") {
+    if (isBytes(value)) return sizeProblem(value.length, limits);
     return `${limits.name} is ${describeType(value)}; give a string or a Uint8Array${limits.advice ?? ""}`;
   }
   return sizeProblem(textSize(value, limits.most), limits) ?? surrogateProblem(value, limits, ", or bytes");

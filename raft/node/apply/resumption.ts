@@ -20,7 +20,7 @@
  *
  * @module
  */
-import { isBytes } from "../../common/arguments.ts";
+import { isBytes } from "../../common/encoding/realms.ts";
 import { describeType } from "../../common/encoding/fields.ts";
 import { messageOf } from "../../common/errors/errors.ts";
 import type { EntryId, LogIndex, SnapshotMeta } from "../../core/types.ts";

@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { isBytes } from "../../common/arguments.ts";
+import { isBytes } from "../../common/encoding/realms.ts";
 import type { Pool } from "../../common/encoding/cbor_writer.ts";
 import { describeType } from "../../common/encoding/fields.ts";
 

@@ -9,6 +9,7 @@
  */
 import { Buffer } from "node:buffer";
 import { types } from "node:util";
+import { isBytes, isObjectPrototype } from "../../../common/encoding/realms.ts";
 import { entriesOf, type Properties } from "./container.ts";
 import { replicatedMessages } from "./replicated_messages.ts";
 import { shareAcrossCopies } from "../../../common/errors/errors.ts";
@@ -293,13 +294,12 @@ function emptyLikeForeign(value: object, prototype: object): object | null {
   // Check only the prototype's own properties. A subclass inherits the same properties, but must be rejected.
   const owns = (key: string): boolean => Object.hasOwn(prototype, key);
   const tag = Object.hasOwn(prototype, Symbol.toStringTag) ? Reflect.get(prototype, Symbol.toStringTag) : undefined;
-  if (owns("isPrototypeOf") && Object.getPrototypeOf(prototype) === null) return Object.create(null);
+  if (isObjectPrototype(prototype)) return Object.create(null);
   if (Array.isArray(value) && Array.isArray(prototype)) return [];
   if (tag === "Map") return new Map();
   if (tag === "Set") return new Set();
   if (owns("getTime") && (types.isDate(value) || isOldRun())) return new Date(NaN);
-  const isBytes = ArrayBuffer.isView(value) && Reflect.get(value, Symbol.toStringTag) === "Uint8Array";
-  return isBytes ? new Uint8Array(value.byteLength) : null;
+  return isBytes(value) ? new Uint8Array(value.byteLength) : null;
 }
 
 /** Options of a copy. */
