@@ -4,6 +4,7 @@
  * @module
  */
 import { truncate, truncatedMessageOf } from "../../../raft/common/encoding/truncate.ts";
+import { isError } from "../../../raft/common/errors/errors.ts";
 
 /** How many characters a failed job keeps. */
 const maxLength = 1_000;
@@ -29,7 +30,7 @@ function causeOf(error: unknown): unknown {
   try {
     // For a host with several addresses, Node gives an AggregateError without a message.
     const cause = error instanceof AggregateError ? error.cause ?? error.errors[0] : Object(error).cause;
-    return cause instanceof Error || typeof cause === "string" ? cause : undefined;
+    return isError(cause) || typeof cause === "string" ? cause : undefined;
   } catch {
     return undefined;
   }
