@@ -1,7 +1,8 @@
 /** A call with invalid arguments fails immediately with a helpful message, and later calls still work. */
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { Barrier, Clerk, ClerkError, Election, Lock, ShardClerk } from "../../../kv/mod.ts";
+import { Barrier, Clerk, ClerkError, Election, KvServer, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { settle } from "../../support/manual_clock.ts";
+import { captureWarnings } from "../../support/warnings.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
 /** Casts any value to the expected type, to imitate an unchecked value such as the result of `request.json()`. */
@@ -153,5 +154,23 @@ Deno.test("Clerk: the constructor rejects a server list that is not a non-empty 
   for (const servers of ["127.0.0.1:7001", 42, undefined, [42], []]) {
     assertThrows(() => new Clerk(wrong(servers)), ClerkError, "give a");
     assertThrows(() => new ShardClerk(wrong(servers)), ClerkError, "give a");
+  }
+});
+
+Deno.test("a client's option for a key prefix warns that all keys are shared", async () => {
+  await using server = await KvServer.inMemory();
+  const clients = [
+    (options: object) => server.clerk(options),
+    (options: object) => new Clerk(["n1:1"], options),
+    (options: object) => new ShardClerk(["n1:1"], options),
+  ];
+  for (const name of ["keyPrefix", "prefix", "namespace"]) {
+    for (const create of clients) {
+      using warnings = captureWarnings();
+      // The harmless mistake of a call must not use up the one warning.
+      await server.clerk().get("a", { [name]: "ada/" });
+      await create({ [name]: "ada/" }).close();
+      assertMatch(warnings.lines.at(-1)!, new RegExp(`"${name}"; keys get no prefix, so all clients .* share them`));
+    }
   }
 });
