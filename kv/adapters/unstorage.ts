@@ -9,7 +9,7 @@ import type { KeyCalls } from "../client/key_calls.ts";
 import type { KeyAndVersion, Page } from "../client/options.ts";
 import type { Value } from "../values.ts";
 
-/** The methods that unstorage requires of a driver. This one also writes, clears and watches. */
+/** The methods that unstorage requires of a driver. */
 export interface UnstorageDriver {
   /** Whether a key exists. */
   hasItem(key: string): Promise<boolean>;
@@ -19,6 +19,14 @@ export interface UnstorageDriver {
   getKeys(base?: string): Promise<string[]>;
 }
 
+/** A driver that also writes, as Astro's sessions require. Its other methods are only for unstorage. */
+export interface WritableUnstorageDriver extends UnstorageDriver {
+  /** Writes a value. `ttl` is in seconds. */
+  setItem(key: string, value: string, options?: { readonly ttl?: number }): Promise<void>;
+  /** Deletes a key. */
+  removeItem(key: string): Promise<void>;
+}
+
 /**
  * Returns the `driver` for `createStorage({ driver })`. The default prefix is "unstorage/".
  *
@@ -26,7 +34,7 @@ export interface UnstorageDriver {
  * where you need a `Buffer`. If unstorage's `watch` falls so far behind that the servers have discarded its changes, it
  * reports every key as updated, and continues. It misses the removals in that gap.
  */
-export function unstorageDriver(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): UnstorageDriver {
+export function unstorageDriver(clerk: KeyCalls, options: ExpiringAdapterOptions = {}): WritableUnstorageDriver {
   const { prefix, ttlMs } = checkedOptions("unstorageDriver()", clerk, options, "unstorage/");
   const write = writerOf(clerk, ttlMs);
   const watches = new Set<AsyncDisposable>();
@@ -42,12 +50,13 @@ export function unstorageDriver(clerk: KeyCalls, options: ExpiringAdapterOptions
     hasItem: async (key: string) => await getItemRaw(key) !== null,
     async getItem(key: string) {
       const value = await getItemRaw(key);
-      return value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
+      return value === null || typeof value === "string" ? value : new TextDecoder().decode(value);
     },
     getItemRaw,
     setItem,
     setItemRaw: setItem,
-    removeItem: (key: string) => clerk.delete(prefix + key),
+    // unstorage's type allows no result, but a program in JavaScript may use it.
+    removeItem: (key: string) => clerk.delete(prefix + key) as Promise<unknown> as Promise<void>,
     clear: (base = "") => clerk.deletePrefix(prefix + base),
     async getKeys(base = "") {
       const keys: string[] = [];

@@ -19,11 +19,13 @@ const packages: Package[] = [
   "@keyv/test-suite",
   "@opentelemetry/api",
   "@types/express-session",
+  "cacheable",
   "express",
   "express-rate-limit",
   "express-session",
   "fastify",
   "jest",
+  "jsdom",
   "keyv",
   "keyv6",
   "nitropack",
@@ -42,12 +44,16 @@ const typedProgram = `
   import session from "express-session";
   import fastifySession from "@fastify/session";
   import Fastify from "fastify";
-  import Keyv from "keyv";
+  import Keyv, { type KeyvStoreAdapter } from "keyv";
   import Keyv6 from "keyv6";
   import { setRunCoordinator } from "node-cron";
-  import { createStorage } from "unstorage";
+  import { createStorage, type Driver } from "unstorage";
   for (const clerk of [new Clerk([], { tracer: trace.getTracer("balsa") }), new ShardClerk([])]) {
     new Keyv({ store: adapters.keyvStore(clerk) });
+    // Keyv's option accepts any value, but wrappers such as Cacheable ask for this type.
+    adapters.keyvStore(clerk) satisfies KeyvStoreAdapter;
+    // Astro's sessions ask for these methods.
+    adapters.unstorageDriver(clerk) satisfies Required<Pick<Driver, "getItem" | "setItem" | "removeItem">>;
     new Keyv6({ store: adapters.keyvStore(clerk) });
     createStorage({ driver: adapters.unstorageDriver(clerk) });
     session({ secret: "", store: adapters.sessionStore(clerk, session) });
@@ -165,7 +171,10 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
     assertMatch(await run("node_modules/.bin/jest", ...flags, "jest.spec"), /Tests: +11 passed/);
   });
   await test.step("Vitest, with the adapters and Keyv's own suite", async () => {
-    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +56 passed/);
+    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +59 passed/);
+  });
+  await test.step("Vitest's jsdom, whose Uint8Array is not that of Node", async () => {
+    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "jsdom.spec"), /Tests +1 passed/);
   });
   await test.step("require() gives the same copy as import, where Node supports that", async () => {
     const program = 'import("@balsa/balsa").then(({ Clerk }) => console.log(Clerk === require("@balsa/balsa").Clerk))';

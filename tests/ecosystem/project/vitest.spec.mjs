@@ -1,10 +1,13 @@
 import * as balsa from "@balsa/balsa";
 import { keyvStore, rateLimitStore, sessionStore, unstorageDriver } from "@balsa/balsa/adapters";
 import keyvSuite, { keyvIteratorTests } from "@keyv/test-suite";
+import { Cacheable } from "cacheable";
 import { rateLimit } from "express-rate-limit";
 import session from "express-session";
 import Keyv from "keyv";
 import Keyv6 from "keyv6";
+import { spawnSync } from "node:child_process";
+import process from "node:process";
 import { promisify } from "node:util";
 import { createStorage } from "unstorage";
 import * as vitest from "vitest";
@@ -39,6 +42,25 @@ describe("adapters", () => {
       expect(await Array.fromAsync(inner.iterator())).toEqual([["long", ""]]);
     },
   );
+
+  test("Cacheable renames its one Keyv instance without a warning", async () => {
+    const warn = vitest.vi.spyOn(console, "warn");
+    vitest.onTestFinished(() => warn.mockRestore());
+    await new Cacheable({ secondary: new Keyv({ store: keyvStore(clerk) }), namespace: "app" }).set("a", 1);
+    expect([await clerk.count({ prefix: "keyv/app/" }), warn.mock.calls]).toEqual([1, []]);
+  });
+
+  test.each(["keyv", "keyv6"])("two instances of %s that share an adapter cause a warning", (name) => {
+    const program = `import { Clerk } from "@balsa/balsa";
+      import { keyvStore } from "@balsa/balsa/adapters";
+      import Keyv from "${name}";
+      const store = keyvStore(new Clerk(["127.0.0.1:1"]));
+      new Keyv({ store, namespace: "keyv" }).namespace = "users";
+      console.warn("renamed");
+      new Keyv({ store, namespace: "pages" });`;
+    const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
+    expect(stderr).toMatch(/^renamed\n.*from "users" to "pages"/);
+  });
 
   test("unstorage", async () => {
     const storage = createStorage({ driver: unstorageDriver(clerk) });

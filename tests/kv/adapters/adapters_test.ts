@@ -46,6 +46,7 @@ Deno.test("keyvStore: warns once if its namespace changes after it was set or us
     const store = Object(keyvStore(server.clerk()));
     for (const step of steps) {
       if (step === "get") await store.get("key");
+      else if (step === "attach") store.on("error", () => {});
       else store.namespace = step;
     }
     return warnings.lines;
@@ -54,6 +55,10 @@ Deno.test("keyvStore: warns once if its namespace changes after it was set or us
   assertEquals((await warningsAfter("users", "pages", "posts")).length, 1);
   assertStringIncludes((await warningsAfter("users", undefined)).join(), 'from "users" to ""');
   assertStringIncludes((await warningsAfter("get", "pages")).join(), 'from "" to "pages"');
+  // One instance, which Cacheable renames; two of Keyv 5; two of Keyv 6.
+  assertEquals(await warningsAfter("attach", "keyv", "app", "get"), []);
+  assertStringIncludes((await warningsAfter("attach", "keyv", "attach", "app")).join(), 'from "keyv" to "app"');
+  assertStringIncludes((await warningsAfter("users", "attach", "pages", "attach")).join(), 'from "users" to "pages"');
 });
 
 Deno.test("adapters reject wrong arguments at once", () => {
