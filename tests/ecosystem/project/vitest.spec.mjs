@@ -59,7 +59,7 @@ describe("adapters", () => {
       console.warn("renamed");
       new Keyv({ store, namespace: "pages" });`;
     const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
-    expect(stderr).toMatch(/^renamed\n.*from "users" to "pages"/);
+    expect(stderr).toMatch(/^renamed\n.*If two Keyv instances share it/);
   });
 
   test("unstorage", async () => {
