@@ -162,10 +162,10 @@ export function cpuMsOf(pids: readonly number[]): number {
 
 function cpuMsOfOne(pid: number): number {
   try {
-    // The process name in parentheses may contain any character. utime and stime are the 12th and 13th fields after the
-    // name, and they count ticks of 10 ms.
+    // The process name in parentheses may contain any character. The 12th to 15th fields after the name are the user and
+    // system time of the process and of its ended children, such as Valkey's rewrites. They count ticks of 10 ms.
     const fields = Deno.readTextFileSync(`/proc/${pid}/stat`).split(") ").at(-1)?.split(" ") ?? [];
-    return 10 * (Number(fields[11]) + Number(fields[12]));
+    return 10 * (Number(fields[11]) + Number(fields[12]) + Number(fields[13]) + Number(fields[14]));
   } catch {
     return NaN;
   }

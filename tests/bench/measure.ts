@@ -29,18 +29,39 @@ export type Operation = (done: () => void) => void;
 
 /** Keeps `concurrency` calls in flight for `seconds`, after a warm-up that lasts a tenth as long. */
 export async function measure(concurrency: number, seconds: number, operation: Operation): Promise<Measurement> {
-  await runFor(concurrency, seconds / 10, operation);
+  await measureAtOnce(concurrency, seconds / 10, operation);
   return await measureAtOnce(concurrency, seconds, operation);
 }
 
-/** Like {@link measure}, without the warm-up. Also returns the number of calls. */
-export async function measureAtOnce(
+/** A {@link Measurement} with its number of calls. */
+export interface CountedMeasurement extends Measurement {
+  readonly calls: number;
+}
+
+/** Like {@link measure}, without the warm-up. */
+export function measureAtOnce(concurrency: number, seconds: number, operation: Operation): Promise<CountedMeasurement> {
+  const endMs = performance.now() + seconds * 1000;
+  return measureWhile(concurrency, (nowMs) => nowMs < endMs, operation);
+}
+
+/** Like {@link measureAtOnce}, until `end` settles. */
+export function measureUntil(
   concurrency: number,
-  seconds: number,
+  end: Promise<unknown>,
   operation: Operation,
-): Promise<Measurement & { readonly calls: number }> {
+): Promise<CountedMeasurement> {
+  let isOver = false;
+  void end.finally(() => isOver = true);
+  return measureWhile(concurrency, () => !isOver, operation);
+}
+
+async function measureWhile(
+  concurrency: number,
+  goesOn: (nowMs: number) => boolean,
+  operation: Operation,
+): Promise<CountedMeasurement> {
   const startMs = performance.now();
-  const durations = await runFor(concurrency, seconds, operation);
+  const durations = await runWhile(concurrency, goesOn, operation);
   const elapsedMs = performance.now() - startMs;
   const sorted = Float64Array.from(durations).sort();
   const at = (share: number): number => sorted[Math.min(sorted.length - 1, Math.floor(sorted.length * share))] ?? NaN;
@@ -54,17 +75,16 @@ export async function measureAtOnce(
   };
 }
 
-function runFor(concurrency: number, seconds: number, operation: Operation): Promise<number[]> {
+function runWhile(concurrency: number, goesOn: (nowMs: number) => boolean, operation: Operation): Promise<number[]> {
   const { promise, resolve } = Promise.withResolvers<number[]>();
   const durations: number[] = [];
-  const endMs = performance.now() + seconds * 1000;
   let running = concurrency;
   const next = (): void => {
     const startMs = performance.now();
     operation(() => {
       const nowMs = performance.now();
       durations.push(nowMs - startMs);
-      if (nowMs < endMs) next();
+      if (goesOn(nowMs)) next();
       else if (--running === 0) resolve(durations);
     });
   };

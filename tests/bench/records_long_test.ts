@@ -11,7 +11,8 @@ Deno.test("bench: every mix and every steady load has a result", async () => {
     await outputOf(Deno.execPath(), ["task", "bench", ...tiny], { cwd: new URL("../..", import.meta.url) });
     const { sections } = JSON.parse(await Deno.readTextFile(json));
     const [mixes, steady, single, bulk, recovery, ...growing] = sections.map(({ tables }) => tables[0].rows);
-    for (const name of ["Balsa", "Balsa, lease reads"]) assertEquals(mixes.filter((row) => row[1] === name).length, 7);
+    const rowCounts = ["Balsa", "Balsa, lease reads"].map((name) => mixes.filter((row) => row[1] === name).length);
+    assertEquals(rowCounts, [8, 2]);
     assertEquals([steady[0], ...single, ...bulk, ...recovery].map(([name]) => name), [
       "Balsa",
       "Balsa",

@@ -4,6 +4,7 @@
  * @module
  */
 import { CommandLine } from "../support/command_line.ts";
+import { allMixes } from "./records/workloads.ts";
 
 /** The workload sizes of the parts. */
 export interface Sizes {
@@ -33,6 +34,8 @@ export interface Sizes {
   readonly shardedMebibytes: number;
   /** The number of trials for each kind of leader failure, or for each system in a comparison. */
   readonly trials: number;
+  /** The letters of the mixes that the part "mixes" runs; all by default. */
+  readonly mixes?: readonly string[] | undefined;
 }
 
 /** The default sizes. A run takes several minutes. */
@@ -81,7 +84,7 @@ export type PeerName = typeof peerNames[number];
 /** The usage message of the benchmark. */
 export const usage = `deno task bench [--quick] [--only PART,PART…] [--json FILE] [--html FILE]
                 [--seconds N] [--puts N] [--entries N] [--keys N] [--clerks N] [--appends N] [--members 3,5,7]
-                [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N]
+                [--missed-mebibytes N] [--text-mebibytes N] [--sharded-mebibytes N] [--trials N] [--mixes A,B…]
 deno task bench --against PEER,PEER… [--seconds N] [--trials N] [--json FILE] [--html FILE] [--chart FILE]
 Peers: ${peerNames.join(", ")}, or all. The variable ETCD names another etcd than the one on the path.
 The variable RUNTIME names a Node or Bun for the nodes of the part "releases",
@@ -126,7 +129,7 @@ const sizeOptions = [
 /** Parses the command line. Throws if it is invalid. */
 export function benchArguments(args: readonly string[]): BenchArguments {
   const line = new CommandLine(args, {
-    options: [...sizeOptions, "members", "only", "against", "json", "html", "chart"],
+    options: [...sizeOptions, "members", "mixes", "only", "against", "json", "html", "chart"],
     switches: ["quick"],
   });
   const [only, against, chart] = [line.string("only"), line.string("against"), line.string("chart")];
@@ -162,6 +165,7 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       textMebibytes: size("text-mebibytes", base.textMebibytes),
       shardedMebibytes: size("sharded-mebibytes", base.shardedMebibytes),
       trials: size("trials", base.trials),
+      mixes: line.string("mixes")?.split(",").map(readMix),
     },
     only: only?.split(",") ?? [],
     against: against === undefined ? null : readPeers(against),
@@ -169,6 +173,12 @@ export function benchArguments(args: readonly string[]): BenchArguments {
     html: line.string("html"),
     chart,
   };
+}
+
+function readMix(letter: string): string {
+  const letters = allMixes.map((mix) => mix.letter);
+  if (letters.includes(letter)) return letter;
+  throw new Error(`Cannot run the mix "${letter}": use ${letters.join(", ")}`);
 }
 
 function readPeers(text: string): readonly PeerName[] {

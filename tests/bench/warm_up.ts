@@ -6,9 +6,9 @@
  */
 import { alternating, median } from "./measure.ts";
 
-/** A cold rate covers the first two seconds of a load, or less if the measurements themselves are shorter. */
+/** A cold rate covers the first two seconds of a load. Only a smoke test, of less than a second, cuts that short. */
 export function coldSeconds(seconds: number): number {
-  return Math.min(2, seconds);
+  return seconds < 1 ? seconds : 2;
 }
 
 /** A short period of load. */

@@ -27,12 +27,23 @@ export async function installIoredis(directory: string): Promise<void> {
   await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@5"]);
 }
 
+const serverPrefix = "server-";
+
+/** Returns the directory of each server's log. A rewrite replaces the file that matches {@link baseFile}. */
+export function logDirectories({ directory }: PeerProcesses): string[] {
+  const servers = [...Deno.readDirSync(directory)].filter(({ name }) => name.startsWith(serverPrefix));
+  return servers.map(({ name }) => `${directory}/${name}/appendonlydir`);
+}
+
+/** The snapshot with which a log begins. */
+export const baseFile = /^appendonly\.aof\.(\d+)\.base\./;
+
 /** Starts the servers. Returns the primary's port once the replicas are online. */
 export async function startValkey(processes: PeerProcesses, replicas = 2): Promise<number> {
   const ports = freePorts(1 + replicas);
   const [primary = 0] = ports;
   for (const port of ports) {
-    const directory = await Deno.makeTempDir({ dir: processes.directory });
+    const directory = await Deno.makeTempDir({ dir: processes.directory, prefix: serverPrefix });
     const flags = ["--port", `${port}`, "--dir", directory, "--tcp-backlog", "4096", "--repl-diskless-sync-delay", "0"];
     if (port !== primary) flags.push("--replicaof", "127.0.0.1", `${primary}`);
     processes.start("valkey-server", [...flags, ...durableFlags]);

@@ -20,6 +20,9 @@ interface Connection {
   zrangebylex(key: string, ...range: (string | number)[]): Promise<string[]>;
   get(key: string): Promise<unknown>;
   pipeline(commands: string[][]): { exec(): Promise<[error: Error | null, reply: unknown][]> };
+  config(action: "set", name: string, value: string): Promise<unknown>;
+  psubscribe(pattern: string): Promise<unknown>;
+  on(event: "pmessage", listener: () => void): void;
   disconnect(): void;
 }
 
@@ -49,8 +52,8 @@ export class ValkeyClient {
   }
 
   /** Resolves once two of the three servers have synced the value. */
-  put(key: string, value: string): Promise<void> {
-    return this.write(["set", key, value]);
+  put(key: string, value: string, ttlMs?: number): Promise<void> {
+    return this.write(ttlMs === undefined ? ["set", key, value] : ["set", key, value, "PX", `${ttlMs}`]);
   }
 
   /** Like {@link put}, for any command. */

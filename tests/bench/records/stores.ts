@@ -10,13 +10,16 @@ import { freePorts } from "../../support/free_ports.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 import { untilListening } from "../bare_client.ts";
-import { type Cost, cpuMsOf, fail, measureCost } from "../load.ts";
+import { fail } from "../load.ts";
+import { type CountedMeasurement, measureUntil } from "../measure.ts";
 import { EtcdCluster, etcdWithClient } from "../peers/etcd.ts";
 import { missingPackages, PeerProcesses } from "../peers/processes.ts";
-import { installIoredis, startValkey, valkeyPackages } from "../peers/valkey.ts";
-import { connectValkey, ValkeyClient } from "../peers/valkey_client.ts";
+import { baseFile, installIoredis, logDirectories, startValkey, valkeyPackages } from "../peers/valkey.ts";
+import { connectValkey, ValkeyClient, type ValkeySettings } from "../peers/valkey_client.ts";
 import { checkOut, load, type Version } from "../sections/releases.ts";
+import { type NewestSnapshots, snapshotsIn } from "./snapshot_cycles.ts";
 import {
+  addTtls,
   fill,
   fillInFlight,
   inFlight,
@@ -27,6 +30,7 @@ import {
   type Records,
   steadyPerSecond,
   steadyPuts,
+  watchedPrefix,
 } from "./workloads.ts";
 
 /** A running store that holds the records. */
@@ -36,7 +40,18 @@ export interface Store {
   readonly pids: readonly number[];
   /** The same servers, read by lease. */
   readonly byLease?: Store;
-  mix(mix: Mix, seconds: number): Promise<Pick<Cost, "perSecond" | "p99Ms" | "cpuMicroseconds">>;
+  /** Missing if the store has no snapshot cycle. */
+  readonly newestSnapshots?: NewestSnapshots;
+  /** By default, a store runs every mix. */
+  supports?(mix: Mix): boolean;
+  /** Prepares a mix with `hasTtlsAndWatch`, until `stack` is disposed of. */
+  addTtlsAndWatch?(stack: AsyncDisposableStack): Promise<void>;
+  /** Runs a mix until `end`. A store without snapshot cycles may instead run it for `seconds`. */
+  mix(
+    mix: Mix,
+    seconds: number,
+    end: Promise<unknown>,
+  ): Promise<Pick<CountedMeasurement, "calls" | "perSecond" | "p99Ms">>;
   steady(seconds: number): Promise<Latencies>;
   /** Returns the number of terms that have begun since the previous call, or since before the fill. */
   elections?(): Promise<number>;
@@ -81,8 +96,8 @@ function storeOf(name: string, pids: readonly number[], client: RecordClient, re
   return {
     name,
     pids,
-    mix: (mix, seconds) =>
-      measureCost(pids, inFlight, seconds, (done) => void mixedCall(client, records.keys, mix).then(done, fail)),
+    mix: (mix, _seconds, end) =>
+      measureUntil(inFlight, end, (done) => void mixedCall(client, records.keys, mix).then(done, fail)),
     steady: (seconds) => steadyPuts(client, records, sleep(1000 * seconds)),
   };
 }
@@ -92,7 +107,7 @@ function clientOf(clerk: Clerk, consistency: Consistency, { ttlMs }: Records): R
   return {
     get: (key) => clerk.get(key, { consistency }),
     scan: (from, limit) => clerk.range({ from, limit, consistency }),
-    put: (key, value) => clerk.put(key, value, options),
+    put: (key, value, ttlMs) => clerk.put(key, value, ttlMs === undefined ? options : { ttlMs }),
     insert: (key, value) => clerk.put(key, value, options),
   };
 }
@@ -110,10 +125,19 @@ async function balsaStore(
   const elections = await electionCounter(nodes);
   await fill(client, records);
   const pids = nodes.ids.map((id) => nodes.pid(id));
-  const byLease = storeOf(`${name}, lease reads`, pids, clientOf(clerk, "lease", records), records);
+  const newestSnapshots = snapshotsIn(nodes.ids.map((id) => nodes.dataDir(id)), /^snapshot-(\d+)-\d+\.snap$/);
   return {
     ...storeOf(name, pids, client, records),
-    byLease,
+    newestSnapshots,
+    byLease: {
+      ...storeOf(`${name}, lease reads`, pids, clientOf(clerk, "lease", records), records),
+      newestSnapshots,
+      supports: ({ read, readShare }) => read === "get" && readShare > 0.5,
+    },
+    async addTtlsAndWatch(stack) {
+      await addTtls(stack, client, records);
+      watchBalsa(stack, clerk);
+    },
     nodes,
     client,
     elections,
@@ -127,6 +151,35 @@ async function balsaStore(
       await new MembersClient(join, { ...realPlatform, timeoutMs: 600_000 }).add(id, settings.listen);
     },
   };
+}
+
+/** Reads the changes of the watched prefix for as long as `stack` lives. Fails if there were none. */
+function watchBalsa(stack: AsyncDisposableStack, clerk: Clerk): void {
+  const stop = new AbortController();
+  let changes = 0;
+  const reading = (async () => {
+    for await (const _ of clerk.watch({ prefix: watchedPrefix }, { signal: stop.signal })) changes++;
+  })().catch((error) => stop.signal.aborted || fail(error));
+  stack.defer(async () => {
+    stop.abort();
+    await reading;
+    if (changes === 0) throw new Error("Balsa's watch has reported no change");
+  });
+}
+
+/** Like {@link watchBalsa}, with keyspace notifications. Unlike a watch, they have no values, and cannot be resumed. */
+async function watchValkey(stack: AsyncDisposableStack, settings: ValkeySettings): Promise<void> {
+  const connect = () => stack.adopt(connectValkey(settings), (one) => one.disconnect());
+  const admin = connect();
+  await admin.config("set", "notify-keyspace-events", "K$");
+  const subscriber = connect();
+  let changes = 0;
+  subscriber.on("pmessage", () => changes++);
+  await subscriber.psubscribe(`__keyspace@0__:${watchedPrefix}*`);
+  stack.defer(async () => {
+    await admin.config("set", "notify-keyspace-events", "");
+    if (changes === 0) throw new Error("Valkey has reported no change");
+  });
 }
 
 /** Returns a function that counts the terms that have begun since its previous call, or since now. */
@@ -159,11 +212,18 @@ async function valkeyStore(stack: AsyncDisposableStack, records: Records): Promi
   const client: RecordClient = {
     get: (key) => reader.get(key),
     scan: async (from, limit) => reader.mget(await reader.zrangebylex("index", `[${from}`, "+", "LIMIT", 0, limit)),
-    put: (key, value) => writer.put(key, value),
+    put: (key, value, ttlMs) => writer.put(key, value, ttlMs),
     insert: (key, value) => Promise.all([writer.put(key, value), writer.write(["zadd", "index", "0", key])]),
   };
   await fill(client, records);
-  return storeOf("Valkey", processes.pids, client, records);
+  return {
+    ...storeOf("Valkey", processes.pids, client, records),
+    newestSnapshots: snapshotsIn(logDirectories(processes), baseFile),
+    async addTtlsAndWatch(stack) {
+      await addTtls(stack, client, records);
+      await watchValkey(stack, settings);
+    },
+  };
 }
 
 async function etcdStore(stack: AsyncDisposableStack, { keys, record }: Records): Promise<Store> {
@@ -172,17 +232,9 @@ async function etcdStore(stack: AsyncDisposableStack, { keys, record }: Records)
   return {
     name: cluster.name,
     pids: cluster.pids,
-    async mix({ name: _, readShare, ...flags }, seconds) {
-      const beforeMs = cpuMsOf(cluster.pids);
-      const rate = await cluster.load("mix", {
-        ...flags,
-        keys,
-        seconds,
-        "read-share": readShare,
-        "in-flight": inFlight,
-      });
-      return { ...rate, cpuMicroseconds: 1000 * (cpuMsOf(cluster.pids) - beforeMs) / rate.calls };
-    },
+    supports: ({ hasTtlsAndWatch }) => !hasTtlsAndWatch,
+    mix: ({ read, write, record, readShare }, seconds) =>
+      cluster.load("mix", { read, write, record, keys, seconds, "read-share": readShare, "in-flight": inFlight }),
     steady: (seconds) => cluster.load("steady", { keys, record, seconds, "per-second": steadyPerSecond }),
   };
 }

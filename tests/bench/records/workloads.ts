@@ -11,6 +11,10 @@ export const fillInFlight = 256;
 export const steadyPerSecond = 2_000;
 const maxScanned = 100;
 const largeKeys = 200;
+/** It covers 7 % of the keys. */
+export const watchedPrefix = "user4";
+/** No key expires during a run, so that all reads find a record. */
+const mixTtlMs = 3_600_000;
 
 function recordOf(text: string): string {
   const fields = Array.from({ length: 10 }, (_, at) => [`field${at}`, text.padEnd(90, "x")]);
@@ -29,32 +33,37 @@ export interface Records {
 
 /** A random mix of one kind of read and one kind of write. */
 export interface Mix {
+  /** Selects the mix in `--mixes`. */
+  readonly letter: string;
   readonly name: string;
   readonly readShare: number;
   readonly read: "get" | "scan";
   /** "modify" is a get and then a put. As in YCSB, the two are not atomic. */
   readonly write: "update" | "insert" | "modify" | "large";
   readonly record: string;
+  /** Whether a tenth of the keys have a TTL, and {@link watchedPrefix} is watched. */
+  readonly hasTtlsAndWatch?: boolean;
 }
 
 const usual = { read: "get", write: "update", record } as const;
 
-/** The letters are those of YCSB's core workloads. The last two come last, because they change the stored values. */
+/** A to F are YCSB's core workloads. The last two come last, because they change the stored values. */
 export const allMixes: readonly Mix[] = [
-  { ...usual, name: "A: half reads", readShare: 0.5 },
-  { ...usual, name: "B: 95 % reads", readShare: 0.95 },
-  { ...usual, name: "C: only reads", readShare: 1 },
-  { ...usual, name: "E: short scans", readShare: 0.95, read: "scan", write: "insert" },
-  { ...usual, name: "F: read-modify-write", readShare: 0.5, write: "modify" },
-  { ...usual, name: "A, not ASCII", readShare: 0.5, record: recordOf("Zoë – 5 €") },
-  { ...usual, name: "puts of 100 kB", readShare: 0, write: "large", record: record.repeat(100) },
+  { ...usual, letter: "A", name: "A: half reads", readShare: 0.5 },
+  { ...usual, letter: "B", name: "B: 95 % reads", readShare: 0.95 },
+  { ...usual, letter: "C", name: "C: only reads", readShare: 1 },
+  { ...usual, letter: "E", name: "E: short scans", readShare: 0.95, read: "scan", write: "insert" },
+  { ...usual, letter: "F", name: "F: read-modify-write", readShare: 0.5, write: "modify" },
+  { ...usual, letter: "T", name: "A, TTLs and a watch", readShare: 0.5, hasTtlsAndWatch: true },
+  { ...usual, letter: "U", name: "A, not ASCII", readShare: 0.5, record: recordOf("Zoë – 5 €") },
+  { ...usual, letter: "L", name: "puts of 100 kB", readShare: 0, write: "large", record: record.repeat(100) },
 ];
 
 /** A store's client in this process. */
 export interface RecordClient {
   get(key: string): Promise<unknown>;
   scan(from: string, limit: number): Promise<unknown>;
-  put(key: string, value: string): Promise<unknown>;
+  put(key: string, value: string, ttlMs?: number): Promise<unknown>;
   /** Puts a new key, so that scans find it. */
   insert(key: string, value: string): Promise<unknown>;
 }
@@ -79,6 +88,22 @@ export async function fill(client: RecordClient, { keys, record }: Records): Pro
   await runCount(fillInFlight, keys, (done) => void client.insert(keyOf(serial++), record).then(done, fail));
 }
 
+function ttlOf(key: string): number | undefined {
+  return key.endsWith("7") ? mixTtlMs : undefined;
+}
+
+/** Gives a tenth of the keys a TTL, for as long as `stack` lives. */
+export async function addTtls(stack: AsyncDisposableStack, client: RecordClient, records: Records): Promise<void> {
+  const keys = Array.from({ length: records.keys }, (_, number) => keyOf(number)).filter(ttlOf);
+  const putAll = async (ttlMs?: number): Promise<void> => {
+    const rest = [...keys];
+    const putNext = (): Promise<unknown> => client.put(rest.pop() ?? "", records.record, ttlMs);
+    await runCount(fillInFlight, keys.length, (done) => void putNext().then(done, fail));
+  };
+  await putAll(mixTtlMs);
+  stack.defer(() => putAll());
+}
+
 /** Makes one call of a mix. */
 export function mixedCall(client: RecordClient, keys: number, mix: Mix): Promise<unknown> {
   const key = skewedKey(keys);
@@ -87,7 +112,7 @@ export function mixedCall(client: RecordClient, keys: number, mix: Mix): Promise
   }
   switch (mix.write) {
     case "update":
-      return client.put(key, mix.record);
+      return client.put(key, mix.record, mix.hasTtlsAndWatch ? ttlOf(key) : undefined);
     case "insert":
       return client.insert(keyOf(randomBelow(2 ** 32)), mix.record);
     case "modify":

@@ -25,7 +25,7 @@ const keys = 10_000;
 
 const titles = {
   puts: "Durable puts a second (median ms), by calls in flight",
-  cold: "Durable puts a second (median ms) in the first two seconds of new servers, by calls in flight",
+  cold: "Durable puts a second (median ms) in the first SECONDS s of new servers, by calls in flight",
   gets: "Linearizable gets a second (median ms), by calls in flight",
   cpu: "CPU time of the nodes per put in µs, by calls in flight",
 };
@@ -107,7 +107,7 @@ export async function against(names: readonly PeerName[], { seconds, trials }: S
   }
   const kinds = (["puts", "cold", "gets", "cpu"] as const).filter((kind) => found.some(({ table }) => table === kind));
   return {
-    tables: kinds.map((kind) => tableOf(kind, found, trials)),
+    tables: kinds.map((kind) => tableOf(kind, found, { seconds, trials })),
     charts: [{
       title: "Durable puts per second (higher is better)",
       xLabel: "calls in flight",
@@ -125,7 +125,11 @@ function byTitle(kind: keyof typeof titles, found: readonly Series[]): [title: s
 }
 
 /** Builds a table with two rows per system. The first has the median of the trials, and the second has their range. */
-function tableOf(kind: keyof typeof titles, found: readonly Series[], trials: number): Table {
+function tableOf(
+  kind: keyof typeof titles,
+  found: readonly Series[],
+  { seconds, trials }: Pick<Sizes, "seconds" | "trials">,
+): Table {
   const rows = byTitle(kind, found).flatMap(([title, own]) => {
     const cells = levels.map((_, at) => {
       const points = own.flatMap(({ points }) => points[at] ?? []);
@@ -142,7 +146,8 @@ function tableOf(kind: keyof typeof titles, found: readonly Series[], trials: nu
   const note = `100-byte values; three nodes each unless noted; ${
     trials === 1 ? "one trial" : `medians of ${trials} trials`
   }`;
-  return { title: titles[kind], note, columns: ["", ...levels.map((level) => shownNumber(level))], rows };
+  const title = titles[kind].replace("SECONDS", `${coldSeconds(seconds)}`);
+  return { title, note, columns: ["", ...levels.map((level) => shownNumber(level))], rows };
 }
 
 type Rate = Pick<Measurement, "perSecond" | "p50Ms">;

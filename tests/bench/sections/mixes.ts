@@ -1,8 +1,11 @@
 /**
  * Mixes of reads and writes on records of 1 kB, beside Valkey and etcd. The stores take turns in alternating order.
  *
- * A turn lasts until the store's servers are idle, so that a snapshot or a rewrite of the log does not slow the next
- * store. The CPU time of that background work counts against the store's rate, as if it had kept all cores busy.
+ * A turn with writes spans whole snapshot cycles: after its share of the seconds, it goes on until each server has saved
+ * a snapshot or rewritten its log. So it ends as it began, and leaves no snapshot for later.
+ *
+ * The next store starts once the servers are idle. All CPU time that they use between their turns counts against their
+ * rate, as if it had kept all cores busy.
  *
  * @module
  */
@@ -10,69 +13,103 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { cpuMsOf } from "../load.ts";
 import { inTurns, median } from "../measure.ts";
 import { showStep } from "../progress.ts";
+import { untilNextSnapshots } from "../records/snapshot_cycles.ts";
 import { allStores, type Store } from "../records/stores.ts";
 import { allMixes, inFlight, type Mix, record } from "../records/workloads.ts";
-import { type Findings, shownNumber, shownRange } from "../report.ts";
+import { type Findings, shownNumber, shownRange, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
-const maxTurns = 4;
+const maxTurns = 6;
+/** A turn gives up waiting for a snapshot after this multiple of its seconds. */
+const maxStretch = 40;
 /** Servers are idle once they have used at most `idleCpuMs` of CPU time within `pollMs`. */
 const idleCpuMs = 20;
 const pollMs = 250;
 
-type Turn = Awaited<ReturnType<Store["mix"]>>;
+interface Turn {
+  readonly perSecond: number;
+  readonly p99Ms: number;
+  readonly cpuMicroseconds: number;
+  /** Whether it ended with a snapshot of every server. */
+  readonly isWholeCycle: boolean;
+}
 
-/** Waits until the processes are idle, and returns the CPU time that they have used until then, in milliseconds. */
-async function backgroundCpuMs(pids: readonly number[]): Promise<number> {
-  let totalMs = 0;
+/** The CPU time that a store's servers had used when their last turn was over, by their process ids. */
+type CountedCpuMs = Map<Store["pids"], number>;
+
+async function untilIdle(pids: readonly number[]): Promise<void> {
   while (true) {
     const beforeMs = cpuMsOf(pids);
     await sleep(pollMs);
     const usedMs = cpuMsOf(pids) - beforeMs;
-    if (Number.isNaN(usedMs) || usedMs <= idleCpuMs) return totalMs;
-    totalMs += usedMs;
+    if (Number.isNaN(usedMs) || usedMs <= idleCpuMs) return;
   }
 }
 
-async function takeTurn(store: Store, mix: Mix, seconds: number): Promise<Turn> {
-  const { perSecond, p99Ms, cpuMicroseconds } = await store.mix(mix, seconds);
-  const calls = perSecond * seconds;
-  const backgroundMs = await backgroundCpuMs(store.pids);
-  const backgroundSeconds = backgroundMs / 1000 / navigator.hardwareConcurrency;
+/** Resolves when a turn is over, to whether it ends with a snapshot. */
+async function endOfTurn({ newestSnapshots }: Store, mix: Mix, seconds: number): Promise<boolean> {
+  await sleep(1000 * seconds);
+  // The few inserts between scans would take minutes to cause a snapshot.
+  const causesSnapshots = mix.readShare < 1 && mix.read !== "scan";
+  if (!causesSnapshots || newestSnapshots === undefined) return false;
+  return await untilNextSnapshots(newestSnapshots, maxStretch * 1000 * seconds);
+}
+
+async function takeTurn(store: Store, mix: Mix, seconds: number, counted: CountedCpuMs): Promise<Turn> {
+  const end = endOfTurn(store, mix, seconds);
+  const startCpuMs = cpuMsOf(store.pids);
+  const { calls, perSecond, p99Ms } = await store.mix(mix, seconds, end);
+  const loadedCpuMs = cpuMsOf(store.pids) - startCpuMs;
+  await untilIdle(store.pids);
+  const endCpuMs = cpuMsOf(store.pids);
+  const cpuMs = endCpuMs - (counted.get(store.pids) ?? startCpuMs);
+  counted.set(store.pids, endCpuMs);
+  const backgroundSeconds = (cpuMs - loadedCpuMs || 0) / 1000 / navigator.hardwareConcurrency;
   return {
-    perSecond: calls / (seconds + backgroundSeconds),
+    perSecond: calls / (calls / perSecond + backgroundSeconds),
     p99Ms,
-    cpuMicroseconds: cpuMicroseconds + 1000 * backgroundMs / calls,
+    cpuMicroseconds: 1000 * cpuMs / calls,
+    isWholeCycle: await end,
   };
 }
 
-/** Measures each mix on each store for `seconds` in all. */
-export async function mixes({ keys, seconds, trials }: Sizes): Promise<Findings> {
+/** Returns a row for each store that supports the mix. */
+async function measureMix(mix: Mix, all: readonly Store[], turns: number, seconds: number): Promise<Table["rows"]> {
+  await using stack = new AsyncDisposableStack();
+  const stores = all.filter((store) => store.supports?.(mix) ?? true);
+  for (const store of mix.hasTtlsAndWatch ? stores : []) await store.addTtlsAndWatch?.(stack);
+  const counted: CountedCpuMs = new Map();
+  const results = await inTurns(stores, turns, (store) => takeTurn(store, mix, seconds, counted));
+  const [base = []] = results;
+  return results.map((own, at) => [
+    mix.name,
+    stores[at]?.name ?? "",
+    shownRange(own.map(({ perSecond }) => perSecond)),
+    median(own.map(({ p99Ms }) => p99Ms)),
+    median(own.map(({ cpuMicroseconds }) => cpuMicroseconds)),
+    `${own.filter(({ isWholeCycle }) => isWholeCycle).length} of ${own.length}`,
+    shownRange(own.map(({ perSecond }, turn) => (base[turn]?.perSecond ?? NaN) / perSecond)),
+  ]);
+}
+
+/** Measures each mix on each store for at least `seconds` in all. */
+export async function mixes({ keys, seconds, trials, mixes: letters }: Sizes): Promise<Findings> {
+  const chosen = allMixes.filter(({ letter }) => letters?.includes(letter) ?? true);
   await using stack = new AsyncDisposableStack();
   const stores: Store[] = [];
   for (const start of await allStores()) stores.push(await start(stack, { keys, record }));
   if (stores[0]?.byLease) stores.push(stores[0].byLease);
   const turns = Math.min(trials, maxTurns);
-  const turnSeconds = seconds / turns;
-  const rows: (string | number)[][] = [];
-  for (const mix of allMixes) {
+  const rows: Table["rows"][number][] = [];
+  for (const mix of chosen) {
     showStep(mix.name);
-    const results = await inTurns(stores, turns, (store) => takeTurn(store, mix, turnSeconds));
-    const [base = []] = results;
-    for (const [at, own] of results.entries()) {
-      const rate = shownRange(own.map(({ perSecond }) => perSecond));
-      const metrics = ["p99Ms", "cpuMicroseconds"] as const;
-      const medians = metrics.map((metric) => median(own.map((turn) => turn[metric])));
-      const ratios = own.map(({ perSecond }, turn) => (base[turn]?.perSecond ?? NaN) / perSecond);
-      const byOrder = [0, 1].map((order) => median(ratios.filter((_, turn) => turn % 2 === order)));
-      rows.push([mix.name, stores[at]?.name ?? "", rate, ...medians, byOrder.map(shownNumber).join(", ")]);
-    }
+    rows.push(...await measureMix(mix, stores, turns, seconds / turns));
   }
   return {
     tables: [{
       title: "Mixes of reads and writes",
       note: `${shownNumber(keys)} records of 1 kB; ${inFlight} calls in flight; Valkey's reads confirm no leader`,
-      columns: ["mix", "store", "calls/s (range)", "p99 ms", "servers' µs", "Balsa's speed in each order"],
+      columns: ["mix", "store", "calls/s (range)", "p99 ms", "servers' µs", "whole cycles", "Balsa's speed (range)"],
       rows,
     }],
     charts: [],
