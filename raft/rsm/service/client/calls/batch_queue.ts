@@ -41,6 +41,11 @@ export class BatchQueue {
     return (commands ?? linearizable ?? lease ?? stale) !== undefined;
   }
 
+  /** Whether the next call of its kind would join this batch, unless it is full. */
+  isCollecting(batch: Batch): boolean {
+    return batch === this.#collecting[batch.kind];
+  }
+
   /** Returns the batch for the next call of a kind. With `isAlone`, the call gets a separate batch. */
   batchFor(kind: BatchKind, isAlone: boolean, isUrgent: boolean): Batch {
     const { callsPerBatch, bytesPerBatch } = clientLimits;

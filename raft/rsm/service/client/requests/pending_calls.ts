@@ -14,6 +14,7 @@ import { batchesIn, BatchQueue } from "../calls/batch_queue.ts";
 import type { Batch, Call, Lane } from "../calls/calls.ts";
 import type { Link } from "../channels/channel.ts";
 import { FlowControl } from "../calls/flow_control.ts";
+import { WritePace } from "../calls/write_pace.ts";
 import type { SessionManager } from "../session/session_manager.ts";
 
 /** A batch in flight. */
@@ -26,6 +27,7 @@ export interface Sent extends Linked<Sent> {
 export class PendingCalls {
   readonly queue: BatchQueue = new BatchQueue();
   readonly flows: Readonly<Record<Lane, FlowControl>>;
+  readonly writePace: WritePace = new WritePace();
   #count = 0;
   #lastProgressMs = 0;
   readonly #inFlight = new LinkedList<Sent>();
@@ -82,6 +84,7 @@ export class PendingCalls {
     link.inFlight.add(batch);
     link.inFlightBytes += batch.writer.length;
     this.flows[batch.lane].sent(batch);
+    this.writePace.sent(batch);
     return sent;
   }
 
@@ -93,6 +96,7 @@ export class PendingCalls {
     link.inFlight.remove(batch);
     link.inFlightBytes -= batch.writer.length;
     this.flows[batch.lane].ended(batch, reply, nowMs);
+    this.writePace.ended(batch, reply === "done", nowMs);
   }
 
   /** Retries a batch, unless all its calls are settled. */

@@ -1,13 +1,14 @@
 /**
  * Decides which queued batch is sent next, on which connection, and when.
  *
- * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. Under overload, calls
- * wait in the queue, and fail early if they cannot complete in time (`flow_control.ts`).
+ * Calls made in one turn of the event loop form one batch: one request, one log entry, one reply. A small batch of
+ * writes may wait for more (`write_pace.ts`). Under overload, calls wait in the queue, and fail early if they cannot
+ * complete in time (`flow_control.ts`).
  *
  * @module
  */
 import type { LinkedList } from "../../../../common/collections/linked_list.ts";
-import type { Clock } from "../../../../common/ports/clock.ts";
+import type { Clock, Timer } from "../../../../common/ports/clock.ts";
 import { type Reply, replyReader } from "../../../../wire/reply.ts";
 import type { RpcOutcome } from "../../../../wire/rpc_client.ts";
 import { openRequest, readRequest } from "../../protocol.ts";
@@ -47,6 +48,9 @@ export class Sender<Command, Result, Query, Answer> {
   readonly #sendDeferred = (): void => this.#sendAll();
   /** When {@link schedule} was first called in this turn, in monotonic milliseconds; null if it was not. */
   #turnMs: number | null = null;
+  /** Ends the wait of a small batch. Most waits end with an answer, and leave it running for the next. */
+  #paceTimer: Timer | null = null;
+  #isClosing = false;
 
   constructor(
     context: ClientContext<Result>,
@@ -82,9 +86,13 @@ export class Sender<Command, Result, Query, Answer> {
     return this.#turnMs;
   }
 
-  /** Sends the batches that are only waiting for further calls to join them. */
+  /** Sends the batches that are only waiting for further calls to join them, because the client is closing. */
   flush(): void {
+    this.#isClosing = true;
     this.#route.current?.channel.deferredSends.expedite(this.#sendDeferred);
+    if (this.#paceTimer === null) return;
+    this.#paceTimer.cancel();
+    this.#sendAll();
   }
 
   get #isLinkBusy(): boolean {
@@ -125,7 +133,7 @@ export class Sender<Command, Result, Query, Answer> {
         const batch = next;
         next = batch.next;
         const isHeldBack = !batch.isUrgent && !this.#pending.flows[batch.lane].isOpen(nowMs);
-        if (isHeldBack) break;
+        if (isHeldBack || this.#waitsForMoreWrites(batch, nowMs)) break;
         if (isProbing && batch.needsLeader) continue;
         const link = batch.kind === "stale" ? this.#route.channel.staleReads.route(batch, main, nowMs) : main;
         if (link === null) continue;
@@ -136,6 +144,17 @@ export class Sender<Command, Result, Query, Answer> {
       }
     }
     return false;
+  }
+
+  /** Whether a batch is left to grow. If so, an answer or the timer schedules the next attempt. */
+  #waitsForMoreWrites(batch: Batch, nowMs: number): boolean {
+    const waitMs = this.#pending.writePace.waitMs(batch, nowMs);
+    if (waitMs <= 0 || this.#isClosing || !this.#pending.queue.isCollecting(batch)) return false;
+    this.#paceTimer ??= this.#clock.after(waitMs, () => {
+      this.#paceTimer = null;
+      this.schedule();
+    });
+    return true;
   }
 
   /**
