@@ -73,12 +73,15 @@ export class LogWriter {
     return this.#writing === null ? 0 : nowMs - this.#startedMs;
   }
 
-  /** Writes a batch, then sends the messages that had to wait for it. The previous batch must be durable. */
-  write(batch: PersistBatch): void {
+  /**
+   * Writes a batch, then sends the messages that had to wait for it. The previous batch must be durable. `mayBlock` is
+   * passed to `StorageFile.sync`.
+   */
+  write(batch: PersistBatch, mayBlock?: boolean): void {
     invariant(this.#batch === null, "cannot write a batch before the previous one is durable");
     this.#batch = batch;
     this.#timeouts = 0;
-    this.#try(batch);
+    this.#try(batch, mayBlock);
   }
 
   /**
@@ -123,13 +126,13 @@ export class LogWriter {
     );
   }
 
-  #try(batch: PersistBatch): void {
+  #try(batch: PersistBatch, mayBlock?: boolean): void {
     const { storage, fail, clock } = this.#node;
     this.#startedMs = clock.monotonicMs();
     this.#reportAfterMs = stalledMs;
     // Start the write one microtask later. The node has just sent messages, and a pending microtask will write them to
     // their sockets. That microtask must run first, because the disk write may block the event loop.
-    this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
+    this.#writing = Promise.resolve().then(() => storage.write(batch, mayBlock)).then(
       () => {
         this.#writing = null;
         if (!this.#isStopped) this.#written(batch);

@@ -250,3 +250,22 @@ Deno.test("where a directory cannot be locked, its lock file alone excludes othe
     await using _storage = await open(directory);
     await assertRejects(() => open(directory), StorageError, `held by process ${Deno.pid}`);
   }));
+
+Deno.test("a write to the log that must not block lets the event loop run, however fast the disk is", () =>
+  withDirectory(async (directory) => {
+    // Every fsync seems to take no time.
+    const nowMs = performance.now();
+    using _ = stub(performance, "now", () => nowMs);
+    await using storage = await open(directory);
+    const endsInMicrotasks = async (index: number, mayBlock: boolean): Promise<boolean> => {
+      let hasEnded = false;
+      const writing = storage.write(batch(commands(index, index, 1)), mayBlock).then(() => hasEnded = true);
+      for (let microtask = 0; microtask < 200; microtask++) await null;
+      const result = hasEnded;
+      await writing;
+      return result;
+    };
+    // The first writes also extend the file.
+    for (let index = 1; index <= 3; index++) await endsInMicrotasks(index, true);
+    assertEquals([await endsInMicrotasks(4, false), await endsInMicrotasks(5, true)], [false, true]);
+  }));
