@@ -222,8 +222,11 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     this.#handler = handler;
   }
 
-  write(bytes: Uint8Array): void {
-    if (!this.#isOver && this.incarnation.isAlive && bytes.length > 0) this.#outgoing?.write(bytes);
+  write(bytes: Uint8Array, release?: () => void): void {
+    if (this.#isOver || !this.incarnation.isAlive || bytes.length === 0) return;
+    // The pipe keeps what it is given, and may deliver it twice.
+    this.#outgoing?.write(release === undefined ? bytes : new Uint8Array(bytes));
+    release?.();
   }
 
   setPaused(paused: boolean): void {

@@ -13,7 +13,8 @@
 import { CborError } from "../common/encoding/cbor.ts";
 import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
 import type { Socket } from "../common/ports/network.ts";
-import { describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
+import { copyOfFrame, describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
+import { isReusable, lendCopy, maxReusedBytes } from "./frame_buffers.ts";
 import type { WireLimits } from "./limits.ts";
 
 /** The owner of a {@link Connection}. */
@@ -179,9 +180,26 @@ export class Connection {
    * must not change the bytes afterwards. Does nothing if the connection is closed.
    */
   send(frame: Uint8Array): void {
+    this.#write(frame);
+  }
+
+  /**
+   * Like {@link send}, for a frame that is valid only during the call.
+   *
+   * @internal
+   */
+  sendCopy(frame: Uint8Array): void {
+    // A reusable buffer may be half empty, so a slow reader must not collect many.
+    const mayBorrow = isReusable(frame.length) && this.queuedBytes < maxReusedBytes;
+    if (!mayBorrow) return this.#write(copyOfFrame(frame));
+    const { copy, release } = lendCopy(frame);
+    this.#write(copy, release);
+  }
+
+  #write(frame: Uint8Array, release?: () => void): void {
     if (!this.#isOpen) return;
     this.#unsentChecks = 0;
-    this.#socket.write(frame);
+    this.#socket.write(frame, release);
   }
 
   /** Stops or resumes reading. While paused, the receive timeouts do not run. */

@@ -82,6 +82,18 @@ export function finishFrame(writer: CborWriter): Uint8Array {
   return frame;
 }
 
+/** Like {@link finishFrame}, but the frame is valid only until `writer` is used again. */
+export function finishTransientFrame(writer: CborWriter): Uint8Array {
+  const frame = writer.view();
+  putLength(frame, frame.length - frameHeaderBytes);
+  return frame;
+}
+
+/** Returns a copy of a transient frame. */
+export function copyOfFrame(frame: Uint8Array): Uint8Array {
+  return framePool.copy(frame, 0, frame.length);
+}
+
 /** Returns a frame with a copy of `item`. */
 export function frameOf(item: Uint8Array): Uint8Array {
   const frame = new Uint8Array(frameHeaderBytes + item.length);

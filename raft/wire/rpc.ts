@@ -24,7 +24,14 @@
 import type { CborValue } from "../common/encoding/cbor.ts";
 import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborWriter } from "../common/encoding/cbor_writer.ts";
-import { finishFrame, frameHeaderBytes, readChecksum, startFrame, writeChecksum } from "./frame.ts";
+import {
+  copyOfFrame,
+  finishTransientFrame,
+  frameHeaderBytes,
+  readChecksum,
+  startFrame,
+  writeChecksum,
+} from "./frame.ts";
 
 /** One writer is shared by all calls. This is safe because encoding is synchronous. */
 const sharedWriter = new CborWriter(64 * 1024);
@@ -34,13 +41,18 @@ export type BodyWriter = (writer: CborWriter) => void;
 
 /** Encodes a request or a reply as a frame. Throws {@link CborError} if `body` cannot be encoded. */
 export function encodeCall(correlationId: number, body: CborValue | BodyWriter): Uint8Array {
+  return copyOfFrame(encodeTransientCall(correlationId, body));
+}
+
+/** Like {@link encodeCall}, but the frame is valid only until the next call. */
+export function encodeTransientCall(correlationId: number, body: CborValue | BodyWriter): Uint8Array {
   startFrame(sharedWriter);
   sharedWriter.array(3);
   sharedWriter.integer(correlationId);
   if (typeof body === "function") body(sharedWriter);
   else sharedWriter.value(body);
   writeChecksum(sharedWriter, frameHeaderBytes);
-  return finishFrame(sharedWriter);
+  return finishTransientFrame(sharedWriter);
 }
 
 /** A request or a reply. */

@@ -14,7 +14,7 @@ import { frameHeaderBytes } from "./frame.ts";
 import { anonymousHello, type HelloReply } from "./hello.ts";
 import { type WireLimits, wireLimits } from "./limits.ts";
 import { leaderTarget, relayProblemOf } from "./relay_hello.ts";
-import { type BodyReader, type BodyWriter, decodeCall, encodeCall, readAnyBody } from "./rpc.ts";
+import { type BodyReader, type BodyWriter, decodeCall, encodeTransientCall, readAnyBody } from "./rpc.ts";
 
 /** The outcome of a call. */
 export type RpcOutcome<Body = CborValue> =
@@ -280,7 +280,7 @@ export class RpcClient {
     }
     let frame: Uint8Array;
     try {
-      frame = encodeCall(id, body);
+      frame = encodeTransientCall(id, body);
     } catch (error) {
       if (error instanceof CborError) return error.message;
       throw error;
@@ -288,7 +288,7 @@ export class RpcClient {
     const itemBytes = frame.length - frameHeaderBytes;
     const { maxClientFrameBytes } = this.#limits;
     if (itemBytes > maxClientFrameBytes) return `a request of ${itemBytes} bytes: ${maxClientFrameBytes} is the limit`;
-    this.#connection.send(frame);
+    this.#connection.sendCopy(frame);
     return null;
   }
 

@@ -99,9 +99,11 @@ export class TlsSocket implements Socket {
     });
   }
 
-  write(bytes: Uint8Array): void {
+  write(bytes: Uint8Array, release?: () => void): void {
     if (this.#closeReason !== "" || bytes.length === 0) return;
-    this.#tls.write(bytes);
+    this.#tls.write(bytes, (error) => {
+      if (!error) release?.();
+    });
     if (this.#isCorked) return;
     this.#isCorked = true;
     this.#tls.cork();

@@ -29,6 +29,7 @@ class End {
   isFinished = false;
   /** Called for each chunk, before it is recorded. */
   onData: (bytes: Uint8Array) => void = () => {};
+  isRecording = true;
 
   constructor(socket: Socket) {
     this.socket = socket;
@@ -39,6 +40,7 @@ class End {
         assertEquals(this.closeReasons, [], "data after closed");
         assertStrictEquals(bytes.constructor, Uint8Array, "a subclass of Uint8Array crossed the port");
         this.onData(bytes);
+        if (!this.isRecording) return;
         const longer = new Uint8Array(this.received.length + bytes.length);
         longer.set(this.received);
         longer.set(bytes, this.received.length);
@@ -110,6 +112,37 @@ const checks: Record<string, Check> = {
     assertEquals(near.received, pattern(total));
     assertEquals(far.received, pattern(total));
     await harness.until(() => near.socket.queuedBytes === 0 && far.socket.queuedBytes === 0);
+    await hangUp(harness, near, far, listener);
+  },
+
+  async "bytes that were released may be overwritten, even while the reader is stalled"(harness) {
+    const { near, far, listener } = await connect(harness);
+    // More than the kernel's buffers hold.
+    const frames = Array.from({ length: 100 }, (_, at) => new Uint8Array(at % 3 === 0 ? 5_000 : 200_000).fill(at + 1));
+    const expected = frames.map((frame) => [frame[0], frame.length]);
+    const runs: number[][] = [];
+    far.isRecording = false;
+    far.onData = (bytes) => {
+      for (const byte of bytes) {
+        if (byte === runs.at(-1)?.[0]) runs[runs.length - 1][1]++;
+        else runs.push([byte, 1]);
+      }
+    };
+    let released = 0;
+    far.socket.setPaused(true);
+    for (const frame of frames) {
+      near.socket.write(frame, () => {
+        frame.fill(0);
+        released++;
+      });
+    }
+    // A round trip the other way gives the writer time to fill the buffers.
+    far.socket.write(pattern(1));
+    await harness.until(() => near.received.length === 1);
+    far.socket.setPaused(false);
+    const totalOf = (all: number[][]) => all.reduce((sum, [, length]) => sum + length, 0);
+    await harness.until(() => totalOf(runs) === totalOf(expected) && released === frames.length);
+    assertEquals(runs, expected);
     await hangUp(harness, near, far, listener);
   },
 
