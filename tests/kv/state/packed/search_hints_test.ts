@@ -1,0 +1,33 @@
+import { assertEquals } from "@std/assert";
+import { packedMap } from "../../../../kv/state/packed/packed_map.ts";
+import { firstProbe, hintSlotOf, remember } from "../../../../kv/state/packed/search_hints.ts";
+
+function mapOf(keys: string[]) {
+  const map = packedMap<number>({
+    sizeOf: () => 1,
+    write: (item, bytes, start) => void (bytes[start] = item),
+    read: ({ bytes }, start) => bytes[start],
+  });
+  keys.forEach((key, at) => map.set(key, at));
+  return map;
+}
+
+const keys = Array.from({ length: 128 }, (_, at) => `hinted/${String(2 * at).padStart(3, "0")}`);
+
+Deno.test("search hints: a search begins where its key was last found", () => {
+  mapOf(keys).get(keys[5]);
+  assertEquals([128, 5].map((size) => firstProbe(hintSlotOf(keys[5]), size)), [5, 2]);
+});
+
+Deno.test("search hints: no hint changes the result of a search", () => {
+  const map = mapOf(keys);
+  const sought = ["", "hinted/", "hinted/001", "hinted/0100", "hinted/253", "z", keys[0], keys[64], keys[127]];
+  for (let position = 0; position < 256; position++) {
+    for (const key of sought) {
+      remember(hintSlotOf(key), position);
+      assertEquals(map.get(key) ?? -1, keys.indexOf(key));
+      remember(hintSlotOf(key), position);
+      assertEquals(map.range(key).next().value?.[0], keys.find((other) => other >= key));
+    }
+  }
+});
