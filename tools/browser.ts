@@ -7,7 +7,7 @@
 
 // node:buffer
 
-export { Buffer, isAscii } from "./browser_buffer.ts";
+export { Buffer, isAscii, isUtf8 } from "./browser_buffer.ts";
 
 // node:events
 

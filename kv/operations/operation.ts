@@ -13,8 +13,11 @@ import type { LeaseTable } from "../state/leases.ts";
 import type { LockTable } from "../state/locks.ts";
 import type { ClusterSettings } from "../state/memory.ts";
 import type { NumericOutcome, Outcome, Store } from "../state/store.ts";
-import type { Definition } from "../../raft/common/encoding/shape.ts";
+import type { Value } from "../values.ts";
+import { type Definition, type Fields, valueOrUtf8 } from "../../raft/common/encoding/shape.ts";
+import type { Utf8Text } from "../../raft/common/encoding/utf8_text.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/common/encoding/fields.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
 import type { CommandContext } from "../../raft/rsm/service/served_machine.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
@@ -91,6 +94,23 @@ export interface OperationDefinition<Item extends { readonly kind: string }, Res
    * `setLifetime(state, key, permanent)`.
    */
   apply(state: KvState, item: Item, context: CommandContext): Result;
+}
+
+/** A put as a node may have decoded it: its value may still be in UTF-8. Only `Store.put` looks at that value. */
+export type Decoded<Item extends { readonly value: Value }> = Omit<Item, "value"> & {
+  readonly value: Value | Utf8Text;
+};
+
+const encodedSizes = defineThresholds("kvStoredValue", {
+  /** Shorter text is decoded, which costs less than a view and a call of native code. */
+  minBytes: { normal: 200, tiny: 0 },
+  /** Longer text is decoded too. The store keeps it as an object, and a string costs less than a buffer of its own. */
+  maxBytes: { normal: 8 * 1024, tiny: 64 },
+});
+
+/** Visits the value of a {@link Decoded} put. */
+export function storedValue(io: Fields, stored: Value | Utf8Text): Value | Utf8Text {
+  return valueOrUtf8(io, stored, value, encodedSizes);
 }
 
 /** The limits of a key. A field with these limits selects the shard. */

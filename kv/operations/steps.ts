@@ -19,7 +19,7 @@ import {
   type PutWithLease,
   putWithLease,
 } from "./keys.ts";
-import { key, type OperationDefinition, prefix } from "./operation.ts";
+import { type Decoded, key, type OperationDefinition, prefix } from "./operation.ts";
 import { entryOverheadBytes, type PageSelection, readPage } from "./pages.ts";
 import {
   type Expire,
@@ -40,7 +40,17 @@ import type { Definition } from "../../raft/common/encoding/shape.ts";
 export type KeyWrite = Put | Append | Delete | Increment | PutWithLease | PutWithTtl;
 
 /** A step that writes. */
-export type WriteStep = KeyWrite | Expire | Persist | IncrementWithTtl | PutKeepingTtl;
+export type WriteStep =
+  | Decoded<Put>
+  | Append
+  | Delete
+  | Increment
+  | Decoded<PutWithLease>
+  | Decoded<PutWithTtl>
+  | Expire
+  | Persist
+  | IncrementWithTtl
+  | Decoded<PutKeepingTtl>;
 
 /** The definitions of all {@link WriteStep}s. */
 export const writeSteps: readonly OperationDefinition<WriteStep>[] = [

@@ -4,11 +4,12 @@
  * @module
  */
 import type { Operation } from "../../kv/operations/mod.ts";
+import type { AsSent } from "./operations.ts";
 import { setMutationOf } from "../../kv/state/open_kv/snapshot.ts";
 
 /** A write that fills a store. */
 export type FillingWrite = Extract<
-  Operation,
+  AsSent<Operation>,
   { readonly kind: "put" | "append" | "putWithLease" | "putWithTtl" | "connectWrite" | "idempotent" }
 >;
 

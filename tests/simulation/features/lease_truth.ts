@@ -6,7 +6,7 @@
  */
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
-import type { KeyWrite } from "../../../kv/operations/steps.ts";
+import type { KeyWrite, WriteStep } from "../../../kv/operations/steps.ts";
 import type { KvMachine } from "../../../kv/machine/machine.ts";
 import type { Operated } from "../checks/monitor.ts";
 
@@ -98,7 +98,7 @@ export class LeaseTruth {
   }
 
   /** Handles a write to an untracked key. If the write attaches the key to a lease, marks that lease as shared. */
-  #shared(write: KeyWrite): undefined {
+  #shared(write: WriteStep): undefined {
     const lease = write.kind === "putWithLease" ? this.#leases.get(write.lease) : undefined;
     if (lease !== undefined) lease.isShared = true;
   }
@@ -115,7 +115,7 @@ export class LeaseTruth {
   }
 
   /** Writes a key. Returns false if the write names a lease that has expired or does not exist. */
-  #write(write: KeyWrite, nowMs: number): boolean {
+  #write(write: Extract<WriteStep, Pick<KeyWrite, "kind">>, nowMs: number): boolean {
     const before = this.#keys.get(write.key) ?? { value: "", lease: 0 };
     switch (write.kind) {
       case "put":

@@ -8,6 +8,7 @@ import { Buffer } from "node:buffer";
 import { keyOverheadBytes, largestNumber, maxResultBytes, maxValueBytes } from "../../../kv/limits.ts";
 import type { PrefixSize, RangeEntry } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";
+import type { AsSent } from "../../support/operations.ts";
 import type { ReadStep, Step } from "../../../kv/operations/steps.ts";
 import type { Comparison } from "../../../kv/operations/transaction.ts";
 import type { StepResult } from "../../../kv/state/results.ts";
@@ -20,7 +21,7 @@ export const dayMs = 86_400_000;
 
 /** The operations that write keys. */
 export type KeyOperation = Extract<
-  Operation,
+  AsSent<Operation>,
   { readonly key: string } | { readonly kind: "transaction" | "txn" | "deletePrefix" | "revokeLease" }
 >;
 
@@ -245,7 +246,7 @@ export class Model {
         if (freeBytes < 0) return "resultTooLarge";
         continue;
       }
-      const number = this.#execute(step);
+      const number = this.#execute(step as AsSent<typeof step>);
       if (typeof number === "string") return number;
       const kind = step.kind === "persist" ? "expire" : step.kind.replace(/[A-Z].*/, "");
       const fields = kind === "increment"

@@ -18,6 +18,7 @@ import {
 import type { TransactionResult } from "../../../kv/state/results.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import type { Step, WriteStep } from "../../../kv/operations/steps.ts";
+import type { AsSent } from "../../support/operations.ts";
 import type { Branches, Comparison, Transaction } from "../../../kv/operations/transaction.ts";
 import type { Client, Generator } from "./client.ts";
 import { dayMs, expectSame, type KeyOperation, type Result } from "./model.ts";
@@ -59,7 +60,7 @@ const draw = {
   persist: ({ args }: Client) => ({ kind: "persist", key: args.key() } as const),
 };
 
-function drawWrite(client: Client): WriteStep {
+function drawWrite(client: Client): AsSent<WriteStep> {
   return client.random.pick(Object.values(draw))(client);
 }
 
@@ -74,7 +75,8 @@ function drawStep(client: Client): Step {
 }
 
 /** Returns a write as a program spells it. */
-function spelledWrite(step: WriteStep): TransactionWrite {
+function spelledWrite(drawn: WriteStep): TransactionWrite {
+  const step = drawn as AsSent<WriteStep>;
   switch (step.kind) {
     case "putWithLease":
       return { ...step, kind: "put" };
@@ -99,7 +101,11 @@ function spelledStep(step: Step): TransactionStep {
 }
 
 /** Executes a write that may change the lifetime of its key, and checks that lifetime. */
-async function writeAndCheckTtl(client: Client, step: WriteStep, run: () => Promise<Result | void>): Promise<void> {
+async function writeAndCheckTtl(
+  client: Client,
+  step: AsSent<WriteStep>,
+  run: () => Promise<Result | void>,
+): Promise<void> {
   await client.write(step, run);
   if (client.model.entry(step.key) === undefined) return;
   client.model.observeTtl(step.key, await client.clerk.ttl(step.key) ?? 0);
