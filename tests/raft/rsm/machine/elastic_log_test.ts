@@ -27,8 +27,13 @@ interface Outcome {
   readonly refusals: number;
 }
 
-/** Writes until all snapshots have started, on a disk of the size that `docs/memory.md` gives for a full store. */
-async function run(load: Load): Promise<Outcome> {
+type Member = Awaited<ReturnType<typeof startMember>>;
+
+/** Runs a scenario on disks of the size that `docs/memory.md` gives for a full store. */
+async function inCluster<Result>(
+  load: Load,
+  scenario: (simulation: Simulation, leader: Member, members: Member[]) => Promise<Result>,
+): Promise<Result> {
   using _ = overrideThresholds((name) => name === "snapshot.defaultLogBytes" ? 32 * mebibyte : undefined);
   using simulation = new Simulation({ seed: 1 });
   const ids = load.isSoleVoter ? ["n1"] : ["n1", "n2"];
@@ -39,9 +44,15 @@ async function run(load: Load): Promise<Outcome> {
     for (const { server } of members) running.use(server);
     const leading = () => members.find(({ server }) => server.status().role === "leader");
     while (leading() === undefined) await simulation.sleep(10);
-    const { server, startedAt } = leading()!;
     // A durable state may be saved before its first reset.
     for (const member of members) member.startedAt.length = 0;
+    return await scenario(simulation, leading()!, members);
+  }, { timeoutMs: 3_600_000 });
+}
+
+/** Writes until all snapshots have started. */
+function run(load: Load): Promise<Outcome> {
+  return inCluster(load, async (simulation, { server, startedAt }, members) => {
     while (startedAt.length <= load.snapshotsMs.length) {
       // A command that is throttled for too long is refused.
       await server.submit(command).catch(() => {});
@@ -50,7 +61,7 @@ async function run(load: Load): Promise<Outcome> {
     const [before = 0, last = 0] = startedAt.slice(-2);
     const refusals = members.reduce((sum, { disk }) => sum + disk.refusals, 0);
     return { logMebibytes: (last - before) * command.length / mebibyte, refusals };
-  }, { timeoutMs: 3_600_000 });
+  });
 }
 
 /** `startedAt` has the number of applied commands at the start of each snapshot. */
@@ -87,13 +98,49 @@ const heavy: Load = { stateMebibytes: 100, snapshotsMs: [200, 200, 200], interva
 
 slow.test("under heavy writes the pause lasts for a longer log, unless the threshold is given or the state is durable", async () => {
   const durable = { position: () => null, commit: () => {}, reset: () => {} };
-  const loads = [heavy, { ...heavy, maxRaftState: 32 * mebibyte }, { ...heavy, durable }, {
-    ...heavy,
-    intervalMs: 100,
-  }];
+  const slower = [100, 500].map((intervalMs) => ({ ...heavy, intervalMs }));
+  const loads = [heavy, { ...heavy, maxRaftState: 32 * mebibyte }, { ...heavy, durable }, ...slower];
   const logs: number[] = [];
   for (const load of loads) logs.push((await run(load)).logMebibytes);
-  assertEquals(logs, [94, 64, 64, 32]);
+  assertEquals(logs, [94, 64, 64, 84, 32]);
+});
+
+/** Writes until 70 MiB of log follow the first snapshot, which is more than twice the threshold. */
+async function writeUntilOverdue(simulation: Simulation, { server, startedAt }: Member, load: Load): Promise<void> {
+  const write = () => server.submit(command).then(() => simulation.sleep(load.intervalMs));
+  while (startedAt.length === 0) await write();
+  for (let count = 0; count < 35; count++) await write();
+}
+
+const logMebibytesOf = ({ server }: Member) => server.status().storage.logBytes / mebibyte;
+
+slow.test("a postponed snapshot is taken within a minute of the last write", async () => {
+  const load = { ...heavy, snapshotsMs: [2_900], intervalMs: 300 };
+  await inCluster(load, async (simulation, leader, members) => {
+    await writeUntilOverdue(simulation, leader, load);
+    assertEquals(members.map((member) => logMebibytesOf(member) > 64), [true, true]);
+    await simulation.sleep(45_000);
+    assertEquals(members.map((member) => logMebibytesOf(member) < 1), [true, true]);
+  });
+});
+
+slow.test("a closing node saves a postponed snapshot, but spends at most 3 s on it", async () => {
+  for (const [secondMs, isSaved] of [[200, true], [60_000, false]] as const) {
+    const load = { ...heavy, snapshotsMs: [200, secondMs], intervalMs: 50 };
+    await inCluster(load, async (simulation, leader, members) => {
+      await writeUntilOverdue(simulation, leader, load);
+      assertEquals(members.map(({ startedAt }) => startedAt.length), [1, 1]);
+      const sinceMs = simulation.nowMs;
+      await Promise.all(members.map(({ server }) => server[Symbol.asyncDispose]()));
+      assert(simulation.nowMs - sinceMs < 4_000);
+      assertEquals(members.map((member) => logMebibytesOf(member) < 1), [isSaved, isSaved]);
+    });
+  }
+});
+
+slow.test("a snapshot that a close could not finish is not postponed", async () => {
+  const { logMebibytes } = await run({ ...heavy, snapshotsMs: [3_100, 3_100], intervalMs: 1_000 });
+  assertEquals(logMebibytes, 32);
 });
 
 slow.test("a sole voter's log is not lengthened, because its spare snapshot needs the space", async () => {
