@@ -1,7 +1,9 @@
 /** In-memory connections beside a real port. */
 import { assert, assertEquals } from "@std/assert";
+import { setImmediate } from "node:timers";
+import type { Socket } from "../../../../raft/common/ports/network.ts";
 import { deliverLater } from "../../../../raft/common/platform/delivery_queue.ts";
-import { withLocalConnections } from "../../../../raft/common/platform/local_connections.ts";
+import { noNetwork, withLocalConnections } from "../../../../raft/common/platform/local_connections.ts";
 import { MemorySocket } from "../../../../raft/common/platform/memory.ts";
 import { realNetwork } from "../../../../raft/common/platform/real_network.ts";
 import { freeAddress } from "../../../support/free_ports.ts";
@@ -56,4 +58,36 @@ Deno.test("local connections: a series of slow deliveries lets real sockets be r
   await exchange;
   // Without the pauses, each read waits for about sixty turns.
   assert(turns < 60, `three reads took ${turns} turns`);
+});
+
+Deno.test("local connections: a reply arrives in a microtask, and a request waits for a turn", async () => {
+  const { node, clients } = withLocalConnections(noNetwork, () => "node:1");
+  const events: string[] = [];
+  const accepted = Promise.withResolvers<Socket>();
+  await node.listen("node:1", accepted.resolve);
+  const near = await clients.connect("node:1");
+  const far = await accepted.promise;
+  const requested = Promise.withResolvers<void>();
+  near.start({ data: () => events.push("reply"), closed() {} });
+  far.start({ data: () => requested.resolve(void events.push("request")), closed() {} });
+  near.write(Uint8Array.of(1));
+  far.write(Uint8Array.of(2));
+  for (let microtask = 0; microtask < 100; microtask++) await null;
+  assertEquals(events, ["reply"]);
+  await requested.promise;
+  near.close("done");
+});
+
+Deno.test("local connections: a loop of quick calls makes at most 32 of them in 64 turns, which end with a poll", async () => {
+  let turns = 0;
+  let isOver = false;
+  const countTurns = () => {
+    turns++;
+    if (!isOver) setImmediate(countTurns);
+  };
+  countTurns();
+  for (let call = 0; call < 10 * 32; call++) await new Promise(deliverLater);
+  isOver = true;
+  // Ten slices take 608 turns. If the process is paused, one ends with a timer instead of its empty turns.
+  assert(turns >= 7 * 64, `${turns} turns`);
 });
