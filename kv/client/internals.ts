@@ -12,5 +12,6 @@ import type { RenewalRounds } from "./leases/renewal_rounds.ts";
  */
 export interface ClerkInternals {
   readonly lifetime?: Lifetime;
+  readonly defaultTimeoutMs?: number;
   readonly renewalRounds?: RenewalRounds;
 }

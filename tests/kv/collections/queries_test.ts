@@ -1,0 +1,130 @@
+/** `list`, `scan`, `count` and `getBy`. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { collection } from "../../../kv/collections/mod.ts";
+import { KvServer } from "../../../mod.ts";
+import { slow } from "../../support/slow.ts";
+import { numbers } from "../client/queue/world.ts";
+import { afterEach, emailsOf, errorOf, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+
+async function insertTeams(users, teams, ns = [1, 2, 3]) {
+  for (const team of teams) for (const n of ns) await users.insert({ id: team + n, email: team + n, team, n });
+}
+
+async function pagesOf(users, query) {
+  const pages = [];
+  let cursor = null;
+  do {
+    const page = await users.list({ ...query, cursor });
+    pages.push(emailsOf(page).join());
+    cursor = page.cursor;
+  } while (cursor !== null);
+  return pages;
+}
+
+testBoth("a query pages in both directions, within its bounds", async (users) => {
+  await insertTeams(users, ["re", "red", "red#"], [-1, 2, 10]);
+  assertEquals(await pagesOf(users, { ...red, limit: 2 }), ["red-1,red2", "red10"]);
+  assertEquals(await pagesOf(users, { ...red, limit: 2, reverse: true }), ["red10,red2", "red-1"]);
+  assertEquals(await pagesOf(users, { ...red, from: 2, to: 10 }), ["red2"]);
+  assertEquals(await pagesOf(users, { index: "byTeam", equals: ["red", 2] }), ["red2"]);
+  assertEquals(await pagesOf(users, { from: "red-1", to: "red2", limit: 1 }), ["red-1", "red10"]);
+  const counts = [red, { ...red, from: 0 }, { index: "byTeam", from: "red" }, { to: "red" }, {}];
+  assertEquals(await Promise.all(counts.map((query) => users.count(query))), [3, 2, 6, 3, 9]);
+  const scanned = (query) => Array.fromAsync(users.scan(query), ({ n }) => n);
+  assertEquals([await scanned(red), await scanned({ ...red, reverse: true, limit: 2 })], [[-1, 2, 10], [10, 2]]);
+});
+
+test("a lone bound selects only values of its type, and null is no bound", async (users) => {
+  await insertTeams(users, ["red"], [undefined, true, 1, 5, "x"]);
+  assertEquals(emailsOf(await users.list({ ...red, to: 5 })), ["red1"]);
+  assertEquals(emailsOf(await users.list({ ...red, from: 5, to: null })), ["red5"]);
+  assertEquals(await users.count({ ...red, from: null, to: undefined }), 5);
+  assertEquals(emailsOf(await users.list({ index: "byTeam", equals: ["red", null] })), ["redundefined"]);
+});
+
+test("no cursor, and no missing value, leaves its tenant", async (users) => {
+  await insertTeams(users, ["re", "red", "red#", "s"]);
+  const foreign = await Promise.all([users.list({ index: "byTeam", limit: 10 }), users.list({ limit: 1 })]);
+  for (const cursor of [...foreign.map(({ cursor }) => cursor), "", "AA", "____", "%", "users/", "7aC9"]) {
+    for (const reverse of [false, true]) {
+      const { records } = await users.list({ ...red, from: 2, to: 3, cursor, reverse });
+      assertEquals(records.filter(({ email }) => email !== "red2"), []);
+    }
+  }
+  assertMatch(foreign[0].cursor, /^[\w-]+$/);
+  for (
+    const wrong of [{ equals: undefined }, { equals: [undefined] }, { equal: ["red"] }, { ...red, index: undefined }]
+  ) {
+    assertEquals(await outcomeOf(users.list({ index: "byTeam", ...wrong })), "invalid");
+  }
+});
+
+test("a wrong query is refused in the user's terms", async (users, { clerk }) => {
+  const long = "x".repeat(6_000);
+  const posts = collection(clerk, "posts", { unique: { seat: ["row", "n"] }, indexes: { tag: ["n", "tags[]"] } });
+  const refusals = [
+    [() => users.list({ index: "byTeem" }), /no index is named "byTeem"; use one of \[email,byTeam\]/],
+    [() => users.list({ team: "red" }), /option "team" is unknown/],
+    [() => users.count({ ...red, limit: 1 }), /option "limit" is unknown/],
+    [() => users.list({ index: "byTeam", equals: ["red", 1, 2] }), /\[team,n\]/],
+    [() => users.list({ index: "byTeam", equals: ["red", 1], from: 2 }), /need a field/],
+    [() => users.list({ index: "byTeam", equals: [long] }), /longer than any/],
+    [() => users.list({ ...red, from: new Date(0) }), /as "n" in an index/],
+    [() => users.list({ ...red, cursor: "eHh4".repeat(2_000) }), /cursor is malformed/],
+    [() => users.list({ from: 1 }), /from and to are ids/],
+    [() => users.list({ limit: 0 }), /limit is 0/],
+    [() => posts.list({ index: "tag", equals: [1] }), /an element of "tags\[\]"/],
+    [() => users.getBy("byTeam", ["red", 1]), /needs a unique index/],
+    ...[null, [1], [1, null]].map((value) => [() => posts.getBy("seat", value), /needs a unique index/]),
+  ];
+  for (const [call, pattern] of refusals) {
+    const { code, message } = await errorOf(call());
+    assertEquals(code, "invalid");
+    assertMatch(message, pattern);
+  }
+  assertEquals(await users.getBy("email", long), null);
+});
+
+for (const reverse of [false, true]) {
+  test(`a record that moves while its page is read appears once, reverse: ${reverse}`, async (users, world) => {
+    const sign = reverse ? -1 : 1;
+    await insertTeams(users, ["red"], [1, 2, 4, 6, 8].map((n) => sign * n));
+    await users.sync();
+    const writer = usersOf(world.clerkOn("w1"));
+    const moves = [[1, 9], [2, 5]];
+    afterEach(world.clerk, "range", async () => {
+      for (const [from, to] of moves.splice(0)) {
+        await writer.update(`red${sign * from}`, (old) => ({ ...old, n: sign * to }));
+      }
+    });
+    const scanned = await pagesOf(users, { ...red, limit: 4, reverse });
+    assertEquals(scanned.map((page) => page.replaceAll(/red-?/g, "")), ["4,2,6", "8,1"]);
+  });
+}
+
+test("a scan ends at once when it is cancelled, or its signal is aborted", async (users, { simulation }) => {
+  await users.sync();
+  simulation.network.disconnect("app");
+  const scan = users.scan(red);
+  const next = scan.next();
+  await scan.return();
+  assertEquals(await next, { done: true, value: undefined });
+  const stop = new AbortController();
+  const aborted = outcomeOf(users.scan({ signal: stop.signal }).next());
+  stop.abort();
+  assertEquals(await aborted, "aborted");
+});
+
+slow.test("collections: pages of over 1,000 records, and of large ones, are whole", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const users = usersOf(clerk);
+  await users.sync();
+  const insert = (n) => users.insert({ email: `${n}`, team: "red", n, tags: ["x".repeat(n < 6 ? 900_000 : 1)] });
+  await Promise.all(numbers(1_200).map(insert));
+  assertEquals((await users.list({ ...red, limit: 1_100 })).records.map(({ n }) => n), numbers(1_100));
+  assertEquals((await users.list(red)).records.length, 100);
+  assertEquals(await Array.fromAsync(users.scan({ ...red, limit: 700 }), ({ n }) => n), numbers(700));
+  await Promise.all(numbers(9_000).map((n) => clerk.put(`${name}/z${n}`, "{}")));
+  assertEquals(await users.count(), 10_200);
+});

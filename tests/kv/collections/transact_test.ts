@@ -1,0 +1,196 @@
+/** `transact`, with several collections and with jobs. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { collection, transact } from "../../../kv/collections/mod.ts";
+import { ClerkError, step } from "../../../mod.ts";
+import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
+import { afterEach, errorOf, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+
+const increment = (old) => ({ ...old, n: old.n + 1 });
+
+testBoth("a transaction sees its own writes, and commits collections and jobs whole", async (users, world) => {
+  const { clerk, queue } = world;
+  const log = collection(clerk, "{q}/log");
+  const signUp = (...emails) =>
+    transact(clerk, async (tx) => {
+      await log.insert({ emails }, { tx });
+      tx.add(queue.prepare(emails));
+      return await Promise.all(emails.map((email) => users.insert({ email }, { tx })));
+    });
+  assertEquals(await outcomeOf(signUp("a", "a")), "taken");
+  const [ada] = await signUp("a");
+  assertEquals((await errorOf(signUp("a"))).holder, ada.id);
+  assertEquals([await users.count(), await log.count(), (await queue.counts()).waiting], [1, 1, 1]);
+
+  const seen = await transact(clerk, async (tx) => {
+    await users.delete(ada.id, { tx });
+    await users.insert({ id: "b", email: "a" }, { tx });
+    return [await users.get(ada.id, { tx }), await users.get("b", { tx }), await users.get("b")];
+  });
+  assertEquals(seen, [null, { id: "b", email: "a" }, null]);
+  assertEquals((await users.getBy("email", "a")).id, "b");
+});
+
+test(
+  "a body that throws writes nothing, and a call whose error it catches leaves no part",
+  async (users, { clerk }) => {
+    await users.insert({ id: "a", email: "a" });
+    await errorOf(transact(clerk, (tx) => users.delete("a", { tx }).then(fail)));
+    await transact(clerk, async (tx) => {
+      await errorOf(users.insert({ email: "a", team: "red" }, { tx }));
+      void users.insert({ email: "b", team: "red" }, { tx });
+    });
+    assertEquals([await users.count(), await users.count(red)], [2, 1]);
+  },
+);
+
+test("a result or an error that stems from an outdated read does not count", async (users, world) => {
+  await users.insert({ id: "a", email: "a", n: 0 });
+  const other = usersOf(world.clerkOn("w1"));
+  for (const [expected, end] of [[1, (n) => n], [2, (n) => n === 1 ? fail() : n]]) {
+    let runs = 0;
+    const result = await transact(world.clerk, async (tx) => {
+      const { n } = await users.get("a", { tx });
+      if (runs++ === 0) await other.update("a", increment);
+      return end(n);
+    });
+    assertEquals([result, runs], [expected, 2]);
+  }
+});
+
+test("an unknown outcome is never retried, and an insert is not repeated with its job", async (users, world) => {
+  const { clerk, queue } = world;
+  await users.sync();
+  let isLost = true;
+  afterEach(clerk, "transaction", () => isLost && Promise.reject(new ClerkError("unknown", "planned")));
+  const signUp = () =>
+    transact(clerk, (tx) => {
+      tx.add(queue.prepare(null));
+      return users.insert({ id: "a", email: "a" }, { tx });
+    });
+  assertEquals(await outcomeOf(signUp()), "unknown");
+  isLost = false;
+  assertEquals([await outcomeOf(signUp()), (await queue.counts()).waiting], ["taken", 1]);
+});
+
+test("a failed comparison refuses a transaction, but a lost race does not", async (users, { clerk, queue }) => {
+  await users.insert({ id: "a", email: "a", n: 0 });
+  const once = () =>
+    transact(clerk, (tx) => {
+      tx.add({ compare: [{ key: "done", absent: true }], then: [step.put("done", "")] });
+      return users.update("a", increment, { tx });
+    });
+  assertEquals([await outcomeOf(once()), await outcomeOf(once())], ["ok", "refused"]);
+  assertEquals(
+    await outcomeOf(transact(clerk, (tx) => tx.add({ compare: [{ key: "done", absent: true }] }))),
+    "refused",
+  );
+  const invoice = () =>
+    transact(
+      clerk,
+      async (tx) => tx.add(queue.prepare(null, { id: `${(await users.update("a", increment, { tx })).n}` })),
+    );
+  await Promise.all(numbers(5).map(invoice));
+  assertEquals([(await users.get("a")).n, (await queue.counts()).waiting], [6, 5]);
+});
+
+test("misuse and excess are refused, and write nothing", async (users, world) => {
+  const { clerk, queue } = world;
+  await users.sync();
+  const leaked = await transact(clerk, (tx) => tx);
+  const insertMany = (count) => (tx) => Promise.all(numbers(count).map((n) => users.insert({ email: `${n}` }, { tx })));
+  const refusals = [
+    [() => users.insert({ email: "a" }, { tx: leaked }), /it has ended/],
+    [() => leaked.add({}), /it has ended/],
+    [() => users.insert({ email: "a" }, { tx: {} }), /not from a transact/],
+    [(tx) => usersOf(world.clerkOn("w1")).get("a", { tx }), /this collection's Clerk/],
+    [(tx) => users.delete("a", { tx, timeoutMs: 5 }), /delete\(\) in a transaction: the option "timeoutMs"/],
+    [(tx) => tx.add({ else: [] }), /option "else"/],
+    [(tx) => numbers(2).forEach(() => tx.add(queue.prepare(null, { id: "j" }))), /two jobs with one id/],
+    [insertMany(26), /need 131 steps, and 128 fit/],
+  ];
+  for (const [body, pattern] of refusals) {
+    const { code, message } = await errorOf(transact(clerk, body));
+    assertEquals(code, "invalid");
+    assertMatch(message, pattern);
+  }
+  assertEquals([await users.count(), (await queue.counts()).waiting], [0, 0]);
+  await transact(clerk, insertMany(25));
+});
+
+test("timeoutMs and signal bound a body, and a transaction that always loses", async (users, { clerk, simulation }) => {
+  await users.insert({ id: "a", email: "a", n: 0 });
+  const stop = new AbortController();
+  const startMs = simulation.nowMs;
+  simulation.clock.after(200, () => stop.abort());
+  const hang = (tx) => users.delete("a", { tx }).then(never);
+  const outcomes = [{ timeoutMs: 300 }, { signal: stop.signal }].map((limits) =>
+    outcomeOf(transact(clerk, hang, limits))
+  );
+  assertEquals(await Promise.all(outcomes), ["timeout", "aborted"]);
+  assertBetween(simulation.nowMs - startMs, 300, 310);
+
+  const forgetsTx = (tx) => users.get("a", { tx }).then(() => users.update("a", increment));
+  assertMatch((await errorOf(transact(clerk, forgetsTx, { timeoutMs: 2_000 }))).message, /has { tx }/);
+  assertBetween((await users.get("a")).n, 20, 60);
+});
+
+testBoth("jobs that race for one record each commit once, in one attempt", async (users, world) => {
+  await users.insert({ id: "a", email: "a", n: 0 });
+  await world.add(...numbers(12));
+  const clerk = world.clerkOn("w1");
+  const own = usersOf(clerk);
+  world.work((job) => transact(clerk, (tx) => own.update("a", increment, { tx }), { job }), { concurrency: 6 });
+  await world.drained();
+  assertEquals([(await users.get("a")).n, world.runs.length, world.errors], [12, 12, []]);
+});
+
+/** Runs `transact` with a job after `prepare`, and returns its error. */
+async function errorWithJob(world, prepare, options = {}, count = 1) {
+  const clerk = world.clerkOn("w1");
+  const users = usersOf(clerk);
+  await users.sync();
+  await world.add("j");
+  const { promise, resolve } = Promise.withResolvers();
+  const body = (tx) => Promise.all(numbers(count).map((n) => users.insert({ email: `${n}` }, { tx })));
+  world.work(async (job) => {
+    await prepare(job);
+    resolve(errorOf(transact(clerk, body, { job, ...options })));
+    await promise;
+  }, { jobTimeoutMs: 5_000, attempts: 1 });
+  return await promise;
+}
+
+test("a job that has ended commits nothing", async (users, world) => {
+  const ended = await errorWithJob(world, (job) => job.complete());
+  assertEquals([ended.code, /job has already ended/.test(ended.message), await users.count()], ["refused", true, 0]);
+});
+
+test("a job that is lost commits nothing", async (users, world) => {
+  const lost = await errorWithJob(world, () => world.simulation.sleep(6_000));
+  assertEquals([lost.code, /lost its job/.test(lost.message), await users.count()], ["refused", true, 0]);
+});
+
+test("a job's commit has 120 steps", async (_, world) => {
+  assertMatch((await errorWithJob(world, () => {}, {}, 24)).message, /need 121 steps, and 120 fit/);
+});
+
+test("a job's commit that outlasts the timeout has an unknown outcome", async (users, world) => {
+  const { network } = world.simulation;
+  const { code } = await errorWithJob(world, () => network.disconnect("w1", "hold"), { timeoutMs: 500 });
+  network.reconnect("w1");
+  await world.drained();
+  assertEquals([code, await users.count()], ["unknown", 1]);
+});
+
+testBoth("a graceful close waits for a transaction that has begun", async (users, world) => {
+  await users.sync();
+  const clerk = world.clerkOn("w1");
+  const committed = transact(clerk, async (tx) => {
+    await world.simulation.sleep(1_500);
+    await usersOf(clerk).insert({ email: "a" }, { tx });
+  });
+  const startMs = world.simulation.nowMs;
+  await clerk.close({ graceMs: 5_000 });
+  assertBetween(world.simulation.nowMs - startMs, 1_500, 2_000);
+  assertEquals([await outcomeOf(committed), await users.count()], ["ok", 1]);
+});

@@ -1,0 +1,82 @@
+/** What a declaration lets compile. `types_long_test.ts` runs the type checker on this file. */
+import { assertEquals } from "@std/assert";
+import { collection, type Schema, transact, typed } from "../../../kv/collections/mod.ts";
+import { type Clerk, KvServer, type ShardClerk } from "../../../mod.ts";
+
+interface User {
+  email: string;
+  team: "red" | "blue";
+  age?: number;
+  isAdmin: boolean;
+  tags: string[];
+  home?: { city: string };
+}
+
+/** Like a schema with a default, it takes less than it gives. */
+const schema: Schema<Omit<User, "isAdmin">, User> = {
+  "~standard": { validate: (given) => ({ value: { ...given as User, isAdmin: false } }) },
+};
+
+const open = (clerk: Clerk | ShardClerk) =>
+  collection(clerk, "users", {
+    schema,
+    unique: { email: ["email"], seat: ["team", "age"] },
+    indexes: { byTeam: ["team", "age"], byTag: ["tags[]", "isAdmin"], byCity: ["home.city"] },
+  });
+
+Deno.test("collections: the types admit each right call", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const users = open(clerk);
+  const ada = await users.insert({ email: "a", team: "red", age: 1, tags: ["x"] });
+  ada satisfies { id: string; isAdmin: boolean };
+  assertEquals([await users.getBy("email", "a"), await users.getBy("seat", ["red", 1])], [ada, ada]);
+  const pages = [
+    await users.list(),
+    await users.list({ limit: 1, from: ada.id, cursor: new URLSearchParams().get("cursor") }),
+    await users.list({ index: "byTeam", equals: ["red"], from: 1, to: 5, reverse: true }),
+    await users.list({ index: "byCity", equals: [null] }),
+    await users.list({ index: "email", from: "a" }),
+    await users.list({ index: "byTag", equals: ["x", false] }),
+  ];
+  assertEquals(pages.map(({ records }) => records[0]?.email), pages.map(() => "a"));
+  assertEquals(await collection(clerk, "any", { indexes: { a: ["b.c"] } }).count({ index: "a", equals: [1] }), 0);
+  type Tree = { name: string; parent?: Tree };
+  collection(clerk, "trees", { schema: typed<Tree>(), indexes: { up: ["parent.name"] } });
+});
+
+/** It is only type checked. */
+export async function mistakes(clerk: Clerk): Promise<void> {
+  const users = open(clerk);
+  clerk.queue<string>("q").work((job) => transact(clerk, (tx) => users.delete(job.data, { tx }), { job }));
+  // @ts-expect-error No such field.
+  collection(clerk, "users", { schema, indexes: { a: ["teem"] } });
+  // @ts-expect-error An array needs [].
+  collection(clerk, "users", { schema, indexes: { a: ["tags"] } });
+  // @ts-expect-error An object has no order.
+  collection(clerk, "users", { schema, indexes: { a: ["home"] } });
+  // @ts-expect-error JSON would turn it into a string.
+  collection(clerk, "days", { schema: typed<{ at: Date }>(), indexes: { a: ["at"] } });
+  // @ts-expect-error A field is missing.
+  await users.insert({ email: "a", team: "red" });
+  // @ts-expect-error A record has no TTL.
+  await users.insert({ email: "a", team: "red", tags: [] }, { ttlMs: 1 });
+  // @ts-expect-error It cannot be async.
+  await users.update("a", (old) => Promise.resolve(old));
+  // @ts-expect-error The index is not unique.
+  await users.getBy("byCity", "x");
+  // @ts-expect-error The value has the wrong type.
+  await users.getBy("email", 1);
+  // @ts-expect-error A value is missing.
+  await users.getBy("seat", ["red"]);
+  // @ts-expect-error No such index.
+  await users.list({ index: "byTeem" });
+  // @ts-expect-error No such team.
+  await users.list({ index: "byTeam", equals: ["green"] });
+  // @ts-expect-error The next field is a number.
+  await users.list({ index: "byTeam", equals: ["red"], from: "a" });
+  // @ts-expect-error It would list a record once for each tag.
+  await users.list({ index: "byTag" });
+  // @ts-expect-error It needs an index.
+  await users.list({ equals: ["red"] });
+}
