@@ -13,7 +13,6 @@ import { freePorts } from "../../support/free_ports.ts";
 import { pathWithNpm12 } from "../../support/npm.ts";
 import { testNeeding } from "../../support/requirements.ts";
 import { shellCommand, Terminal } from "../../support/terminal.ts";
-import { until } from "../../support/until.ts";
 
 const root = new URL("../../../", import.meta.url);
 const outputOf = (program, ...args) => execFileSync(program, args, { cwd: root, encoding: "utf8" }).trim();
@@ -71,15 +70,18 @@ async function run(terminal, commands, input = []) {
   return shown;
 }
 
-/** Runs the commands of a `console` block, and checks their output. A web app in the background gets time to start. */
+/** Runs the commands of a `console` block, and checks their output. */
 async function runConsole(terminal, text) {
   for (const part of text.split(/^\$ /m).slice(1)) {
     const [command, ...lines] = part.trimEnd().split("\n");
     const shown = await run(terminal, command, part.match(/(?<=^balsa> ).*/gm) ?? []);
-    const [, port] = / (\d+) & /.exec(command) ?? [];
-    if (port) await until(`the app on port ${port}`, () => terminal.shown.includes(`//127.0.0.1:${port}/`));
     for (const line of lines.filter((line) => !/^balsa> |…/.test(line))) assertStringIncludes(shown, line);
   }
+}
+
+/** Runs the manual's one command that installs Deno. */
+function installDeno(terminal) {
+  return run(terminal, /npm install [^`]+/.exec(Deno.readTextFileSync(new URL("docs/start.md", root)))[0]);
 }
 
 /** Returns a page with free ports, and the command that makes clients use the first. */
@@ -98,11 +100,11 @@ testNeeding("zsh", "Linux")("the README works when pasted into zsh", async () =>
   await using stack = new AsyncDisposableStack();
   const { clone, openTerminal } = createUser(stack);
   const { page, setup } = readWithFreePorts("README.md");
-  const [alias] = /alias deno=[^`]+/.exec(page);
-  const terminal = await openTerminal(`${setup}; ${alias}`);
+  const terminal = await openTerminal(setup);
+  await installDeno(terminal);
   const servers = [];
   const serve = async (command) => {
-    servers.push(await openTerminal(alias));
+    servers.push(await openTerminal(setup));
     await paste(servers.at(-1), command, /listening|Serving/);
   };
   for (const { language, introduction, file, text } of blocksOf(page)) {
@@ -134,7 +136,7 @@ testNeeding("zsh", "Linux")("Getting started works when pasted into zsh, and its
   const { page, setup } = readWithFreePorts("docs/start.md");
   const terminal = await openTerminal(setup);
   assertMatch(await run(terminal, "npm --version"), /^12\./m);
-  await run(terminal, /npm install [^`]+/.exec(page)[0]);
+  await installDeno(terminal);
   const blocks = blocksOf(page);
   const stop = blocks.pop();
   assert(stop.text.startsWith("kill "), stop.text);

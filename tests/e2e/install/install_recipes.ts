@@ -12,12 +12,11 @@ const beginnings = {
   runWithPermissions: "deno run ",
   importMap: '{\n  "imports"',
   links: '{ "links"',
-  buildPackage: "npx ",
+  buildPackage: "deno task build:npm",
   npmTarball: "npm install ../",
   bunTarball: "bun add ",
   npmGit: "npm install --allow-git=root git+",
   program: "import ",
-  commandFromClone: "deno task build:bundle",
   commandFromUrl: "deno install ",
   commandFromNpm: "npm install --global ",
   completions: "source ",
@@ -33,6 +32,11 @@ assertEquals(found.map((text, at) => text.slice(0, expected[at]?.length)), expec
 export const recipes = Object.fromEntries(
   Object.keys(beginnings).map((name, at) => [name, found[at]]),
 ) as typeof beginnings;
+
+const start = await Deno.readTextFile(new URL("../../../docs/start.md", import.meta.url));
+
+/** The line that installs the command from a clone, to which the page refers. */
+export const commandFromClone: string = /^deno task build:bundle.*/m.exec(start)![0];
 
 /** Replaces the placeholder for a release's file server with the URL `origin`. */
 export function servedFrom(origin: string, recipe: string): string {

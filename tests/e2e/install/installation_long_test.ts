@@ -13,7 +13,7 @@ import { avoidingDefaultPort } from "../../support/default_port.ts";
 import { nodeFlags } from "../../../shell/process/node_settings.ts";
 import { freePorts } from "../../support/free_ports.ts";
 import { pathWithNpm12 } from "../../support/npm.ts";
-import { recipes, servedFrom } from "./install_recipes.ts";
+import { commandFromClone, recipes, servedFrom } from "./install_recipes.ts";
 import { serveJsr } from "./jsr.ts";
 
 const root = new URL("../../../", import.meta.url);
@@ -213,7 +213,7 @@ for (const name of ["importMap", "links"] as const) {
 Deno.test("installation: the command installs from a clone, with tab completion", async () => {
   await using folder = await Folder.create();
   await folder.clone();
-  await folder.do(`cd balsa && ${recipes.commandFromClone}`);
+  await folder.do(`cd balsa && ${commandFromClone}`);
   await assertCommandWorks(folder, "bin/balsa");
   await folder.do(`PATH="$PWD/bin:$PATH" bash -ec '${recipes.completions}; complete -p balsa'`);
 });
