@@ -4,15 +4,16 @@
  *
  * - **The `.ts` set** is split into chunks, so a program loads only those of its entry points. Each module
  *   re-exports its own chunk, such as `chunk-client.js`, which imports the chunks that it shares with the others.
- * - **The `.js` set** has all its code in `mod.js`, which works alone and loads with one request. `mod.js` exports a
- *   namespace for each other module: `kv.js` only re-exports the members of the namespace `kv`.
+ * - **The `.js` set** has its code in `mod.js`, which works alone and loads with one request. `mod.js` exports a
+ *   namespace for each other module: `kv.js` only re-exports the members of the namespace `kv`. The exception is
+ *   `collections.js`, which has its own code, so that other programs do not load it.
  *
  * All files are in one folder, because a release on GitHub has no folders.
  *
  * @module
  */
 import { basename } from "node:path";
-import { stop } from "npm:esbuild@0.25.12";
+import { type Plugin, stop } from "npm:esbuild@0.25.12";
 import { licenceComment } from "./licence.ts";
 import { readEntryPoints } from "./npm.ts";
 import { buildShipped, rootPath } from "./targets.ts";
@@ -56,9 +57,18 @@ async function buildChunks(target: string): Promise<Module[]> {
   return modules;
 }
 
+/**
+ * Takes the client from `mod.js`. Internal helpers are not exported there, and so are copied. The errors that the copies
+ * throw pass `instanceof`, as those of any second copy of Balsa do.
+ */
+const clientFromBundle: Plugin = {
+  name: "client from mod.js",
+  setup: ({ onResolve }) => onResolve({ filter: /\/client\/mod\.ts$/ }, () => ({ path: "./mod.js", external: true })),
+};
+
 /** Writes the code of the `.js` set. */
 async function buildBundle(target: string, modules: readonly Module[]): Promise<void> {
-  const parts = modules.filter(({ name }) => name !== "mod");
+  const parts = modules.filter(({ name }) => name !== "mod" && name !== "collections");
   const namespaces = parts.map(({ name, path }) => `export * as ${name} from "./${path}";`);
   await buildShipped({
     stdin: { contents: ['export * from "./mod.ts";', ...namespaces].join("\n"), resolveDir: rootPath },
@@ -70,6 +80,13 @@ async function buildBundle(target: string, modules: readonly Module[]): Promise<
     const code = `import { ${name} } from "./mod.js";\nexport const { ${values.join(", ")} } = ${name};\n`;
     await Deno.writeTextFile(`${target}/${name}.js`, selfTypes(name) + code);
   }
+  await buildShipped({
+    entryPoints: ["kv/collections/mod.ts"],
+    plugins: [clientFromBundle],
+    outfile: `${target}/collections.js`,
+    banner: { js: selfTypes("collections") },
+    footer: { js: licenceComment() },
+  });
 }
 
 /** A `client.js` would load all of `mod.js`, and so save nothing. */

@@ -1,9 +1,10 @@
 /** `@balsa/balsa/client` is a part of the stable API that loads few modules. Loading takes most of a script's time. */
 import { assert, assertEquals, assertStrictEquals } from "@std/assert";
+import manifest from "../../deno.json" with { type: "json" };
 import * as client from "../../kv/client/mod.ts";
 import * as stable from "../../mod.ts";
 import { slow } from "../support/slow.ts";
-import { eagerImportsOf, resolveImport } from "../tidy/source.ts";
+import { eagerImportsOf, importsOf, resolveImport } from "../tidy/source.ts";
 
 const root = new URL("../../", import.meta.url);
 
@@ -18,11 +19,11 @@ const foreignCode = [
   /^raft\/rsm\/(?:admin|machine|replicate|service\/server|settings)\//,
 ];
 
-function modulesLoadedBy(entry: string): string[] {
+function modulesLoadedBy(entry: string, specifiersOf = eagerImportsOf): string[] {
   const paths = new Set([entry]);
   // The loop also visits the paths that it adds.
   for (const path of paths) {
-    for (const specifier of eagerImportsOf(Deno.readTextFileSync(new URL(path, root)))) {
+    for (const specifier of specifiersOf(Deno.readTextFileSync(new URL(path, root)))) {
       const target = resolveImport(path, specifier);
       if (target !== undefined) paths.add(target);
     }
@@ -40,4 +41,12 @@ slow.test("loading: the client loads no server, and a bounded number of modules"
   assert(paths.includes("raft/wire/rpc_client.ts"), "the search must follow the imports");
   assertEquals(paths.filter((path) => foreignCode.some((pattern) => pattern.test(path))), []);
   assert(paths.length <= maxModules, `The client loads ${paths.length} modules; the maximum is ${maxModules}`);
+});
+
+slow.test("loading: no other entry point loads the collections, not even on demand", () => {
+  const loaders = Object.entries(manifest.exports).filter(([, entry]) => {
+    const paths = modulesLoadedBy(entry.slice("./".length), (text) => importsOf(text).imported);
+    return paths.some((path) => path.startsWith("kv/collections/"));
+  });
+  assertEquals(loaders.map(([name]) => name), ["./collections"]);
 });

@@ -115,7 +115,9 @@ async function programsOf(
   page: string,
 ): Promise<{ readonly code: string; readonly language: string; readonly prints: string }[]> {
   const text = await Deno.readTextFile(new URL(page, root));
-  return [...text.matchAll(/^```([jt]s)\n(.*?)^```/gms)]
+  // The blocks of this page are one program.
+  const joined = page === "docs/modelling.md" ? text.replace(/^```\n.*?^```ts\n/gms, "") : text;
+  return [...joined.matchAll(/^```([jt]s)\n(.*?)^```/gms)]
     .map(([, language = "", code = ""]) => ({
       code,
       language,
@@ -130,7 +132,9 @@ function normalize(text: string): string {
 }
 
 async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
-  for (const page of ["docs/install.md", ...(supportsUsing ? ["README.md", "docs/queues.md"] : [])]) {
+  for (
+    const page of ["docs/install.md", ...(supportsUsing ? ["README.md", "docs/queues.md", "docs/modelling.md"] : [])]
+  ) {
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {

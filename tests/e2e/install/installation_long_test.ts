@@ -204,7 +204,7 @@ for (const name of ["importMap", "links"] as const) {
     await using folder = await Folder.create();
     await folder.clone();
     await folder.write("app/deno.json", recipes[name]);
-    await folder.write("app/adapters.ts", 'import "@balsa/balsa/adapters";');
+    await folder.write("app/adapters.ts", 'import "@balsa/balsa/adapters"; import "@balsa/balsa/collections";');
     assertEquals(await folder.do("cd app && deno run adapters.ts"), "");
     await assertWorks(folder);
   });

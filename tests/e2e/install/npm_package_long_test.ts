@@ -64,6 +64,29 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     assertMatch(await inApp("node client.mjs"), /^blue true true$/m);
   });
 
+  await test.step("collections work with import and with require, and have types", async () => {
+    const program = `async function main() {
+        const server = await KvServer.inMemory();
+        const users = collection(server.clerk(), "users", { unique: { email: ["email"] } });
+        await users.insert({ id: "ada", email: "a" });
+        const code = await users.insert({ email: "a" }).catch((error) => error.code);
+        console.log((await users.getBy("email", "a"))?.id, code);
+        await server.close();
+        // @ts-expect-error: no index has this name
+        return () => users.getBy("mail", "a");
+      }
+      main();`;
+    const imports = 'import { KvServer } from "@balsa/balsa"; import { collection } from "@balsa/balsa/collections";';
+    await Deno.writeTextFile(`${app}/users.mts`, imports + program);
+    await Deno.writeTextFile(
+      `${app}/users.cjs`,
+      imports.replace(/import (.*?) from (".*?")/g, "const $1 = require($2)") + program,
+    );
+    assertMatch(await inApp("node users.mts"), /^ada taken$/m);
+    assertMatch(await inApp("node --no-experimental-require-module users.cjs"), /^ada taken$/m);
+    await inApp("deno check --no-config --node-modules-dir=manual users.mts");
+  });
+
   await test.step("npx balsa opens a shell on three nodes", async () => {
     const start = `npx --no balsa start --port ${consecutivePorts(3)[0]}`;
     assertMatch(await inApp(`printf 'put color blue\\nget color\\n' | ${start}`), /^blue$/m);

@@ -21,6 +21,7 @@ function programFor(host: string, extension: string): string {
   const from = (name: string): string => `from "${host}/${name}.${extension}"`;
   return `import { Clerk, ClerkError, KvServer, RaftServer } ${from("mod")};
     import { unstorageDriver } ${from("adapters")};
+    import { collection, typed } ${from("collections")};
     import { eventStream, HttpApi } ${from("http")};
     import * as kv ${from("kv")};
     import * as raft ${from("raft")};
@@ -38,8 +39,15 @@ function programFor(host: string, extension: string): string {
     const isShared = kv.ClerkError === ClerkError && raft.RaftServer === RaftServer && error instanceof kv.ClerkError;
     console.log(value, await unstorageDriver(clerk).getItem("size"), isShared, typeof testMachine);
 
+    const users = collection(clerk, "users", { schema: typed<{ age: number }>(), unique: { age: ["age"] } });
+    await users.insert({ id: "ada", age: 36 });
+    const refusal = await users.insert({ age: NaN }).catch((error) => error);
+    console.log((await users.getBy("age", 36))?.id, refusal instanceof ClerkError);
+
     // @ts-expect-error: the types are not empty
-    const _wrong = () => clerk.put("a", 5);`;
+    const _wrong = () => clerk.put("a", 5);
+    // @ts-expect-error: the index holds numbers
+    const _wrongValue = () => users.getBy("age", "36");`;
 }
 
 Deno.test("the modules of a release work from a URL", async (test) => {
@@ -97,10 +105,19 @@ Deno.test("the modules of a release work from a URL", async (test) => {
     assertEquals([...requested.keys()], ["/mod.js"]);
   });
 
+  await test.step("no other module loads the collections", async () => {
+    const hasCollections = (path: string) => Deno.readTextFileSync(release + path).includes("@meta/catalog");
+    const others = Object.keys(await readEntryPoints()).filter((name) => name !== "collections");
+    const files = [...others.map((name) => `${name}.ts`), "mod.js"];
+    await run("deno run --reload --allow-import main.ts", files.map((file) => `import "${host}/${file}";`).join(""));
+    assertEquals([...requested.keys()].filter(hasCollections), []);
+    assert(hasCollections("/collections.js"));
+  });
+
   for (const extension of ["ts", "js"]) {
     await test.step(`the .${extension} set has types, and shares its classes`, async () => {
       const output = await run("deno run --check -A main.ts", programFor(host, extension));
-      assertMatch(output, /^blue large true function$/m);
+      assertMatch(output, /^blue large true function\nada true$/m);
     });
   }
 

@@ -1,7 +1,7 @@
 require("./runner_cases.cjs")(globalThis, jest, require("@balsa/balsa"));
 
 test("all entry points load, and share their classes", () => {
-  for (const name of ["raft", "http", "testing", "adapters"]) require(`@balsa/balsa/${name}`);
+  for (const name of ["raft", "http", "testing", "adapters", "collections"]) require(`@balsa/balsa/${name}`);
   expect(require("@balsa/balsa/kv").Clerk).toBe(require("@balsa/balsa").Clerk);
 });
 
