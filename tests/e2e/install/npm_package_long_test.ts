@@ -6,8 +6,6 @@
  * @module
  */
 import { assertEquals, assertMatch } from "@std/assert";
-import { mkdtempDisposableSync } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import manifest from "../../../package.json" with { type: "json" };
 import { rootPath } from "../../../tools/targets.ts";
@@ -24,15 +22,17 @@ async function run(line: string, cwd: string, env: Record<string, string> = {}):
 }
 
 Deno.test("the npm package works on the newest Node", async (test) => {
-  using folder = mkdtempDisposableSync(join(tmpdir(), "balsa-npm-"));
-  const app = join(folder.path, "app");
-  await run("mkdir balsa app && echo '{}' > app/package.json", folder.path);
-  await run('deno task -q build:npm "$TARBALL"', rootPath, { TARBALL: join(folder.path, "balsa", "balsa.tgz") });
+  using stack = new DisposableStack();
+  const remove = (path: string) => Deno.removeSync(path, { recursive: true });
+  const folder = stack.adopt(Deno.makeTempDirSync({ prefix: "balsa-npm-" }), remove);
+  const app = join(folder, "app");
+  await run("mkdir balsa app && echo '{}' > app/package.json", folder);
+  await run('deno task -q build:npm "$TARBALL"', rootPath, { TARBALL: join(folder, "balsa", "balsa.tgz") });
 
   // Into a folder of its own, because `npx` must not install one package twice at the same time.
-  await run("npm install --no-audit --no-fund --prefix runtime node@latest", folder.path);
-  const bin = join(folder.path, "runtime/node_modules/node/bin");
-  const env = { PATH: `${bin}:${Deno.env.get("PATH")}`, XDG_CACHE_HOME: join(folder.path, "cache") };
+  await run("npm install --no-audit --no-fund --prefix runtime node@latest", folder);
+  const bin = join(folder, "runtime/node_modules/node/bin");
+  const env = { PATH: `${bin}:${Deno.env.get("PATH")}`, XDG_CACHE_HOME: join(folder, "cache") };
   const inApp = (line: string) => run(line, app, { ...env, npm_config_audit: "false" });
   assertEquals(dirname(await inApp("node -p process.execPath")), Deno.realPathSync(bin));
   console.log(`The newest Node is ${await inApp("node --version")}`);
