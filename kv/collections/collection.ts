@@ -15,8 +15,9 @@ import { checkedJson, type Schema, typed } from "./schema.ts";
 import { runAttempts } from "./transact.ts";
 import type { IndexFields, Paging, RecordPage, Selection, UniqueValue, WithId } from "./types.ts";
 import { writeRecord } from "./writes.ts";
-import type { CallOptions, KeyCalls, Value } from "../client/mod.ts";
+import { type CallOptions, ClerkError, type KeyCalls, type Value } from "../client/mod.ts";
 import { randomName } from "../client/queue/layout.ts";
+import { tagOf } from "../shards/hash_tags.ts";
 import { cancellable, withSignal } from "../../raft/common/async/cancellable.ts";
 import { whileListening } from "../../raft/common/async/signals.ts";
 
@@ -70,7 +71,7 @@ const isField = (field: unknown): boolean => typeof field === "string" && /^[^.[
 
 /**
  * Declares the collection `name`, and sends nothing. The name has up to 512 bytes, and no "@". On a `ShardClerk`, it
- * needs a hash tag, as in "{shop}/users".
+ * needs a hash tag, as in "{shop}/users"; otherwise this throws "crossShard".
  *
  * @example A unique and a secondary index
  * ```ts
@@ -103,6 +104,9 @@ export function collection<
   checkDeclaration("collection()", options);
   const problem = nameProblem("the name", name);
   if (problem !== null) throw refuse(problem);
+  // On a ShardClerk, untagged keys would share a shard by chance, so that only some writes fail.
+  const lacksTag = "countShardsWith" in clerk && tagOf(name) === null;
+  if (lacksTag) throw new ClerkError("crossShard", `Cannot declare ${quote(name)}: add a hash tag, as in "{a}/users"`);
   const schema = options.schema ?? typed();
   if (typeof schema["~standard"]?.validate !== "function") throw refuse("the schema is no Standard Schema");
 
