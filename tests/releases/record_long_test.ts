@@ -23,7 +23,10 @@ Deno.test("deno task build:record: records a committed version once, and the tes
 
   const files = await run("ls tests/releases/0.100.0 && test -s tests/ordinary/recorded/0.100.0.jsonl");
   assertEquals(files, "api.json.gz\nbundle.js.gz\ndata.tgz\nnames.txt\nreplay.json\n");
-  const tests = ["data_test", "replay_test", "downgrade_long_test"].map((name) => `tests/releases/${name}.ts`);
-  const oneOfEach = "/0.100.0(: a backup can be restored|: MapReduce, cluster version 6| does not mistake)/";
-  assertMatch(await run(`deno task -q test ${tests.join(" ")} --filter '${oneOfEach}'`), /^ok \| 3 passed/m);
+  const tests = ["data_test", "replay_test", "downgrade_long_test", "stored_collections_test"].map((name) =>
+    `tests/releases/${name}.ts`
+  );
+  const oneOfEach =
+    "/0.100.0(: a backup can be restored|: MapReduce, cluster version 6| does not mistake|: a collection keeps)/";
+  assertMatch(await run(`deno task -q test ${tests.join(" ")} --filter '${oneOfEach}'`), /^ok \| 4 passed/m);
 });
