@@ -35,8 +35,10 @@ const versions = {
   "svelte": "5.65.0",
   "typescript": "5.9.3",
   "unstorage": "1.17.6",
+  "valibot": "1.6.0",
   "vite": "8.4.6",
   "vitest": "4.1.12",
+  "zod": "4.7.2",
 };
 
 export type Package = keyof typeof versions;
