@@ -1,0 +1,169 @@
+/**
+ * Three instances of an app (`collection_instance.ts`) add a unique and a secondary index in a rolling deploy under
+ * load, lose their leader during each build, and roll back. The indexes must then be exact, also in copies of the store.
+ *
+ * @module
+ */
+import { assertEquals, assertGreater, assertRejects } from "@std/assert";
+import { fileURLToPath } from "node:url";
+import { collection, CollectionError } from "../../../kv/collections/mod.ts";
+import type { Clerk } from "../../../mod.ts";
+import { configFlags } from "../../support/deno_config.ts";
+import { Machines } from "../../support/machines.ts";
+import { Subprocess } from "../../support/subprocess.ts";
+import { declarations, type InstanceOptions, randomFields, seeded, teams } from "./collection_instance.ts";
+
+const program = fileURLToPath(new URL("collection_instance.ts", import.meta.url));
+const command = [Deno.execPath(), "run", "-qA", ...await configFlags(), program];
+const ids = ["n1", "n2", "n3"];
+
+/** The instances. Their nodes have the addresses and directories of some {@link Machines}. */
+class App implements AsyncDisposable {
+  readonly running = new Map<string, Subprocess>();
+  readonly #all: Subprocess[] = [];
+  readonly #machines: Machines;
+
+  constructor(machines: Machines) {
+    this.#machines = machines;
+  }
+
+  start(id: string, release: InstanceOptions["release"]): Subprocess {
+    const peers = Object.fromEntries(ids.map((id) => [id, this.#machines.peers[id]!]));
+    const node = { id, listen: peers[id], peers, dataDir: this.#machines.dataDir(id) };
+    const instance = new Subprocess([...command, JSON.stringify({ node, release })]);
+    this.running.set(id, instance);
+    this.#all.push(instance);
+    return instance;
+  }
+
+  async stop(id: string): Promise<void> {
+    const instance = this.running.get(id)!;
+    assertEquals(await instance.stop("SIGTERM"), 0, instance.printed);
+  }
+
+  async redeploy(id: string, release: InstanceOptions["release"]): Promise<void> {
+    await this.stop(id);
+    this.start(id, release);
+    await this.write(id);
+  }
+
+  /** Waits until each of these instances has made more writes. */
+  async write(...ids: string[]): Promise<void> {
+    await Promise.all(ids.map((id) => {
+      const instance = this.running.get(id)!;
+      const count = (): number => instance.output.match(/^kept /gm)?.length ?? 0;
+      const goal = count() + 20;
+      return instance.until(`writes of ${id}`, () => count() >= goal);
+    }));
+  }
+
+  /** Returns the ids that all instances have reported with this word. */
+  reported(word: "kept" | "deleted"): string[] {
+    return this.#all.flatMap(({ output }) => output.match(new RegExp(`(?<=^${word} ).*(?=\n)`, "gm")) ?? []);
+  }
+
+  /** Kills the leader, and returns its name. If it is none of `candidates`, the first of them is made the leader. */
+  async killLeader(...candidates: string[]): Promise<string> {
+    const machines = this.#machines;
+    for (;;) {
+      for (const id of candidates) {
+        if ((await machines.status(id))?.role !== "leader") continue;
+        const instance = this.running.get(id)!;
+        assertEquals(await instance.stop("SIGKILL"), 128 + 9, instance.printed);
+        return id;
+      }
+      await machines.balsaOk("leader", "transfer", candidates[0]!, ...machines.serversFlag(...ids));
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.#all.map((instance) => instance[Symbol.asyncDispose]()));
+  }
+}
+
+const catalogOf = async (clerk: Clerk) => (await clerk.getJson("app/users@meta/catalog")).indexes;
+const readiness = async (clerk: Clerk): Promise<boolean[]> => (await catalogOf(clerk)).map(({ ready }) => ready);
+
+/** Compares each query with a scan, and returns the records. No index may need a build, which would hide a fault. */
+async function assertExact(clerk: Clerk) {
+  assertEquals(await readiness(clerk), [true, true]);
+  const users = collection(clerk, "app/users", declarations.new);
+  const all = await Array.fromAsync(users.scan());
+  const byEmail = all.toSorted((one, other) => one.email < other.email ? -1 : 1);
+  assertEquals(await Array.fromAsync(users.scan({ index: "email" })), byEmail);
+  assertEquals(await Promise.all(all.slice(0, 500).map(({ email }) => users.getBy("email", email))), all.slice(0, 500));
+  for (let team = 0; team < teams; team++) {
+    const members = all.filter((user) => user.team === team).sort((one, other) => one.score - other.score);
+    const query = { index: "byTeam", equals: [team] } as const;
+    assertEquals(await Array.fromAsync(users.scan(query)), members);
+    assertEquals(await users.count(query), members.length);
+    const middle = members.filter(({ score }) => score >= -10 && score < 10).reverse();
+    assertEquals(await Array.fromAsync(users.scan({ ...query, from: -10, to: 10, reverse: true })), middle);
+  }
+  // Queries skip a superfluous entry.
+  assertEquals(await clerk.count({ prefix: "app/users@i/" }), 2 * all.length);
+  const duplicate = () => collection(clerk, "app/users", declarations.old).insert({ email: all[0].email });
+  assertEquals((await assertRejects(duplicate, CollectionError)).code, "taken");
+  return all;
+}
+
+Deno.test("indexes stay exact through a rolling deploy, two killed leaders, a rollback, a restore and an import", async () => {
+  await using machines = new Machines(...ids, "restored", "imported");
+  await using app = new App(machines);
+  await using clerk = machines.client(...ids);
+  for (const id of ids) app.start(id, "old");
+  const old = collection(clerk, "app/users");
+  for (let first = 0; first < seeded; first += 200) {
+    await Promise.all(
+      Array.from({ length: 200 }, (_, at) => old.insert({ id: `seed-${first + at}`, ...randomFields() })),
+    );
+  }
+  await app.write(...ids);
+
+  // The first new instance builds the unique index, and the leader dies. It returns with the old release.
+  const [first, ...others] = ids;
+  await app.stop(first);
+  const builder = app.start(first, "new");
+  await builder.prints("built email");
+  app.start(await app.killLeader(...others), "old");
+  await app.write(...others);
+  assertEquals(await readiness(clerk), [false]);
+  await clerk.put("finish/email", "yes");
+
+  // During the secondary index, the builder itself is the leader that dies. The next new instance goes on.
+  await builder.prints("built byTeam");
+  app.start(await app.killLeader(first), "old");
+  await app.write(...ids);
+  assertEquals(await readiness(clerk), [true, false]);
+  await clerk.put("finish/byTeam", "yes");
+  for (const id of [...others, first]) await app.redeploy(id, "new");
+  assertGreater(Number(/^built byTeam (\d+)/m.exec(app.running.get(others[0])!.output)?.[1]), 1_000);
+  const deployed = await catalogOf(clerk);
+
+  for (const id of ids) await app.redeploy(id, "old");
+  await app.write(...ids);
+  await clerk.put("quiet", "yes");
+  for (const instance of app.running.values()) await instance.prints("quiet\n");
+
+  assertEquals(await catalogOf(clerk), deployed);
+  const records = await assertExact(clerk);
+  const stored = new Set(records.map(({ id }) => id));
+  assertEquals(records.filter(({ id }) => id.startsWith("seed-")).length, seeded);
+  assertEquals(app.reported("kept").filter((id) => !stored.has(id)), []);
+  assertEquals(app.reported("deleted").filter((id) => stored.has(id)), []);
+
+  const [backup, exported] = [`${machines.directory}/backup`, `${machines.directory}/keys.jsonl`];
+  await machines.balsaOk("snapshot", "save", backup, ...machines.serversFlag(...ids));
+  await Deno.writeTextFile(exported, await machines.balsaOk("export", ...machines.serversFlag(...ids)));
+  for (const id of ids) await app.stop(id);
+
+  const target = ["--id", "restored", "--data", machines.dataDir("restored"), ...machines.peersFlag(["restored"])];
+  await machines.balsaOk("snapshot", "restore", backup, ...target);
+  for (const id of ["restored", "imported"]) machines.start(id, { flags: machines.peersFlag([id]) });
+  await machines.untilVoters("imported");
+  await machines.balsaOk("import", exported, ...machines.serversFlag("imported"));
+  for (const id of ["restored", "imported"]) {
+    await using copy = machines.client(id);
+    assertEquals(await assertExact(copy), records, id);
+  }
+});
