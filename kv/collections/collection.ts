@@ -281,14 +281,17 @@ export class Collection<Input, Fields, Unique, Other> {
     if (!canExist(id)) return { stored: null, next: null };
     const catalog = this.#catalog;
     const key = catalog.layout.records + id;
-    const needed = name === "delete" ? [] : [...catalog.declared.values()].filter(({ unique }) => unique);
+    const unique = [...catalog.declared.values()].filter((index) => index.unique);
     const run = async (tx: Attempt): Promise<Written> => {
-      if (catalog.known !== null) tx.guess(catalog.layout.catalog, catalog.known.stored);
+      const { known } = catalog;
+      // A guess is compared by value. After a build, a prune could restore that value, and let a duplicate commit.
+      if (known && unique.every((index) => findReady(known, index))) tx.guess(catalog.layout.catalog, known.stored);
       if (name === "insert") tx.guess(key, null);
       const [catalogJson = null, stored = null] = await tx.read(catalog.layout.catalog, key);
       const state = catalog.adopt(catalogJson);
       // A build changes the catalog, so this attempt will fail, and the next one maintain the index.
-      for (const index of needed) if (!findReady(state, index)) await this.#builder.build(tx.call, index);
+      const missing = name === "delete" ? [] : unique.filter((index) => !findReady(state, index));
+      for (const index of missing) await this.#builder.build(tx.call, index);
       const next = await change(stored);
       if (next !== stored) await writeRecord(tx, catalog, id, next as string | null);
       return { stored, next };

@@ -1,6 +1,6 @@
 /** Indexes are added, changed, rebuilt and dropped. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { collection } from "../../../kv/collections/mod.ts";
+import { collection, transact } from "../../../kv/collections/mod.ts";
 import { ClerkError } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
@@ -157,4 +157,19 @@ testBoth("a build in the background fails only as a graceful close returns", asy
   simulation.network.disconnect("app");
   await clerk.close({ graceMs: 100 });
   assertEquals(await ended, ["closed", simulation.nowMs]);
+});
+
+test("a write whose unique index is pruned right after its build stores no duplicate", async (users, world) => {
+  const older = collection(world.clerkOn("older"), name);
+  await older.insert({ email: "ada" });
+  await usersOf(world.clerk).sync();
+  await older.sync({ prune: true });
+  // The handle learns the catalog to which the next prune returns.
+  await users.delete("missing");
+  let runs = 0;
+  const inserting = transact(world.clerk, async (tx) => {
+    await users.insert({ email: "ada" }, { tx });
+    if (++runs === 1) await older.sync({ prune: true });
+  });
+  assertEquals([await outcomeOf(inserting), await older.count()], ["taken", 1]);
 });
