@@ -16,6 +16,7 @@ export type EndCheckName =
   | "mutual-exclusion"
   | "lock-queue"
   | "jobs"
+  | "collections"
   | "watch"
   | "lease"
   | "access"

@@ -6,6 +6,7 @@
  *
  * @module
  */
+import { collectionMutants } from "./collections.ts";
 import { coreMutants } from "./core.ts";
 import type { Mutant } from "./mutant.ts";
 import { nodeMutants } from "./node.ts";
@@ -19,6 +20,7 @@ export const catalogue: readonly Mutant[] = [
   ...nodeMutants,
   ...storeMutants,
   ...queueMutants,
+  ...collectionMutants,
   ...replicateMutants,
   ...shardMutants,
 ];

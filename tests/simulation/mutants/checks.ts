@@ -20,6 +20,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "mutual-exclusion": null,
   "lock-queue": null,
   "jobs": null,
+  "collections": null,
   "watch": null,
   "lease": null,
   "access": null,

@@ -5,6 +5,7 @@
  *
  * @module
  */
+import { clusterSituations, collectionSituations } from "../collections/situations.ts";
 import { nonVoterEvents } from "../non_voters/operator.ts";
 import { stopSituations, voterSituations } from "../queues/stops/situations.ts";
 
@@ -151,6 +152,8 @@ export const rareNames = [
   "job run by an earlier release",
   ...stopSituations,
   ...voterSituations,
+  ...collectionSituations,
+  ...clusterSituations,
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",
