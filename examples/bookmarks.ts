@@ -51,7 +51,7 @@ await transact(clerk, async (tx) => {
 });
 
 const worker = checks.work((job) =>
-  transact(clerk, (tx) => owners.update(job.data, ({ checked }) => ({ checked: checked + 1 }), { tx }), { job })
+  transact(clerk, (tx) => owners.update(job.data, (old) => ({ ...old, checked: old.checked + 1 }), { tx }), { job })
 );
 await checks.drained();
 await worker.close();

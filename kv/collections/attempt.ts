@@ -101,13 +101,13 @@ export class Attempt implements Tx {
     this.#writes.set(key, value);
   }
 
-  /** Whether all that the attempt has read or guessed is still so. */
-  async isCurrent(): Promise<boolean> {
+  /** Returns a key that is no longer as the attempt has read or guessed it, if there is one. */
+  async changedKey(): Promise<string | undefined> {
     const found = await readAll(this.call, [...this.#reads.keys()]);
-    return [...this.#reads.values()].every(({ value, version }, at) => {
+    return [...this.#reads].find(([, { value, version }], at) => {
       const now = found[at] as ReadResult;
-      return version === undefined ? value === storedOf(now) : version === now.version;
-    });
+      return version === undefined ? value !== storedOf(now) : version !== now.version;
+    })?.[0];
   }
 
   /** The program's own steps come first, so that the store's errors give their positions. */

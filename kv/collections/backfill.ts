@@ -84,7 +84,7 @@ async function stepsOf({ call, catalog, state, index }: Build, batch: Batch): Pr
     }
     return tx.toCommit();
   } catch (error) {
-    if (await tx.isCurrent()) throw error;
+    if (await tx.changedKey() === undefined) throw error;
     return null;
   }
 }

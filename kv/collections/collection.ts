@@ -5,7 +5,7 @@
  */
 import { Attempt, storedOf, type Tx } from "./attempt.ts";
 import { Builder, type SyncOptions } from "./builder.ts";
-import { type Call, internalsOf, startCall } from "./call.ts";
+import { internalsOf, startCall } from "./call.ts";
 import { Catalog, findReady } from "./catalog.ts";
 import { CollectionError, invalid, limitKinds, quote, strictCheck } from "./errors.ts";
 import { type Definition, nameProblem } from "./layout.ts";
@@ -131,8 +131,6 @@ export class Collection<Input, Fields, Unique, Other> {
   readonly #catalog: Catalog;
   readonly #schema: Schema;
   readonly #builder: Builder;
-  /** The end of the last write of each busy record. Writes take turns, so that they do not defeat each other. */
-  readonly #turns = new Map<string, Promise<unknown>>();
 
   /**
    * Created by {@link collection}.
@@ -185,7 +183,8 @@ export class Collection<Input, Fields, Unique, Other> {
 
   /**
    * Replaces a record with what `change` returns, and returns that; null if the record is missing. If another client
-   * writes first, `change` runs again. It cannot be async. Fields that the schema strips from the old record are kept.
+   * writes first, `change` runs again. It cannot be async. Spread the old record, as in `{ ...old, n: 1 }`: then
+   * fields that the schema strips, such as a newer program's, are kept.
    */
   async update(
     id: string,
@@ -297,19 +296,7 @@ export class Collection<Input, Fields, Unique, Other> {
       return { stored, next };
     };
     if (outer !== undefined) return await outer.inTurn(() => run(outer));
-    const call = startCall(this.#clerk, options);
-    return await this.#inTurn(call, id, () => runAttempts(call, run));
-  }
-
-  #inTurn<Result>(call: Call, id: string, write: () => Promise<Result>): Promise<Result> {
-    const previous = this.#turns.get(id);
-    const result = previous ? call.wait(previous, "earlier writes of the record are in progress").then(write) : write();
-    // A write that gives up must not let the next one overtake the previous.
-    const turn: Promise<unknown> = Promise.allSettled([previous, result]).then(() => {
-      if (this.#turns.get(id) === turn) this.#turns.delete(id);
-    });
-    this.#turns.set(id, turn);
-    return result;
+    return await runAttempts(startCall(this.#clerk, options), run, { key });
   }
 }
 

@@ -129,7 +129,7 @@ export class Layout {
       const isUnique = index.unique && !tuple.includes(null);
       const key = this.prefixOf(index) + encode(tuple, index.fields) + (isUnique ? "" : doc.id);
       if (!isTooLong(key)) return { key, index, isUnique };
-      throw invalid(`Cannot index ${quote(doc.id)}: its ${quote(index.fields)} is too long; index a hash of it`);
+      throw invalid(`Cannot index ${quote(doc.id)}: its ${quote(index.fields)} exceeds 4 KiB; index a hash of it`);
     });
   }
 }

@@ -8,6 +8,8 @@ import { invalid, quote } from "./errors.ts";
 import { encode, type Index, isTooLong, type Layout } from "./layout.ts";
 import type { Paging } from "./types.ts";
 import type { CallOptions, RangeOptions } from "../client/mod.ts";
+import { maxPageKeys } from "../limits.ts";
+import { integerProblem } from "../../raft/common/encoding/fields.ts";
 
 /** A program's query, whose values are not checked yet. */
 export type Query = Paging & CallOptions & { readonly [Part in "index" | "equals" | "from" | "to"]?: unknown };
@@ -58,6 +60,9 @@ export function encodeCursor({ prefix }: Range, key: string | null): string | nu
 /** Returns the part of a range that a query's page reads. */
 export function pageOf(range: Range, { limit = 100, reverse = false, cursor: given }: Query): Range {
   const cursor = given ? range.prefix + Buffer.from(given, "base64url").toString() : null;
-  if (cursor !== null && isTooLong(cursor)) throw refuse("the cursor is malformed; give that of the last page");
+  const isMalformed = cursor !== null && (isTooLong(cursor) || encodeCursor(range, cursor) !== given);
+  if (isMalformed) throw refuse("the cursor is malformed; give that of the last page");
+  const problem = integerProblem(limit, { name: "limit", least: 1, most: maxPageKeys });
+  if (problem !== null) throw refuse(problem);
   return { ...range, limit, reverse, cursor };
 }

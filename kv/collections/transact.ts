@@ -11,6 +11,7 @@
 import { Attempt, type Tx } from "./attempt.ts";
 import { type Call, internalsOf, startCall } from "./call.ts";
 import { CollectionError, invalid, limitKinds, strictCheck } from "./errors.ts";
+import { awaitTurn, conflictReason } from "./turns.ts";
 import { type CallOptions, ClerkError, type KeyCalls, type QueueJob } from "../client/mod.ts";
 import { maxJobWrites, twinsProblem } from "../client/queue/options.ts";
 import { maxTransactionOperations } from "../limits.ts";
@@ -23,10 +24,11 @@ export interface TransactOptions extends CallOptions {
 }
 
 type Job = TransactOptions["job"];
+/** `key` is the one record that the body writes, if that is known. */
+type RunOptions = { readonly job?: Job; readonly key?: string };
 type Body<Result> = (tx: Attempt) => Result | Promise<Result>;
 
 const checkOptions = strictCheck({ job: "object", ...limitKinds });
-const conflictReason = "its records keep changing; check that each call in transact() has { tx }, or raise timeoutMs";
 const refusal = (reason: string): Error => new CollectionError("refused", `Cannot commit: ${reason}`);
 
 /**
@@ -34,7 +36,7 @@ const refusal = (reason: string): Error => new CollectionError("refused", `Canno
  * of this Clerk, and `tx.add` adds jobs. With the option `job`, the same commit completes that job.
  *
  * If another client writes first, `body` runs again, so it must have no other effects. **A call without `{ tx }` is
- * outside the transaction**: it takes effect at once, and in every run. If `body` throws, nothing is written.
+ * outside the transaction**: it takes effect by itself, in every run. If `body` throws, nothing is written.
  *
  * A commit has 128 steps, and 120 with a job: about 25 inserts with two indexes. A graceful close waits for it.
  *
@@ -61,29 +63,36 @@ export async function transact<Result>(
   options: TransactOptions = {},
 ): Promise<Result> {
   checkOptions("transact()", options);
-  return await runAttempts(startCall(clerk, options), body, options.job);
+  return await runAttempts(startCall(clerk, options), body, options);
 }
 
 /** See {@link transact}. */
-export async function runAttempts<Result>(call: Call, body: Body<Result>, job?: Job): Promise<Result> {
+export async function runAttempts<Result>(call: Call, body: Body<Result>, { job, key }: RunOptions): Promise<Result> {
   const { clock, random } = call.clerk;
   const pauses = new Backoff(2, 100, random);
   // No request is in flight while the body runs, or in a pause.
   const endWork = internalsOf(call.clerk).lifetime?.beginWork();
+  const ended = Promise.withResolvers<void>();
   try {
+    let busyKey = key;
+    if (busyKey !== undefined) await awaitTurn(call, busyKey, ended.promise);
     for (let round = 0, refusals = 0; refusals < 2; round++) {
       const tx = new Attempt(call, round === 0);
       const outcome = await runBody(tx, body);
       if (outcome !== null && await commit(tx, job)) return outcome.result;
       if (job?.signal.aborted) throw refusal("the worker has lost its job");
+      const changedKey = key ?? await tx.changedKey();
       // A key that was missing may have come and gone, so only a second refusal in a row is final.
       const mayBeRefused = outcome !== null && (job !== undefined || tx.hasConditions);
-      refusals = mayBeRefused && await tx.isCurrent() ? refusals + 1 : 0;
+      refusals = mayBeRefused && changedKey === undefined ? refusals + 1 : 0;
+      if (busyKey === undefined && changedKey !== undefined) await awaitTurn(call, changedKey, ended.promise);
       // The first attempt may only have guessed wrong.
-      if (round > 0) await call.wait(sleep(clock, pauses.next()), conflictReason);
+      else if (round > 0) await call.wait(sleep(clock, pauses.next()), conflictReason);
+      busyKey ??= changedKey;
     }
     throw refusal(`a comparison of tx.add() has failed${job === undefined ? "" : ", or the job has already ended"}`);
   } finally {
+    ended.resolve();
     endWork?.();
   }
 }
@@ -92,10 +101,12 @@ export async function runAttempts<Result>(call: Call, body: Body<Result>, job?: 
 async function runBody<Result>(tx: Attempt, body: Body<Result>): Promise<{ readonly result: Result } | null> {
   const running = new Promise<Result>((resolve) => resolve(body(tx))).finally(() => tx.end());
   try {
-    return { result: await tx.call.wait(running, "the cluster or the transaction's function is too slow") };
+    return {
+      result: await tx.call.wait(running, "the cluster is slow, or a call in transact() hangs or lacks { tx }"),
+    };
   } catch (error) {
     const isFailureOfStore = error instanceof ClerkError && error.code !== "wrongType";
-    if (isFailureOfStore || await tx.isCurrent()) throw error;
+    if (isFailureOfStore || await tx.changedKey() === undefined) throw error;
     return null;
   }
 }
@@ -103,7 +114,7 @@ async function runBody<Result>(tx: Attempt, body: Body<Result>): Promise<{ reado
 /** Returns false if a comparison has failed. */
 async function commit(tx: Attempt, job: Job): Promise<boolean> {
   const steps = tx.toCommit();
-  if (job === undefined && steps.then.length === 0 && !tx.hasConditions) return await tx.isCurrent();
+  if (job === undefined && steps.then.length === 0 && !tx.hasConditions) return await tx.changedKey() === undefined;
   const count = steps.compare.length + steps.then.length;
   const maxCount = job === undefined ? maxTransactionOperations : maxJobWrites;
   const excess = `its records, index entries and jobs need ${count} steps, and ${maxCount} fit; change fewer at a time`;

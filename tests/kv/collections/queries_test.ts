@@ -45,7 +45,9 @@ test("a lone bound selects only values of its type, and null is no bound", async
 test("no cursor, and no missing value, leaves its tenant", async (users) => {
   await insertTeams(users, ["re", "red", "red#", "s"]);
   const foreign = await Promise.all([users.list({ index: "byTeam", limit: 10 }), users.list({ limit: 1 })]);
-  for (const cursor of [...foreign.map(({ cursor }) => cursor), "", "AA", "____", "%", "users/", "7aC9"]) {
+  for (
+    const cursor of [...foreign.map(({ cursor }) => cursor), "", "AA", btoa("users/"), btoa("~~~").replace("+", "-")]
+  ) {
     for (const reverse of [false, true]) {
       const { records } = await users.list({ ...red, from: 2, to: 3, cursor, reverse });
       assertEquals(records.filter(({ email }) => email !== "red2"), []);
@@ -70,9 +72,9 @@ test("a wrong query is refused in the user's terms", async (users, { clerk }) =>
     [() => users.list({ index: "byTeam", equals: ["red", 1], from: 2 }), /need a field/],
     [() => users.list({ index: "byTeam", equals: [long] }), /longer than any/],
     [() => users.list({ ...red, from: new Date(0) }), /as "n" in an index/],
-    [() => users.list({ ...red, cursor: "eHh4".repeat(2_000) }), /cursor is malformed/],
+    ...["eHh4".repeat(2_000), "junk", "!!!"].map((cursor) => [() => users.list({ cursor }), /cursor is malformed/]),
     [() => users.list({ from: 1 }), /from and to are ids/],
-    [() => users.list({ limit: 0 }), /limit is 0/],
+    [() => users.list({ limit: 0 }), /run the query: limit is 0/],
     [() => posts.list({ index: "tag", equals: [1] }), /an element of "tags\[\]"/],
     [() => users.getBy("byTeam", ["red", 1]), /needs a unique index/],
     ...[null, [1], [1, null]].map((value) => [() => posts.getBy("seat", value), /needs a unique index/]),

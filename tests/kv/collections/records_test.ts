@@ -90,14 +90,14 @@ slow.test("collections: 300 updates of one record at once, through 10 handles, a
   assertEquals((await handles[0].get("a")).n, 300);
 });
 
-test("one handle's writes of a record take turns, and one that gives up never runs", async (_, world) => {
+test("a Clerk's writes of a record take turns, and one that gives up never runs", async (_, world) => {
   const { simulation, clerk } = world;
   const slowly = schemaOf((value) => simulation.sleep(1_000).then(() => ({ value })));
   const notes = collection(clerk, name, { schema: slowly });
   await notes.insert({ id: "a", log: "" });
   const runs = [];
   const append = (letter, options) =>
-    notes.update("a", ({ log }) => {
+    collection(clerk, name, { schema: slowly }).update("a", ({ log }) => {
       runs.push(letter);
       return { log: log + letter };
     }, options);
@@ -148,7 +148,7 @@ test("bad input is refused in the user's terms, and writes nothing", async (user
     [() => users.insert({ email: "b" }, { ttlMs: 5 }), /option "ttlMs" is unknown/],
     [() => users.insert({ email: "b" }, { timeoutMs: 0 }), /timeoutMs is 0/],
     [() => users.insert({ email: "b" }, { signal: 1 }), /give an AbortSignal/],
-    [() => users.insert({ email: "x".repeat(5_000) }), /its "email" is too long/],
+    [() => users.insert({ email: "x".repeat(5_000) }), /its "email" exceeds 4 KiB/],
     [() => users.insert({ email: "b", tags: ["x".repeat(2 ** 20)] }), /record: its JSON has \d+ bytes/],
     [() => users.insert({ email: {} }), /Cannot use an object as "email"/],
     [() => users.insert({ email: "b", n: NaN }), /NaN/],

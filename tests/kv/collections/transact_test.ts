@@ -93,6 +93,19 @@ test("a failed comparison refuses a transaction, but a lost race does not", asyn
   assertEquals([(await users.get("a")).n, (await queue.counts()).waiting], [6, 5]);
 });
 
+test("transactions that meet at one record take turns, whichever they read first", async (users, { clerk }) => {
+  await users.insert({ id: "counter", n: 0 });
+  let runs = 0;
+  const count = (n) =>
+    transact(clerk, async (tx) => {
+      runs++;
+      await users.insert({ email: `${n}` }, { tx });
+      return (await users.update("counter", increment, { tx })).n;
+    });
+  assertEquals(new Set(await Promise.all(numbers(50).map(count))).size, 50);
+  assertEquals(runs, 99);
+});
+
 test("misuse and excess are refused, and write nothing", async (users, world) => {
   const { clerk, queue } = world;
   await users.sync();
@@ -130,8 +143,8 @@ test("timeoutMs and signal bound a body, and a transaction that always loses", a
   assertBetween(simulation.nowMs - startMs, 300, 310);
 
   const forgetsTx = (tx) => users.get("a", { tx }).then(() => users.update("a", increment));
-  assertMatch((await errorOf(transact(clerk, forgetsTx, { timeoutMs: 2_000 }))).message, /has { tx }/);
-  assertBetween((await users.get("a")).n, 20, 60);
+  assertMatch((await errorOf(transact(clerk, forgetsTx, { timeoutMs: 2_000 }))).message, /lacks { tx }/);
+  assertEquals((await users.get("a")).n, 1);
 });
 
 testBoth("jobs that race for one record each commit once, in one attempt", async (users, world) => {

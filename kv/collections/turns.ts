@@ -1,0 +1,24 @@
+/**
+ * Lets one Clerk's writers of a record take turns, so that they do not defeat each other. Turns only save attempts: the
+ * comparisons still decide which one commits.
+ *
+ * @module
+ */
+import type { Call } from "./call.ts";
+
+/** For each Clerk and busy key, the end of the last turn. */
+const lastTurns = new WeakMap<object, Map<string, Promise<unknown>>>();
+
+/** Waits for the earlier turns at a key. The caller's turn lasts until `ended` resolves, even if this wait fails. */
+export async function awaitTurn(call: Call, key: string, ended: Promise<void>): Promise<void> {
+  const turns = lastTurns.get(call.clerk) ?? new Map<string, Promise<unknown>>();
+  lastTurns.set(call.clerk, turns);
+  const previous = turns.get(key);
+  const turn: Promise<unknown> = Promise.all([previous, ended]).then(() =>
+    turns.get(key) === turn && turns.delete(key)
+  );
+  turns.set(key, turn);
+  if (previous !== undefined) await call.wait(previous, conflictReason);
+}
+
+export const conflictReason = "too many calls write one record; spread them over more, or raise timeoutMs";
