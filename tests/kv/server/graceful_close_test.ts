@@ -361,6 +361,35 @@ test("a peer that is silent, or falls silent while it is busy, holds nobody", as
   assertBetween(await app.close(leader, { graceMs: 60_000 }), 600, 1_000);
 });
 
+/** Returns the timers that are set on `clock` from now on, and have not ended. Each is the stack of its start. */
+function timersOf(clock): Set<Error> {
+  const timers = new Set<Error>();
+  const after = clock.after.bind(clock);
+  clock.after = (delayMs, callback) => {
+    const start = new Error(`a timer of ${delayMs} ms`);
+    timers.add(start);
+    const timer = after(delayMs, () => timers.delete(start) && callback());
+    return { cancel: () => timers.delete(start) && timer.cancel() };
+  };
+  return timers;
+}
+
+slow.test("graceful close: beside frozen peers, no timer keeps the process alive afterwards", async () => {
+  for (const role of ["leader", "follower"]) {
+    for (const frozenMs of [0, 300, 1_000, 2_500, 6_000]) {
+      await inApp(async (app, simulation) => {
+        const id = role === "leader" ? app.leader : app.followers[0];
+        const timers = timersOf(app.cluster.server(id).clerk().clock);
+        simulation.network.disconnect(id, "hold");
+        await simulation.sleep(frozenMs);
+        await app.close(id, { graceMs: 500 });
+        await simulation.sleep(1);
+        assertEquals([...timers].map(({ stack }) => stack), [], `a ${role} after ${frozenMs} ms`);
+      });
+    }
+  }
+});
+
 test("a voter asks again on a new connection", async (app, simulation) => {
   const [late, early] = app.followers;
   await app.cluster.stop(late);
@@ -369,6 +398,15 @@ test("a voter asks again on a new connection", async (app, simulation) => {
   await app.cluster.start(late);
   await app.close(late, { graceMs: 5_000, waitFor: simulation.sleep(2_000) });
   assertBetween(await closed, 2_000, 2_600);
+});
+
+test("a voter pauses between its dials to a peer that is down", async (app, simulation) => {
+  const [down, closing] = app.followers;
+  await app.cluster.stop(down);
+  const before = simulation.network.counters.refused;
+  await app.close(closing, { graceMs: 5_000 });
+  // About 15 are the polls of the status. The others are Raft's.
+  assertBetween(simulation.network.counters.refused - before, 10, 40);
 });
 
 test("a sole member without a queue stays for nobody", async (app) => {
