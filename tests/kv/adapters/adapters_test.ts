@@ -8,6 +8,15 @@ import { inWorld } from "../shards/in_world.ts";
 import { slow } from "../../support/slow.ts";
 import { captureWarnings } from "../../support/warnings.ts";
 
+Deno.test("unstorageDriver: getItem() returns a string, also for bytes", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const driver = unstorageDriver(clerk);
+  await driver.setItem("text", "é");
+  await driver.setItemRaw("bytes", new TextEncoder().encode("é"));
+  assertEquals(await Promise.all(["text", "bytes", "none"].map((key) => driver.getItem(key))), ["é", "é", null]);
+});
+
 slow.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {
   let nowMs = 59_700;
   await using server = await KvServer.inMemory({ clock: { ...realClock, wallMs: () => nowMs } });
