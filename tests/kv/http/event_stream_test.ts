@@ -338,4 +338,7 @@ Deno.test("eventStream: only a request of HTTP/1 gets the header Connection, abo
   assertEquals(connectionOf("http", {}), null);
   // SvelteKit copies `:authority` to `host`.
   assertEquals(connectionOf("https", { host: "localhost" }), null);
+  // Behind a proxy, which need not send Connection, a framework builds the browser's URL.
+  assertEquals(connectionOf("https", { host: "localhost", "x-forwarded-proto": "https" }), "close");
+  assertEquals(connectionOf("https", { host: "localhost", "x-forwarded-for": "192.0.2.1" }), "close");
 });
