@@ -305,6 +305,27 @@ test("a wait with a timeout fails while the node still closes, so that its reque
   assertEquals(await Promise.all(states), ["running", "stopped"]);
 });
 
+test("a Clerk with an earlier deadline ends its loops then, and others as the node has closed", async (app) => {
+  const server = app.cluster.server(app.leader);
+  const closeWithLoop = (graceMs) => {
+    const clerk = server.clerk();
+    void clerk.close({ graceMs });
+    return Array.fromAsync(clerk.watch({ key: "k" })).catch(() => server.status().state);
+  };
+  const states = [0, 9_000].map(closeWithLoop);
+  assertBetween(await app.close(app.leader, { graceMs: 5_000, waitFor: states[0] }), 600, 1_000);
+  assertEquals(await Promise.all(states), ["running", "stopped"]);
+});
+
+test("a Clerk with its server's deadline ends its loops as the node has closed", async (app) => {
+  const server = app.cluster.server(app.leader);
+  const clerk = server.clerk();
+  const state = Array.fromAsync(clerk.watch({ key: "k" })).catch(() => server.status().state);
+  app.cluster.server(app.followers[0]).close({ graceMs: 9_000, waitFor: never() });
+  await Promise.all([clerk, server].map((one) => one.close({ graceMs: 1_000, waitFor: never() })));
+  assertEquals(await state, "stopped");
+});
+
 test("a node reports that it is closing, and whether it still has work", async (app, simulation) => {
   const [id] = app.followers;
   const server = app.cluster.server(id);
