@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { dirname } from "node:path";
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
 import { releasedBundle } from "../queues/released.ts";
 
@@ -11,6 +12,16 @@ const root = new URL("../../../", import.meta.url);
 
 /** The folders that a simulation needs. */
 const folders = ["raft", "kv", "tests/simulation", "tests/support"];
+
+/** What it needs besides, to run earlier releases. No mutant patches these. */
+const releaseFiles = [
+  "mod.ts",
+  "tests/releases/bundle.ts",
+  "tests/releases/releases.ts",
+  "tests/releases/releases.json",
+  "tests/releases/0.14.0/bundle.js.gz",
+  releasedBundle,
+];
 
 /** Returns the files that a simulation needs, relative to the repository root. */
 async function sourceFiles(): Promise<string[]> {
@@ -56,11 +67,13 @@ export class ScratchCopy implements AsyncDisposable {
       const text = await readSource(file);
       sources.set(file, text);
       const path = `${directory}/${file}`;
-      await Deno.mkdir(path.slice(0, path.lastIndexOf("/")), { recursive: true });
+      await Deno.mkdir(dirname(path), { recursive: true });
       await Deno.writeTextFile(path, text);
     }
-    await Deno.mkdir(`${directory}/${releasedBundle.slice(0, releasedBundle.lastIndexOf("/"))}`, { recursive: true });
-    await Deno.copyFile(new URL(releasedBundle, root), `${directory}/${releasedBundle}`);
+    for (const file of releaseFiles) {
+      await Deno.mkdir(dirname(`${directory}/${file}`), { recursive: true });
+      await Deno.copyFile(new URL(file, root), `${directory}/${file}`);
+    }
     return new ScratchCopy(directory, sources);
   }
 
