@@ -40,8 +40,9 @@ export async function fillPage(build: Build): Promise<number> {
 
   if (page.cursor === null) {
     // A rebuilt index replaces its predecessor in one commit, so that a unique value is never unprotected.
-    const others = state.indexes.filter((other) => !isSame(other, index));
-    await catalog.replace(call, state, [...others, { ...index, ready: true }], step.delete(progressKey));
+    const kept = state.indexes.filter((other) => other === index || !isSame(other, index));
+    const next = kept.with(kept.indexOf(index), { ...index, ready: true });
+    await catalog.replace(call, state, next, step.delete(progressKey));
   } else {
     const compare = [guardOf(layout.catalog, state.stored), guardOf(progressKey, saved)];
     const progress = { after: page.cursor.slice(layout.records.length), done: done + records.length };

@@ -8,6 +8,9 @@
  * A missing catalog has no indexes. `format` covers `layout.ts` and the invariants of `mod.ts`, but not the records' own
  * keys, which never change. Unknown properties are kept. Several indexes may have one definition, during a rebuild.
  *
+ * The indexes stay in the order in which they were added. If a record has too many entries for all of them, that order
+ * tells which ones hold it: it entered an index only while it also fitted all earlier ones.
+ *
  * It is compared by value, because a restore can reuse versions. Equal values have the same tags.
  *
  * @module

@@ -106,7 +106,7 @@ export class Layout {
     return entries;
   }
 
-  /** Returns the entries of a stored record. After an edit by hand it may not fit, and must stay deletable. */
+  /** Returns the entries of a stored record. It may not fit a building index, or any after an edit by hand. */
   storedEntries(indexes: readonly Index[], id: string, doc: object | null): Entry[] {
     const entries: Entry[] = [];
     for (const index of doc === null ? [] : indexes) {

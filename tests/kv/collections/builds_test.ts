@@ -139,6 +139,20 @@ test("records with many entries are built in smaller batches, unless they have t
   assertMatch((await errorOf(posts.sync())).message, /Cannot build the index "b".*more than 116 index entries/);
 });
 
+test("a record that does not fit a building index is deleted with its entries in the others", async (_, world) => {
+  const { clerk } = world;
+  const posts = collection(clerk, name, { indexes: { tag: ["tags[]"] } });
+  await posts.insert({ id: "a", tags: numbers(100) });
+  const dying = world.clerkOn("w1");
+  afterEach(dying, "range", fail);
+  const buildAnother = () => errorOf(collection(dying, name, { indexes: { other: ["tags[]", "n"] } }).sync());
+  // The first index has passed the record when the second one enters the catalog.
+  await Promise.all(numbers(1_000).map((n) => clerk.put(`${name}/b${n}`, "{}")));
+  await posts.sync({ onProgress: buildAnother });
+  await posts.delete("a");
+  assertEquals(await posts.count({ index: "tag", equals: [5] }), 0);
+});
+
 test("a handle outlives the return of an older catalog, as after a restore", async (users, { clerk }) => {
   const byN = () => collection(clerk, name, { indexes: { n: ["n"] } });
   await byN().insert({ email: "a", team: "red", n: 1 });
