@@ -120,6 +120,8 @@ async function commit(tx: Attempt, job: Job): Promise<boolean> {
   const excess = `its records, index entries and jobs need ${count} steps, and ${maxCount} fit; change fewer at a time`;
   const problem = count > maxCount ? excess : twinsProblem(steps);
   if (problem !== null) throw invalid(`Cannot commit: ${problem}`);
+  // After a refused `complete`, a handler that returns has failed. A wrong guess must not cause that.
+  if (job !== undefined && await tx.changedKey() !== undefined) return false;
   const limits = tx.call.limits();
   if (job === undefined) return await tx.call.clerk.transaction(steps, limits);
 

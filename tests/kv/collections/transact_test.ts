@@ -157,6 +157,17 @@ testBoth("jobs that race for one record each commit once, in one attempt", async
   assertEquals([(await users.get("a")).n, world.runs.length, world.errors], [12, 12, []]);
 });
 
+test("a handler may catch the error of its transaction, and so completes its job", async (users, world) => {
+  await users.insert({ email: "a" });
+  await world.add("j");
+  const clerk = world.clerkOn("w1");
+  const outcomes = [];
+  const signUp = (tx) => usersOf(clerk).insert({ email: "a" }, { tx });
+  world.work(async (job) => outcomes.push(await outcomeOf(transact(clerk, signUp, { job }))));
+  await world.drained();
+  assertEquals([outcomes, world.errors], [["taken"], []]);
+});
+
 /** Runs `transact` with a job after `prepare`, and returns its error. */
 async function errorWithJob(world, prepare, options = {}, count = 1) {
   const clerk = world.clerkOn("w1");
@@ -189,7 +200,14 @@ test("a job's commit has 120 steps", async (_, world) => {
 
 test("a job's commit that outlasts the timeout has an unknown outcome", async (users, world) => {
   const { network } = world.simulation;
-  const { code } = await errorWithJob(world, () => network.disconnect("w1", "hold"), { timeoutMs: 500 });
+  const holdCommit = (job) => {
+    const { complete } = job;
+    job.complete = (writes) => {
+      network.disconnect("w1", "hold");
+      return complete(writes);
+    };
+  };
+  const { code } = await errorWithJob(world, holdCommit, { timeoutMs: 500 });
   network.reconnect("w1");
   await world.drained();
   assertEquals([code, await users.count()], ["unknown", 1]);
