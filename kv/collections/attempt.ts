@@ -101,6 +101,10 @@ export class Attempt implements Tx {
     this.#writes.set(key, value);
   }
 
+  hasWritten(key: string): boolean {
+    return this.#writes.has(key);
+  }
+
   /** Returns a key that is no longer as the attempt has read or guessed it, if there is one. */
   async changedKey(): Promise<string | undefined> {
     const found = await readAll(this.call, [...this.#reads.keys()]);

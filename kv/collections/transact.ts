@@ -11,7 +11,7 @@
 import { Attempt, type Tx } from "./attempt.ts";
 import { type Call, internalsOf, startCall } from "./call.ts";
 import { CollectionError, invalid, limitKinds, strictCheck } from "./errors.ts";
-import { awaitTurn, conflictReason } from "./turns.ts";
+import { awaitTurn } from "./turns.ts";
 import { type CallOptions, ClerkError, type KeyCalls, type QueueJob } from "../client/mod.ts";
 import { maxJobWrites, twinsProblem } from "../client/queue/options.ts";
 import { maxTransactionOperations } from "../limits.ts";
@@ -29,6 +29,7 @@ type RunOptions = { readonly job?: Job; readonly key?: string };
 type Body<Result> = (tx: Attempt) => Result | Promise<Result>;
 
 const checkOptions = strictCheck({ job: "object", ...limitKinds });
+const conflictReason = "its records keep changing, or a call in transact() lacks { tx }";
 const refusal = (reason: string): Error => new CollectionError("refused", `Cannot commit: ${reason}`);
 
 /**
@@ -74,8 +75,8 @@ export async function runAttempts<Result>(call: Call, body: Body<Result>, { job,
   const endWork = internalsOf(call.clerk).lifetime?.beginWork();
   const ended = Promise.withResolvers<void>();
   try {
-    let busyKey = key;
-    if (busyKey !== undefined) await awaitTurn(call, busyKey, ended.promise);
+    let hasTurn = key !== undefined;
+    if (key !== undefined) await awaitTurn(call, key, ended.promise);
     for (let round = 0, refusals = 0; refusals < 2; round++) {
       const tx = new Attempt(call, round === 0);
       const outcome = await runBody(tx, body);
@@ -85,10 +86,14 @@ export async function runAttempts<Result>(call: Call, body: Body<Result>, { job,
       // A key that was missing may have come and gone, so only a second refusal in a row is final.
       const mayBeRefused = outcome !== null && (job !== undefined || tx.hasConditions);
       refusals = mayBeRefused && changedKey === undefined ? refusals + 1 : 0;
-      if (busyKey === undefined && changedKey !== undefined) await awaitTurn(call, changedKey, ended.promise);
-      // The first attempt may only have guessed wrong.
-      else if (round > 0) await call.wait(sleep(clock, pauses.next()), conflictReason);
-      busyKey ??= changedKey;
+      // Those that only read a key, such as the catalog, do not defeat each other.
+      if (!hasTurn && changedKey !== undefined && tx.hasWritten(changedKey)) {
+        hasTurn = true;
+        await awaitTurn(call, changedKey, ended.promise);
+      } else if (round > 0) {
+        // The first attempt may only have guessed wrong.
+        await call.wait(sleep(clock, pauses.next()), conflictReason);
+      }
     }
     throw refusal(`a comparison of tx.add() has failed${job === undefined ? "" : ", or the job has already ended"}`);
   } finally {

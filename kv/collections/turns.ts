@@ -9,6 +9,8 @@ import type { Call } from "./call.ts";
 /** For each Clerk and busy key, the end of the last turn. */
 const lastTurns = new WeakMap<object, Map<string, Promise<unknown>>>();
 
+const busyReason = "too many calls write one record; spread them over more, or raise timeoutMs";
+
 /** Waits for the earlier turns at a key. The caller's turn lasts until `ended` resolves, even if this wait fails. */
 export async function awaitTurn(call: Call, key: string, ended: Promise<void>): Promise<void> {
   const turns = lastTurns.get(call.clerk) ?? new Map<string, Promise<unknown>>();
@@ -18,7 +20,5 @@ export async function awaitTurn(call: Call, key: string, ended: Promise<void>): 
     turns.get(key) === turn && turns.delete(key)
   );
   turns.set(key, turn);
-  if (previous !== undefined) await call.wait(previous, conflictReason);
+  if (previous !== undefined) await call.wait(previous, busyReason);
 }
-
-export const conflictReason = "too many calls write one record; spread them over more, or raise timeoutMs";

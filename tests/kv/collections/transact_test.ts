@@ -72,6 +72,16 @@ test("an unknown outcome is never retried, and an insert is not repeated with it
   assertEquals([await outcomeOf(signUp()), (await queue.counts()).waiting], ["taken", 1]);
 });
 
+test("transactions that have only read a changed key run again at the same time", async (users, world) => {
+  const { clerk, simulation } = world;
+  const startMs = simulation.nowMs;
+  // The first writes build the unique index, which changes the catalog that they have read.
+  const signUp = (n) =>
+    transact(clerk, (tx) => users.insert({ email: `${n}` }, { tx }).then(() => simulation.sleep(500)));
+  await Promise.all(numbers(20).map(signUp));
+  assertBetween(simulation.nowMs - startMs, 1_000, 1_500);
+});
+
 test("a failed comparison refuses a transaction, but a lost race does not", async (users, { clerk, queue }) => {
   await users.insert({ id: "a", email: "a", n: 0 });
   const once = () =>
@@ -144,7 +154,7 @@ test("timeoutMs and signal bound a body, and a transaction that always loses", a
 
   const forgetsTx = (tx) => users.get("a", { tx }).then(() => users.update("a", increment));
   assertMatch((await errorOf(transact(clerk, forgetsTx, { timeoutMs: 2_000 }))).message, /lacks { tx }/);
-  assertEquals((await users.get("a")).n, 1);
+  assertBetween((await users.get("a")).n, 20, 60);
 });
 
 testBoth("jobs that race for one record each commit once, in one attempt", async (users, world) => {
