@@ -110,7 +110,7 @@ async function runBody<Result>(tx: Attempt, body: Body<Result>): Promise<{ reado
       result: await tx.call.wait(running, "the cluster is slow, or a call in transact() hangs or lacks { tx }"),
     };
   } catch (error) {
-    const isFailureOfStore = error instanceof ClerkError && error.code !== "wrongType";
+    const isFailureOfStore = error instanceof ClerkError && !["wrongType", "invalid"].includes(error.code);
     if (isFailureOfStore || await tx.changedKey() === undefined) throw error;
     return null;
   }

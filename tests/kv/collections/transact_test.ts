@@ -46,7 +46,8 @@ test(
 test("a result or an error that stems from an outdated read does not count", async (users, world) => {
   await users.insert({ id: "a", email: "a", n: 0 });
   const other = usersOf(world.clerkOn("w1"));
-  for (const [expected, end] of [[1, (n) => n], [2, (n) => n === 1 ? fail() : n]]) {
+  const failsIfTwo = (n) => step.putJson("ratio", 1 / (n - 2)) && n;
+  for (const [expected, end] of [[1, (n) => n], [2, (n) => n === 1 ? fail() : n], [3, failsIfTwo]]) {
     let runs = 0;
     const result = await transact(world.clerk, async (tx) => {
       const { n } = await users.get("a", { tx });
