@@ -35,7 +35,9 @@ export async function checkedJson(schema: Schema, id: string, given: unknown, ol
   const { id: givenId, ...fields } = given;
   if ((givenId ?? id) !== id) throw invalid(`${attempt}: its id cannot change; insert a new one, and delete this one`);
 
-  const result = await schema["~standard"].validate(fields);
+  const verdict = schema["~standard"].validate(fields);
+  // During a needless wait, the caller could change what the record contains.
+  const result = "then" in verdict ? await verdict : verdict;
   const { issues } = result;
   if (issues) {
     throw new CollectionError("invalid", `${attempt}: ${issues.slice(0, 3).map(textOf).join("; ")}`, { issues });

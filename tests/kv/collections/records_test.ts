@@ -75,6 +75,7 @@ test("what a program passes or gets is its own", async (users) => {
   const busy = users.delete("ada");
   const inserting = users.insert(fields);
   fields.email = "changed";
+  fields.tags.push("changed");
   await busy;
   (await inserting).tags.push("y");
   await users.update("ada", (old) => Object.assign(old, { n: 1 }));
