@@ -28,11 +28,16 @@ export function typed<Fields>(): Schema<Fields> {
   return { "~standard": { validate: (value) => ({ value: value as Fields }) } };
 }
 
+type Members = Record<string, unknown>;
+
+/** A copy of an instance would lose its `toJSON`, which may add private fields or hide public ones. */
+const membersOf = (record: Members): Members => typeof record.toJSON === "function" ? record.toJSON() : record;
+
 /** Returns the JSON to store for the record `id`. `oldFields` are the names in the record that it replaces. */
 export async function checkedJson(schema: Schema, id: string, given: unknown, oldFields: string[]): Promise<string> {
   const attempt = "Cannot store the record";
   if (!isRecord(given)) throw invalid(`${attempt}: it is ${describeType(given)}; give an object, and not a promise`);
-  const { id: givenId, ...fields } = given;
+  const { id: givenId, ...fields } = membersOf(given);
   if ((givenId ?? id) !== id) throw invalid(`${attempt}: its id cannot change; insert a new one, and delete this one`);
 
   const verdict = schema["~standard"].validate(fields);
@@ -42,7 +47,7 @@ export async function checkedJson(schema: Schema, id: string, given: unknown, ol
   if (issues) {
     throw new CollectionError("invalid", `${attempt}: ${issues.slice(0, 3).map(textOf).join("; ")}`, { issues });
   }
-  const output = Object(result.value);
+  const { id: _, ...output } = membersOf(Object(result.value));
 
   // A newer program may have written fields that this schema strips.
   const stripped = oldFields.filter((name) => Object.hasOwn(fields, name) && !Object.hasOwn(output, name));

@@ -131,6 +131,19 @@ test("a schema checks writes, and an old one keeps the fields of a newer program
   assertEquals(next, { id: "a", name: "Ada L", role: "user", age: 36 });
 });
 
+test("an instance of a class is stored as its JSON, and a schema cannot change an id", async (_, { clerk }) => {
+  class User {
+    #name = "Ada";
+    password = "secret";
+    toJSON() {
+      return { id: undefined, name: this.#name };
+    }
+  }
+  await collection(clerk, name).insert(Object.assign(new User(), { id: "a" }));
+  await collection(clerk, name, { schema: schemaOf(() => ({ value: new User() })) }).insert({ id: "b" });
+  for (const id of "ab") assertEquals(await clerk.getJson(`${name}/${id}`), { id, name: "Ada" });
+});
+
 test("fields with the names of an object's own members are data", async (_, { clerk }) => {
   const things = collection(clerk, name, { indexes: { a: ["constructor"], b: ["__proto__.x"] } });
   const { id } = await things.insert(JSON.parse('{ "constructor": "c", "__proto__": { "x": 1 }, "then": 1 }'));
