@@ -170,7 +170,7 @@ export class Collection<Input, Fields, Unique, Other> {
     const problem = nameProblem("the id", id);
     if (problem !== null) throw invalid(`Cannot store the record: ${problem}`);
     // The caller may change its object before the call's turn comes. A failure is reported in that turn.
-    const checking = checkedJson(this.#schema, id, fields, []);
+    const checking = checkedJson(this.#schema, id, fields, null);
     checking.catch(() => {});
     const { next } = await this.#write("insert", id, options, async (stored) => {
       const json = await checking;
@@ -184,7 +184,7 @@ export class Collection<Input, Fields, Unique, Other> {
   /**
    * Replaces a record with what `change` returns, and returns that; null if the record is missing. If another client
    * writes first, `change` runs again. It cannot be async. Spread the old record, as in `{ ...old, n: 1 }`: then
-   * fields that the schema strips, such as a newer program's, are kept.
+   * fields that the schema strips, such as a newer program's, keep their stored values.
    */
   async update(
     id: string,
@@ -193,8 +193,7 @@ export class Collection<Input, Fields, Unique, Other> {
   ): Promise<WithId<Fields> | null> {
     const { next } = await this.#write("update", id, options, (stored) => {
       const old = this.#rowOf(id, stored);
-      const oldFields = Object.keys(old ?? {});
-      return old && checkedJson(this.#schema, id, change(old), oldFields);
+      return old && checkedJson(this.#schema, id, change(old), stored);
     });
     return this.#rowOf(id, next);
   }

@@ -4,6 +4,8 @@
  * @module
  */
 import { CollectionError, invalid, type SchemaIssue } from "./errors.ts";
+import { parseObject } from "./layout.ts";
+import type { Value } from "../client/mod.ts";
 import { serialize } from "../client/json.ts";
 import { maxValueBytes } from "../limits.ts";
 import { isRecord } from "../../raft/common/arguments.ts";
@@ -33,8 +35,8 @@ type Members = Record<string, unknown>;
 /** A copy of an instance would lose its `toJSON`, which may add private fields or hide public ones. */
 const membersOf = (record: Members): Members => typeof record.toJSON === "function" ? record.toJSON() : record;
 
-/** Returns the JSON to store for the record `id`. `oldFields` are the names in the record that it replaces. */
-export async function checkedJson(schema: Schema, id: string, given: unknown, oldFields: string[]): Promise<string> {
+/** Returns the JSON to store for the record `id`. `old` is the JSON that it replaces. */
+export async function checkedJson(schema: Schema, id: string, given: unknown, old: Value | null): Promise<string> {
   const attempt = "Cannot store the record";
   if (!isRecord(given)) throw invalid(`${attempt}: it is ${describeType(given)}; give an object, and not a promise`);
   const { id: givenId, ...fields } = membersOf(given);
@@ -49,9 +51,9 @@ export async function checkedJson(schema: Schema, id: string, given: unknown, ol
   }
   const { id: _, ...output } = membersOf(Object(result.value));
 
-  // A newer program may have written fields that this schema strips.
-  const stripped = oldFields.filter((name) => Object.hasOwn(fields, name) && !Object.hasOwn(output, name));
-  const kept = Object.fromEntries(stripped.map((name) => [name, fields[name]]));
+  // A newer program may have written fields that this schema strips. Their new values would be unchecked.
+  const stripped = Object.keys(fields).filter((name) => fields[name] !== undefined && !Object.hasOwn(output, name));
+  const kept = Object.fromEntries(Object.entries(parseObject(old) ?? {}).filter(([name]) => stripped.includes(name)));
   const json = serialize({ id, ...output, ...kept }, attempt);
   const problem = textProblem(json, { name: "its JSON", least: 0, most: maxValueBytes });
   if (problem !== null) throw invalid(`${attempt}: ${problem}`);

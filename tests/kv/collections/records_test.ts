@@ -126,8 +126,9 @@ test("a schema checks writes, and an old one keeps the fields of a newer program
   assertEquals(error.message, "Cannot store the record: home.city: is wrong; too");
   assertEquals(await old.insert({ id: "a", name: "Ada", admin: true }), { id: "a", name: "Ada", role: "user" });
 
-  await collection(clerk, name).update("a", (ada) => ({ ...ada, age: 36, gone: 1 }));
-  const next = await old.update("a", ({ gone: _gone, ...ada }) => ({ ...ada, name: "Ada L", admin: true }));
+  await collection(clerk, name).update("a", (ada) => ({ ...ada, age: 36, gone: 1, unset: 1 }));
+  const unchecked = { name: "Ada L", admin: true, age: "unchecked", unset: undefined };
+  const next = await old.update("a", ({ gone: _gone, ...ada }) => ({ ...ada, ...unchecked }));
   assertEquals(next, { id: "a", name: "Ada L", role: "user", age: 36 });
 });
 
