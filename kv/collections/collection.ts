@@ -34,12 +34,21 @@ type Written = Record<"stored" | "next", Value | null>;
 type Change = (stored: Value | null) => Value | null | Promise<Value | null>;
 
 const queryKinds = { index: "string", equals: "array", from: "unchecked", to: "unchecked", ...limitKinds } as const;
+const pageKinds = { ...queryKinds, limit: "number", reverse: "boolean", cursor: "string" } as const;
 const checkDeclaration = strictCheck({ schema: "unchecked", unique: "object", indexes: "object" });
 const checkLimits = strictCheck(limitKinds);
 const checkInTx = strictCheck({ tx: "object" });
 const checkCount = strictCheck(queryKinds);
-const checkPage = strictCheck({ ...queryKinds, limit: "number", reverse: "boolean", cursor: "string" });
+const checkPage = strictCheck(pageKinds);
 const checkSync = strictCheck({ prune: "boolean", rebuild: "boolean", onProgress: "function", ...limitKinds });
+
+const copyOfValue = (value: unknown): unknown => Array.isArray(value) ? [...value] : value;
+
+/** The caller may change its query while a call waits. A spread would lose an inherited `equals`. */
+function copyOf(query: Query): Query {
+  const names = Object.keys(pageKinds).filter((name) => name in query);
+  return Object.fromEntries(names.map((name) => [name, copyOfValue(query[name as keyof Query])]));
+}
 
 /** The time in each Clerk's last id, in microseconds since the Unix epoch. */
 const lastStamps = new WeakMap<KeyCalls, number>();
@@ -219,7 +228,7 @@ export class Collection<Input, Fields, Unique, Other> {
     options: CallOptions = {},
   ): Promise<WithId<Fields> | null> {
     checkLimits("getBy()", options);
-    return await getBy(this.#reader(options), index, value) as WithId<Fields> | null;
+    return await getBy(this.#reader(options), index, copyOfValue(value)) as WithId<Fields> | null;
   }
 
   /**
@@ -231,19 +240,19 @@ export class Collection<Input, Fields, Unique, Other> {
    */
   async list(query: Selection<Fields, Unique & Other> & Paging & CallOptions = {}): Promise<RecordPage<Fields>> {
     checkPage("list()", query);
-    return await list(this.#reader(query), query) as RecordPage<Fields>;
+    return await list(this.#reader(query), copyOf(query)) as RecordPage<Fields>;
   }
 
   /** Yields all records of a query, or the first `limit`; see {@link list}. `timeoutMs` applies to each page. */
   scan(query: Selection<Fields, Unique & Other> & Paging & CallOptions = {}): AsyncIterableIterator<WithId<Fields>> {
     checkPage("scan()", query);
-    return cancellable((ended) => this.#scan(withSignal(query, ended)));
+    return cancellable((ended) => this.#scan(withSignal(copyOf(query), ended)));
   }
 
   /** Counts the records of a query. With an index that takes one lookup; without one, it reads all ids. */
   async count(query: Selection<Fields, Unique & Other> & CallOptions = {}): Promise<number> {
     checkCount("count()", query);
-    return await count(this.#reader(query), query);
+    return await count(this.#reader(query), copyOf(query));
   }
 
   async *#scan(query: Query): AsyncGenerator<WithId<Fields>> {

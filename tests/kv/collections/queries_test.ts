@@ -61,6 +61,22 @@ test("no cursor, and no missing value, leaves its tenant", async (users) => {
   }
 });
 
+test("a query is read once, when it is called, including what it inherits", async (users, { clerk }) => {
+  await insertTeams(users, ["blue", "red"], [1]);
+  await insertTeams(users, ["blue"], [2]);
+  const seats = collection(clerk, name, { unique: { seat: ["team", "n"] } });
+  const query = Object.assign(Object.create({ equals: ["red", 1] }), { index: "byTeam" });
+  const answers = Promise.all([
+    users.list(query).then(emailsOf),
+    Array.fromAsync(users.scan(query), ({ email }) => email),
+    users.count(query),
+    seats.getBy("seat", query.equals).then(({ email }) => email),
+  ]);
+  query.equals.splice(0, 2, "blue", 3);
+  query.index = "email";
+  assertEquals(await answers, [["red1"], ["red1"], 1, "red1"]);
+});
+
 test("a wrong query is refused in the user's terms", async (users, { clerk }) => {
   const long = "x".repeat(6_000);
   const posts = collection(clerk, "posts", { unique: { seat: ["row", "n"] }, indexes: { tag: ["n", "tags[]"] } });
