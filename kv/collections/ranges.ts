@@ -37,7 +37,8 @@ export function rangeOf(layout: Layout, index: Index | null, query: Query): Rang
 }
 
 function idBounds({ from = null, to = null }: Query): [string, unknown][] {
-  const bounds = Object.entries({ from, to }).filter(([, id]) => id !== null);
+  // The bare prefix is no record, and its empty cursor would mean the first page.
+  const bounds = Object.entries({ from: (from ?? "") === "" ? "\0" : from, to }).filter(([, id]) => id !== null);
   if (bounds.every(([, id]) => typeof id === "string")) return bounds;
   throw refuse("without an index, from and to are ids; give strings");
 }

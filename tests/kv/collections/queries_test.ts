@@ -34,6 +34,12 @@ testBoth("a query pages in both directions, within its bounds", async (users) =>
   assertEquals([await scanned(red), await scanned({ ...red, reverse: true, limit: 2 })], [[-1, 2, 10], [10, 2]]);
 });
 
+test("a key without an id does not start the pages again", async (users, { clerk }) => {
+  await insertTeams(users, ["red"], [1]);
+  await clerk.put(`${name}/`, "{}");
+  assertEquals(emailsOf(await users.list({ limit: 1 })), ["red1"]);
+});
+
 test("a lone bound selects only values of its type, and null is no bound", async (users) => {
   await insertTeams(users, ["red"], [undefined, true, 1, 5, "x"]);
   assertEquals(emailsOf(await users.list({ ...red, to: 5 })), ["red1"]);
