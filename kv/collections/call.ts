@@ -20,6 +20,15 @@ export interface Call {
 /** A stand-in for a Clerk has none of these. */
 export const internalsOf = (clerk: KeyCalls): ClerkInternals => clerk as unknown as ClerkInternals;
 
+/** Returns a function that gives each Clerk a map. Its handles share that: an app may make one for each request. */
+export function mapsByClerk<Item>(): (clerk: KeyCalls) => Map<string, Item> {
+  const maps = new WeakMap<KeyCalls, Map<string, Item>>();
+  return (clerk) => {
+    if (!maps.has(clerk)) maps.set(clerk, new Map());
+    return maps.get(clerk) as Map<string, Item>;
+  };
+}
+
 /** Without `timeoutMs`, the Clerk's timeout applies: to the whole call, or if it `isLong`, to each request. */
 export function startCall(clerk: KeyCalls, { timeoutMs, signal }: CallOptions, isLong = false): Call {
   const requestMs = checkedTimeout(timeoutMs ?? internalsOf(clerk).defaultTimeoutMs ?? defaultTimeoutMs);

@@ -4,7 +4,7 @@
  * @module
  */
 import { Attempt, storedOf, type Tx } from "./attempt.ts";
-import { Builder, type SyncOptions } from "./builder.ts";
+import { build, sync, type SyncOptions } from "./builder.ts";
 import { internalsOf, startCall } from "./call.ts";
 import { Catalog, findReady } from "./catalog.ts";
 import { CollectionError, invalid, limitKinds, quote, strictCheck } from "./errors.ts";
@@ -139,7 +139,6 @@ export class Collection<Input, Fields, Unique, Other> {
   readonly #clerk: KeyCalls;
   readonly #catalog: Catalog;
   readonly #schema: Schema;
-  readonly #builder: Builder;
 
   /**
    * Created by {@link collection}.
@@ -150,7 +149,6 @@ export class Collection<Input, Fields, Unique, Other> {
     this.#clerk = clerk;
     this.#catalog = catalog;
     this.#schema = schema;
-    this.#builder = new Builder(catalog);
   }
 
   /**
@@ -161,7 +159,7 @@ export class Collection<Input, Fields, Unique, Other> {
    */
   async sync(options: SyncOptions = {}): Promise<void> {
     checkSync("sync()", options);
-    await this.#builder.sync(startCall(this.#clerk, options, true), options).catch(async (error) => {
+    await sync(startCall(this.#clerk, options, true), this.#catalog, options).catch(async (error) => {
       await internalsOf(this.#clerk).lifetime?.outlastStop(options.signal);
       throw error;
     });
@@ -267,7 +265,7 @@ export class Collection<Input, Fields, Unique, Other> {
   }
 
   #reader(options: CallOptions): Reader {
-    return { call: startCall(this.#clerk, options), catalog: this.#catalog, builder: this.#builder };
+    return { call: startCall(this.#clerk, options), catalog: this.#catalog };
   }
 
   #rowOf(id: string, stored: Value | null): WithId<Fields> | null {
@@ -298,7 +296,7 @@ export class Collection<Input, Fields, Unique, Other> {
       const state = catalog.adopt(catalogJson);
       // A build changes the catalog, so this attempt will fail, and the next one maintain the index.
       const missing = name === "delete" ? [] : unique.filter((index) => !findReady(state, index));
-      for (const index of missing) await this.#builder.build(tx.call, index);
+      for (const index of missing) await build(tx.call, catalog, index);
       const next = await change(stored);
       if (next !== stored) await writeRecord(tx, catalog, id, next as string | null);
       return { stored, next };

@@ -8,7 +8,7 @@
  * @module
  */
 import { readAll, storedOf } from "./attempt.ts";
-import type { Builder } from "./builder.ts";
+import { build } from "./builder.ts";
 import type { Call } from "./call.ts";
 import { type Catalog, findReady } from "./catalog.ts";
 import { invalid, quote } from "./errors.ts";
@@ -18,7 +18,7 @@ import type { RecordPage } from "./types.ts";
 import type { Page, RangeEntry } from "../client/mod.ts";
 
 /** A query in progress. */
-export type Reader = { readonly call: Call; readonly catalog: Catalog; readonly builder: Builder };
+export type Reader = { readonly call: Call; readonly catalog: Catalog };
 
 /** The records of some entries; null for a missing one. */
 type Found = (Doc | null)[];
@@ -78,10 +78,10 @@ export async function count(reader: Reader, query: Query): Promise<number> {
   return found;
 }
 
-function indexOf({ call, catalog: { declared, known }, builder }: Reader, name: unknown): Index | Promise<Index> {
-  const definition = declared.get(name as string);
-  if (definition !== undefined) return findReady(known, definition) ?? builder.build(call, definition);
-  throw invalid(`Cannot run the query: no index is named ${quote(name)}; use one of [${[...declared.keys()]}]`);
+function indexOf({ call, catalog }: Reader, name: unknown): Index | Promise<Index> {
+  const definition = catalog.declared.get(name as string);
+  if (definition !== undefined) return findReady(catalog.known, definition) ?? build(call, catalog, definition);
+  throw invalid(`Cannot run the query: no index is named ${quote(name)}; use one of [${[...catalog.declared.keys()]}]`);
 }
 
 /** Returns the records of a page of entries that still belong on it, in order; null if the index is no longer ready. */

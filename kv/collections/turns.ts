@@ -4,17 +4,16 @@
  *
  * @module
  */
-import type { Call } from "./call.ts";
+import { type Call, mapsByClerk } from "./call.ts";
 
-/** For each Clerk and busy key, the end of the last turn. */
-const lastTurns = new WeakMap<object, Map<string, Promise<unknown>>>();
+/** For each busy key, the end of the last turn. */
+const lastTurnsOf = mapsByClerk<Promise<unknown>>();
 
 const busyReason = "too many calls write one record; spread them over more, or raise timeoutMs";
 
 /** Waits for the earlier turns at a key. The caller's turn lasts until `ended` resolves, even if this wait fails. */
 export async function awaitTurn(call: Call, key: string, ended: Promise<void>): Promise<void> {
-  const turns = lastTurns.get(call.clerk) ?? new Map<string, Promise<unknown>>();
-  lastTurns.set(call.clerk, turns);
+  const turns = lastTurnsOf(call.clerk);
   const previous = turns.get(key);
   const turn: Promise<unknown> = Promise.all([previous, ended]).then(() =>
     turns.get(key) === turn && turns.delete(key)

@@ -52,6 +52,22 @@ test("calls share the pages of a build, and each waits only within its own limit
   assertEquals(await outcomeOf(users.sync({ timeoutMs: 2_000, onProgress: never })), "timeout");
 });
 
+test("the handles of a Clerk, such as one for each request, share a build and its failure", async (_, world) => {
+  const { clerk } = world;
+  await importRecords(world, 3);
+  let pages = 0;
+  afterEach(clerk, "range", () => pages++);
+  assertEquals(await Promise.all(numbers(10).map(() => usersOf(clerk).count(red))), Array(10).fill(3));
+  assertEquals(pages, 1);
+
+  await clerk.putJson(`${name}/twin`, { email: "0" });
+  for (const _ of numbers(3)) assertEquals(await outcomeOf(usersOf(clerk).insert({ email: "a" })), "unbuildable");
+  const unique = { email: ["email"] };
+  assertEquals([pages, await outcomeOf(collection(clerk, "{q}/other", { unique }).insert({}))], [2, "ok"]);
+  await usersOf(clerk).delete("twin");
+  await usersOf(clerk).sync();
+});
+
 test("sync() has no time limit, although each of its requests has the Clerk's", async (_, world) => {
   const { simulation, store } = world;
   const { network, clock, random } = store.cluster.platform("hasty");
