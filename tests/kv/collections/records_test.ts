@@ -41,6 +41,15 @@ test("an insert takes one round trip, and the other calls two", async (users, { 
   assertEquals(counts, [1, 1, 2, 2, 2, 2]);
 });
 
+test("a second attempt reads all unique values in one request", async (_, { clerk }) => {
+  const posts = collection(clerk, name, { unique: { alias: ["aliases[]"] } });
+  await posts.insert({ aliases: [9] });
+  let reads = 0;
+  afterEach(clerk, "getMany", () => reads++);
+  // It also reads the record with the catalog, and the holder, and then checks that all of these are current.
+  assertEquals([await outcomeOf(posts.insert({ aliases: numbers(10) })), reads], ["taken", 4]);
+});
+
 test("generated ids sort by time, also within a millisecond", async (users) => {
   const inserted = await Promise.all(numbers(20).map((n) => users.insert({ email: `${n}` })));
   assertEquals((await users.list()).records, inserted);
