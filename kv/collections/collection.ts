@@ -37,6 +37,7 @@ const queryKinds = { index: "string", equals: "array", from: "unchecked", to: "u
 const pageKinds = { ...queryKinds, limit: "number", reverse: "boolean", cursor: "string" } as const;
 const checkDeclaration = strictCheck({ schema: "unchecked", unique: "object", indexes: "object" });
 const checkLimits = strictCheck(limitKinds);
+const checkOutsideTx = strictCheck({ tx: "object", ...limitKinds });
 const checkInTx = strictCheck({ tx: "object" });
 const checkCount = strictCheck(queryKinds);
 const checkPage = strictCheck(pageKinds);
@@ -275,7 +276,7 @@ export class Collection<Input, Fields, Unique, Other> {
   /** Checks the options of a call on one record, and returns its transaction. */
   #txOf(name: string, options: RecordOptions): Attempt | undefined {
     const tx = options?.tx;
-    if (tx === undefined) checkLimits(`${name}()`, options);
+    if (tx === undefined) checkOutsideTx(`${name}()`, options);
     else checkInTx(`${name}() in a transaction`, options);
     if (tx === undefined || (tx instanceof Attempt && tx.call.clerk === this.#clerk)) return tx;
     throw invalid(`Cannot call ${name}(): tx is not from a transact() of this collection's Clerk`);

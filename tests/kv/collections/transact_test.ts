@@ -128,6 +128,7 @@ test("misuse and excess are refused, and write nothing", async (users, world) =>
     [() => users.insert({ email: "a" }, { tx: {} }), /not from a transact/],
     [(tx) => usersOf(world.clerkOn("w1")).get("a", { tx }), /this collection's Clerk/],
     [(tx) => users.delete("a", { tx, timeoutMs: 5 }), /delete\(\) in a transaction: the option "timeoutMs"/],
+    [(tx) => users.delete("a", tx), /unknown; use tx, /],
     [(tx) => tx.add({ else: [] }), /option "else"/],
     [(tx) => numbers(2).forEach(() => tx.add(queue.prepare(null, { id: "j" }))), /two jobs with one id/],
     [insertMany(26), /need 131 steps, and 128 fit/],
