@@ -21,7 +21,10 @@ import type { CallOptions, KeyCalls } from "../client/mod.ts";
 export interface SyncOptions extends CallOptions {
   /** Also drops the indexes that are not declared here. Do so once no running instance declares them. */
   readonly prune?: boolean | undefined;
-  /** Builds the declared indexes anew, as after an edit in the shell. Queries use the old ones meanwhile. */
+  /**
+   * Builds the declared indexes anew, as after an edit in the shell. Queries use the old ones meanwhile, so a record's
+   * entries in both count towards its limit. If they exceed it, prune the index and declare it again.
+   */
   readonly rebuild?: boolean | undefined;
   /**
    * Called after each page of up to 1,000 records, with the index's name, the number of records that it has, and an
