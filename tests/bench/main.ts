@@ -10,6 +10,7 @@ import { showStep } from "./progress.ts";
 import { type Findings, tableText } from "./report.ts";
 import { against } from "./sections/against.ts";
 import { agedStart, largeStart } from "./sections/aged_start.ts";
+import { collections } from "./sections/collections.ts";
 import { commands } from "./sections/commands.ts";
 import { concurrency } from "./sections/concurrency.ts";
 import { embedded } from "./sections/embedded.ts";
@@ -63,6 +64,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "http": http,
   "web": web,
   "embedded": embedded,
+  "collections": collections,
   "short-programs": shortPrograms,
   "expiry": expiry,
   "steady-expiry": steadyExpiry,
