@@ -67,6 +67,9 @@ export const isTooLong = (key: string): boolean => textProblem(key, { name: "", 
 /** The steps of a transaction that entries need. A unique one is also compared. */
 const costOf = (entries: readonly Entry[]): number => entries.length + entries.filter((one) => one.isUnique).length;
 
+/** Several times as fast as `flat` and `flatMap`. */
+const flatten = <Item>(lists: Item[][]): Item[] => ([] as Item[]).concat(...lists);
+
 export const hasKey = (entries: readonly Entry[], key: string): boolean => entries.some((one) => one.key === key);
 
 /** The keys of one collection. */
@@ -101,7 +104,7 @@ export class Layout {
 
   /** Returns a record's entries. Throws if an index cannot hold it, or if they are too many. */
   entriesOf(indexes: readonly Index[], doc: Doc): Entry[] {
-    const entries = indexes.flatMap((index) => this.#entriesIn(index, doc));
+    const entries = flatten(indexes.map((index) => this.#entriesIn(index, doc)));
     if (costOf(entries) > maxEntries) throw tooManyEntries(doc);
     return entries;
   }
@@ -123,7 +126,7 @@ export class Layout {
     for (const field of index.fields) {
       const values = valuesOf(doc, field);
       if (tuples.length * values.length > maxEntries) throw tooManyEntries(doc);
-      tuples = tuples.flatMap((tuple) => values.map((value) => [...tuple, value]));
+      tuples = flatten(tuples.map((tuple) => values.map((value) => [...tuple, value])));
     }
     return tuples.map((tuple) => {
       const isUnique = index.unique && !tuple.includes(null);
@@ -160,7 +163,8 @@ function valuesOf(doc: Doc, field: string): unknown[] {
 
 /** Returns the part of a key for the values of the first `fields`. */
 export function encode(values: readonly unknown[], fields: readonly string[]): string {
-  return Array.from(values, (value, at) => encodeValue(value, fields[at])).join("");
+  // The spread turns a hole into undefined, which is refused.
+  return [...values].reduce<string>((text, value, at) => text + encodeValue(value, fields[at]), "");
 }
 
 function encodeValue(value: unknown, field: string | undefined): string {
@@ -174,9 +178,8 @@ function encodeValue(value: unknown, field: string | undefined): string {
 
 const hex = (value: number | bigint, digits: number): string => value.toString(16).padStart(digits, "0");
 
-function escapeUnit(unit: string): string {
-  return unit <= "%" ? `%${hex(unit.charCodeAt(0), 2)}` : `\ud7ff${hex(unit.charCodeAt(0), 4)}`;
-}
+const escapeUnit = (unit: string): string =>
+  unit <= "%" ? `%${hex(unit.charCodeAt(0), 2)}` : `\ud7ff${hex(unit.charCodeAt(0), 4)}`;
 
 const float = new DataView(new ArrayBuffer(8));
 
