@@ -7,7 +7,7 @@ Deno.test("bench: the part on collections counts round trips, and builds three s
   const command = [Deno.execPath(), "task", "-q", "bench", "--only=collections", "--keys=100", "--seconds=0.1"];
   await using bench = new Subprocess(command, { cwd: rootPath });
   assertEquals(await bench.exit(600_000), 0, bench.printed);
-  const rows = [...bench.output.matchAll(/^(\D+?) +1 +(\d) /gm)].map(([, call, trips]) => [call, Number(trips)]);
+  const rows = [...bench.output.matchAll(/^([a-z].*?) {2,}1 +(\d) /gm)].map(([, call, trips]) => [call, Number(trips)]);
   const expected = { "get": 1, "unique lookup": 2, "page of 20": 2, "update": 2, "insert": 1, "delete": 2 };
   assertEquals(Object.fromEntries(rows), expected);
   assertEquals(bench.output.match(/^[\d,]+/gm), ["4,000", "20,000", "100,000"]);
