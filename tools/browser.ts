@@ -141,4 +141,5 @@ export { refuse as connect, refuse as createServer, refuse as existsSync };
 export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readdir };
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
 export { refuse as closeSync, refuse as openSync, refuse as readdirSync, refuse as resolve };
-export { None as AsyncResource, None as Duplex };
+export { refuse as gunzipSync, refuse as isDeepStrictEqual, refuse as pathToFileURL };
+export { None as AsyncLocalStorage, None as AsyncResource, None as Duplex };
