@@ -39,7 +39,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     locks: "lock passed on by a release",
     queues: "job taken from a dead worker",
     stops: "attempt handed back by a close",
-    collections: "job completed by a transaction",
+    collections: "transaction completed a job",
     operations: "backup compared with the model",
     rebuilds: "cluster replaced under its clients",
     layers: "command forwarded",

@@ -51,6 +51,6 @@ export class Jobs {
     const receipts = await Array.fromAsync(receiptsOf(clerk).scan());
     const completed = receipts.map(({ job }) => job).sort((one, other) => one - other);
     demand(String(added) === String(completed), "the added jobs have not completed once each", { added, completed });
-    counters.add("job completed by a transaction", completed.length);
+    counters.add("transaction completed a job", completed.length);
   }
 }

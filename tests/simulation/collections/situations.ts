@@ -25,4 +25,4 @@ export const collectionSituations = [
 ] as const;
 
 /** Only the scenario has a cluster and a queue. */
-export const clusterSituations = ["leader lost during a build", "job completed by a transaction"] as const;
+export const clusterSituations = ["leader lost during a build", "transaction completed a job"] as const;
