@@ -114,17 +114,22 @@ async function writeUntilOverdue(simulation: Simulation, { server, startedAt }: 
 
 const logMebibytesOf = ({ server }: Member) => server.status().storage.logBytes / mebibyte;
 
-slow.test("a postponed snapshot is taken within a minute of the last write", async () => {
-  const load = { ...heavy, snapshotsMs: [2_900], intervalMs: 300 };
-  await inCluster(load, async (simulation, leader, members) => {
-    await writeUntilOverdue(simulation, leader, load);
-    assertEquals(members.map((member) => logMebibytesOf(member) > 64), [true, true]);
-    await simulation.sleep(45_000);
-    assertEquals(members.map((member) => logMebibytesOf(member) < 1), [true, true]);
-  });
+slow.test("a postponed snapshot starts a second after the last write, or within a minute if a few go on", async () => {
+  const load = { ...heavy, snapshotsMs: [1_150], intervalMs: 200 };
+  for (const [calmMs, trickles] of [[1_100, false], [45_000, true]] as const) {
+    await inCluster(load, async (simulation, leader, members) => {
+      await writeUntilOverdue(simulation, leader, load);
+      assertEquals(members.map((member) => logMebibytesOf(member) > 64), [true, true]);
+      for (let elapsedMs = 0; trickles && elapsedMs < calmMs; elapsedMs += 900) {
+        await leader.server.submit(new Uint8Array(1)).then(() => simulation.sleep(900));
+      }
+      if (!trickles) await simulation.sleep(calmMs);
+      assertEquals(members.map((member) => logMebibytesOf(member) < 8), [true, true]);
+    });
+  }
 });
 
-slow.test("a closing node saves a postponed snapshot, but spends at most 3 s on it", async () => {
+slow.test("a closing node saves a postponed snapshot, but spends less than 2 s on it", async () => {
   for (const [secondMs, isSaved] of [[200, true], [60_000, false]] as const) {
     const load = { ...heavy, snapshotsMs: [200, secondMs], intervalMs: 50 };
     await inCluster(load, async (simulation, leader, members) => {
@@ -132,14 +137,14 @@ slow.test("a closing node saves a postponed snapshot, but spends at most 3 s on 
       assertEquals(members.map(({ startedAt }) => startedAt.length), [1, 1]);
       const sinceMs = simulation.nowMs;
       await Promise.all(members.map(({ server }) => server[Symbol.asyncDispose]()));
-      assert(simulation.nowMs - sinceMs < 4_000);
+      assert(simulation.nowMs - sinceMs < 2_000);
       assertEquals(members.map((member) => logMebibytesOf(member) < 1), [isSaved, isSaved]);
     });
   }
 });
 
 slow.test("a snapshot that a close could not finish is not postponed", async () => {
-  const { logMebibytes } = await run({ ...heavy, snapshotsMs: [3_100, 3_100], intervalMs: 1_000 });
+  const { logMebibytes } = await run({ ...heavy, snapshotsMs: [1_250, 1_250], intervalMs: 500 });
   assertEquals(logMebibytes, 32);
 });
 
