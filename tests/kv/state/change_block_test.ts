@@ -1,7 +1,9 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertLess } from "@std/assert";
 import { stub } from "@std/testing/mock";
+import { Buffer } from "node:buffer";
 import { ChangeBlock } from "../../../kv/state/change_block.ts";
-import { Entry, LooseEntry } from "../../../kv/state/entry.ts";
+import { EncodedEntry, Entry, LooseEntry } from "../../../kv/state/entry.ts";
+import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
 
 Deno.test("ChangeBlock: sealing copies the value of a put, but not the whole value for each append", () => {
   const put = "x".repeat(1_000);
@@ -18,4 +20,25 @@ Deno.test("ChangeBlock: sealing copies the value of a put, but not the whole val
   block.seal();
   assertEquals(copied, [put]);
   assertEquals([block.changeAt(0).value, block.changeAt(1).value], [put, appended]);
+});
+
+Deno.test("ChangeBlock: a sealed block keeps no space for undone changes, also if they were undone after a seal", () => {
+  const encoded = (text: string) => EncodedEntry.ofText(new Utf8Text(new TextEncoder().encode(text)), 1);
+  const { allocUnsafeSlow } = Buffer;
+  let capacity = 0;
+  using _ = stub(Buffer, "allocUnsafeSlow", (bytes) => allocUnsafeSlow(capacity = bytes));
+  const block = new ChangeBlock(null);
+  const pushUndone = () => block.push(9, 0, "undone", encoded("u".repeat(8_000)), 0);
+  pushUndone();
+  block.pop();
+  block.push(1, 0, "a", encoded("é".repeat(100)), 0);
+  block.push(2, 0, "b", new Entry("ascii", 1, 5, 0), 0);
+  for (let round = 0; round < 3; round++) {
+    pushUndone();
+    block.seal();
+    block.pop();
+    block.seal();
+    assertLess(capacity, 2 * 205);
+    assertEquals([block.changeAt(0).value, block.changeAt(1).value], ["é".repeat(100), "ascii"]);
+  }
 });
