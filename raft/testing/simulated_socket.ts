@@ -6,6 +6,7 @@
  */
 import { Backoff, type Timer } from "../common/ports/clock.ts";
 import { ConnectionRefusedError, type Socket, type SocketHandler } from "../common/ports/network.ts";
+import { markReleasing, type ReleasingSocket } from "../common/ports/releasing_socket.ts";
 import type { Incarnation } from "./incarnation.ts";
 import type { NetworkCore, NetworkLink, NetworkMachine, OpenSocket } from "./network_links.ts";
 import { type ConnectionState, Pipe, type PipeEnd, type Unit } from "./pipe.ts";
@@ -168,7 +169,7 @@ export class ConnectAttempt {
 }
 
 /** One end of a simulated connection. */
-class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
+class SimulatedSocket implements ReleasingSocket, PipeEnd, OpenSocket {
   readonly remoteAddress: string;
   /** The process that owns the socket. */
   readonly incarnation: Incarnation;
@@ -187,6 +188,7 @@ class SimulatedSocket implements Socket, PipeEnd, OpenSocket {
     this.incarnation = incarnation;
     this.remoteAddress = remoteAddress;
     core.sockets(incarnation).add(this);
+    markReleasing(this);
   }
 
   /**

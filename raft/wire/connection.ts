@@ -13,6 +13,7 @@
 import { CborError } from "../common/encoding/cbor.ts";
 import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
 import type { Socket } from "../common/ports/network.ts";
+import { asReleasing } from "../common/ports/releasing_socket.ts";
 import { copyOfFrame, describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
 import { isReusable, lendCopy, maxReusedBytes } from "./frame_buffers.ts";
 import type { WireLimits } from "./limits.ts";
@@ -180,7 +181,9 @@ export class Connection {
    * must not change the bytes afterwards. Does nothing if the connection is closed.
    */
   send(frame: Uint8Array): void {
-    this.#write(frame);
+    if (!this.#isOpen) return;
+    this.#unsentChecks = 0;
+    this.#socket.write(frame);
   }
 
   /**
@@ -190,16 +193,12 @@ export class Connection {
    */
   sendCopy(frame: Uint8Array): void {
     // A reusable buffer may be half empty, so a slow reader must not collect many.
-    const mayBorrow = isReusable(frame.length) && this.queuedBytes < maxReusedBytes;
-    if (!mayBorrow) return this.#write(copyOfFrame(frame));
+    const mayLend = this.#isOpen && isReusable(frame.length) && this.queuedBytes < maxReusedBytes;
+    const socket = mayLend ? asReleasing(this.#socket) : null;
+    if (socket === null) return this.send(copyOfFrame(frame));
     const { copy, release } = lendCopy(frame);
-    this.#write(copy, release);
-  }
-
-  #write(frame: Uint8Array, release?: () => void): void {
-    if (!this.#isOpen) return;
     this.#unsentChecks = 0;
-    this.#socket.write(frame, release);
+    socket.write(copy, release);
   }
 
   /** Stops or resumes reading. While paused, the receive timeouts do not run. */

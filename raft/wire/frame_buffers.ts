@@ -2,7 +2,7 @@
  * Reusable buffers for the large frames of all connections. A new buffer has to be zeroed, is in no cache, and brings
  * the next garbage collection closer.
  *
- * Invariant: **a buffer is idle only after its socket has released it** (`Socket.write`). So it is never written while a
+ * Invariant: **a buffer is idle only after its socket has released it** (`ReleasingSocket`). So it is never written while a
  * slow socket still holds it. A buffer that is never released, as after a close, is left to the garbage collector.
  *
  * @module

@@ -186,8 +186,8 @@ class WaitingSocket implements Socket {
     queueMicrotask(() => handler.data(early));
   }
 
-  write(bytes: Uint8Array, release?: () => void): void {
-    this.#socket.write(bytes, release);
+  write(bytes: Uint8Array): void {
+    this.#socket.write(bytes);
   }
 
   setPaused(paused: boolean): void {

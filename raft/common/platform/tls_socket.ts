@@ -7,6 +7,7 @@ import { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
 import { isError } from "../errors/errors.ts";
 import { plainBytes, type Socket, type SocketHandler } from "../ports/network.ts";
+import { markReleasing, type ReleasingSocket } from "../ports/releasing_socket.ts";
 
 /**
  * A stream that the TLS library reads from and writes to, on top of a socket.
@@ -52,7 +53,7 @@ export class EncryptedStream extends Duplex {
 }
 
 /** A TLS connection after its handshake. */
-export class TlsSocket implements Socket {
+export class TlsSocket implements ReleasingSocket {
   readonly remoteAddress: string;
   readonly isOnlyClient: boolean;
   /** Called once, when the connection has closed. */
@@ -75,6 +76,7 @@ export class TlsSocket implements Socket {
   /** Must be called in the same turn of the event loop in which the handshake finishes. */
   constructor(tls: TLSSocket, below: EncryptedStream, isOnlyClient: boolean) {
     this.#tls = tls;
+    markReleasing(this);
     this.#below = below;
     this.remoteAddress = below.socket.remoteAddress;
     this.isOnlyClient = isOnlyClient;

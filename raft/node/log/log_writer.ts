@@ -26,7 +26,7 @@ import type { ProgressStatus, RaftStatus } from "../../core/raft.ts";
 import type { PersistBatch } from "../../core/ready.ts";
 import type { NodeId } from "../../core/types.ts";
 import type { NodeContext } from "../contracts/context.ts";
-import { DiskFullError } from "../../storage/storage.ts";
+import { DiskFullError, type WriteBatch } from "../../storage/storage.ts";
 
 /** How many election timeouts a write may take before the leader tries to transfer leadership. */
 const maxWriteTimeouts = 2;
@@ -74,14 +74,14 @@ export class LogWriter {
   }
 
   /**
-   * Writes a batch, then sends the messages that had to wait for it. The previous batch must be durable. `mayBlock` is
-   * passed to `StorageFile.sync`.
+   * Writes a batch, then sends the messages that had to wait for it. The previous batch must be durable. See also
+   * {@link WriteBatch.avoidsBlocking}.
    */
-  write(batch: PersistBatch, mayBlock?: boolean): void {
+  write(batch: PersistBatch, avoidsBlocking = false): void {
     invariant(this.#batch === null, "cannot write a batch before the previous one is durable");
     this.#batch = batch;
     this.#timeouts = 0;
-    this.#try(batch, mayBlock);
+    this.#try(avoidsBlocking ? { ...batch, avoidsBlocking } : batch);
   }
 
   /**
@@ -126,13 +126,13 @@ export class LogWriter {
     );
   }
 
-  #try(batch: PersistBatch, mayBlock?: boolean): void {
+  #try(batch: PersistBatch & WriteBatch): void {
     const { storage, fail, clock } = this.#node;
     this.#startedMs = clock.monotonicMs();
     this.#reportAfterMs = stalledMs;
     // Start the write one microtask later. The node has just sent messages, and a pending microtask will write them to
     // their sockets. That microtask must run first, because the disk write may block the event loop.
-    this.#writing = Promise.resolve().then(() => storage.write(batch, mayBlock)).then(
+    this.#writing = Promise.resolve().then(() => storage.write(batch)).then(
       () => {
         this.#writing = null;
         if (!this.#isStopped) this.#written(batch);

@@ -9,6 +9,7 @@ import { statfsSync, statSync } from "node:fs";
 import { syncNameOf } from "../../../../raft/rsm/admin/backup.ts";
 import { realClock } from "../../../../raft/common/ports/clock.ts";
 import { StorageError, type StrictIdentity } from "../../../../raft/common/ports/file_system.ts";
+import { MemoryFileSystem } from "../../../../raft/common/platform/memory.ts";
 import { strictIdentityOf } from "../../../../raft/common/platform/operating_system.ts";
 import { folderOf, NoDirectorySyncError, RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
 import { FileStorage } from "../../../../raft/storage/file_storage.ts";
@@ -259,7 +260,9 @@ Deno.test("a write to the log that must not block lets the event loop run, howev
     await using storage = await open(directory);
     const endsInMicrotasks = async (index: number, mayBlock: boolean): Promise<boolean> => {
       let hasEnded = false;
-      const writing = storage.write(batch(commands(index, index, 1)), mayBlock).then(() => hasEnded = true);
+      const writing = storage.write({ ...batch(commands(index, index, 1)), avoidsBlocking: !mayBlock }).then(() =>
+        hasEnded = true
+      );
       for (let microtask = 0; microtask < 200; microtask++) await null;
       const result = hasEnded;
       await writing;
@@ -269,3 +272,17 @@ Deno.test("a write to the log that must not block lets the event loop run, howev
     for (let index = 1; index <= 3; index++) await endsInMicrotasks(index, true);
     assertEquals([await endsInMicrotasks(4, false), await endsInMicrotasks(5, true)], [false, true]);
   }));
+
+Deno.test("a program's file is synced without an argument, also while reads wait", async () => {
+  const fileSystem = new MemoryFileSystem("/data");
+  const argumentCounts = new Set<number>();
+  const openFile = fileSystem.open.bind(fileSystem);
+  fileSystem.open = async (...args) => {
+    const file = await openFile(...args);
+    file.sync = (...given) => Promise.resolve(void argumentCounts.add(given.length));
+    return file;
+  };
+  await using storage = await FileStorage.open({ ...owner, clock: realClock, fileSystem });
+  await storage.write({ ...batch(commands(1, 1, 1)), avoidsBlocking: true });
+  assertEquals([...argumentCounts], [0]);
+});

@@ -6,6 +6,7 @@
 import { assert, assertEquals, assertRejects, assertStrictEquals } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { ConnectionRefusedError, type Network, type Socket } from "../../../../raft/common/ports/network.ts";
+import { asReleasing } from "../../../../raft/common/ports/releasing_socket.ts";
 
 /** A network under test, and a way to advance its time. */
 export interface NetworkHarness extends AsyncDisposable {
@@ -117,6 +118,8 @@ const checks: Record<string, Check> = {
 
   async "bytes that were released may be overwritten, even while the reader is stalled"(harness) {
     const { near, far, listener } = await connect(harness);
+    const socket = asReleasing(near.socket);
+    assert(socket !== null);
     // More than the kernel's buffers hold.
     const frames = Array.from({ length: 100 }, (_, at) => new Uint8Array(at % 3 === 0 ? 5_000 : 200_000).fill(at + 1));
     const expected = frames.map((frame) => [frame[0], frame.length]);
@@ -131,7 +134,7 @@ const checks: Record<string, Check> = {
     let released = 0;
     far.socket.setPaused(true);
     for (const frame of frames) {
-      near.socket.write(frame, () => {
+      socket.write(frame, () => {
         frame.fill(0);
         released++;
       });

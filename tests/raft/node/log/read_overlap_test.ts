@@ -34,9 +34,9 @@ async function blockingShares(load: (clerk, simulation: Simulation) => Promise<u
     await simulation.sleep(1_000);
     const byStorage = new Map<FileStorage, boolean[]>();
     const { write } = FileStorage.prototype;
-    using _ = stub(FileStorage.prototype, "write", function (this: FileStorage, batch, mayBlock) {
-      byStorage.set(this, [...byStorage.get(this) ?? [], mayBlock]);
-      return write.call(this, batch, mayBlock);
+    using _ = stub(FileStorage.prototype, "write", function (this: FileStorage, batch) {
+      byStorage.set(this, [...byStorage.get(this) ?? [], !batch.avoidsBlocking]);
+      return write.call(this, batch);
     });
     await load(clerk, simulation);
     return [...byStorage.values()].map((all) => all.filter(Boolean).length / all.length);
