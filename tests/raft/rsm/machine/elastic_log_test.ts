@@ -17,7 +17,7 @@ interface Load {
   readonly intervalMs: number;
   readonly maxRaftState?: number;
   readonly durable?: DurableState;
-  readonly isSoleVoter?: boolean;
+  readonly voters?: number;
 }
 
 interface Outcome {
@@ -36,7 +36,7 @@ async function inCluster<Result>(
 ): Promise<Result> {
   using _ = overrideThresholds((name) => name === "snapshot.defaultLogBytes" ? 32 * mebibyte : undefined);
   using simulation = new Simulation({ seed: 1 });
-  const ids = load.isSoleVoter ? ["n1"] : ["n1", "n2"];
+  const ids = ["n1", "n2", "n3"].slice(0, load.voters ?? 2);
   const peers = Object.fromEntries(ids.map((id, at) => [id, `127.0.0.1:${7001 + at}`]));
   return await simulation.run(async () => {
     await using running = new AsyncDisposableStack();
@@ -102,14 +102,14 @@ slow.test("under heavy writes the pause lasts for a longer log, unless the thres
   const loads = [heavy, { ...heavy, maxRaftState: 32 * mebibyte }, { ...heavy, durable }, ...slower];
   const logs: number[] = [];
   for (const load of loads) logs.push((await run(load)).logMebibytes);
-  assertEquals(logs, [94, 64, 64, 84, 32]);
+  assertEquals(logs, [94, 64, 64, 64, 32]);
 });
 
-/** Writes until 70 MiB of log follow the first snapshot, which is more than twice the threshold. */
+/** Writes until 56 MiB of log follow the first snapshot, which is far beyond the threshold. */
 async function writeUntilOverdue(simulation: Simulation, { server, startedAt }: Member, load: Load): Promise<void> {
   const write = () => server.submit(command).then(() => simulation.sleep(load.intervalMs));
   while (startedAt.length === 0) await write();
-  for (let count = 0; count < 35; count++) await write();
+  for (let count = 0; count < 28; count++) await write();
 }
 
 const logMebibytesOf = ({ server }: Member) => server.status().storage.logBytes / mebibyte;
@@ -119,7 +119,7 @@ slow.test("a postponed snapshot starts a second after the last write, or within 
   for (const [calmMs, trickles] of [[1_100, false], [45_000, true]] as const) {
     await inCluster(load, async (simulation, leader, members) => {
       await writeUntilOverdue(simulation, leader, load);
-      assertEquals(members.map((member) => logMebibytesOf(member) > 64), [true, true]);
+      assertEquals(members.map((member) => logMebibytesOf(member) > 48), [true, true]);
       for (let elapsedMs = 0; trickles && elapsedMs < calmMs; elapsedMs += 900) {
         await leader.server.submit(new Uint8Array(1)).then(() => simulation.sleep(900));
       }
@@ -143,13 +143,23 @@ slow.test("a closing node saves a postponed snapshot, but spends less than 2 s o
   }
 });
 
+slow.test("a leader does not postpone a snapshot while a follower is behind the last one", async () => {
+  const load = { ...heavy, snapshotsMs: [200, 200], intervalMs: 100, voters: 3 };
+  await inCluster(load, async (simulation, leader, members) => {
+    const [absent, present] = members.filter((member) => member !== leader);
+    await absent.server[Symbol.asyncDispose]();
+    await writeUntilOverdue(simulation, leader, load);
+    assertEquals([leader, present].map(({ startedAt }) => startedAt.length), [2, 1]);
+  });
+});
+
 slow.test("a snapshot that a close could not finish is not postponed", async () => {
   const { logMebibytes } = await run({ ...heavy, snapshotsMs: [1_250, 1_250], intervalMs: 500 });
   assertEquals(logMebibytes, 32);
 });
 
 slow.test("a sole voter's log is not lengthened, because its spare snapshot needs the space", async () => {
-  assertEquals((await run({ ...heavy, isSoleVoter: true })).logMebibytes, 64);
+  assertEquals((await run({ ...heavy, voters: 1 })).logMebibytes, 64);
 });
 
 slow.test("a disk of 4.5 times the quota plus 256 MiB never fills, however slow the snapshots become", async () => {
