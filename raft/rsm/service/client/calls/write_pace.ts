@@ -17,7 +17,7 @@ import type { Batch } from "./calls.ts";
 import { clientLimits } from "../contracts/options.ts";
 
 /** The longest wait, in milliseconds. An answer that takes longer is not quick. */
-const maxWaitMs = 4;
+const maxWaitMs = 8;
 /** A cluster is busy if an answer takes more than this multiple of its quickest. */
 const busyFactor = 2;
 /** With this many writes, the fixed costs of a batch no longer matter. */

@@ -45,17 +45,17 @@ Deno.test("write pace: writes to a busy cluster join one batch, which leaves wit
 });
 
 slow.test("write pace: a slow disk, a long route and a cluster that is not busy make no write wait", async () => {
-  for (const latenciesMs of [[0.5, 20], [100, 100], [50, 150], [3, 3.5], [0.5, 0.9], [0.5, 2, 5]]) {
+  for (const latenciesMs of [[0.5, 20], [100, 100], [50, 150], [3, 3.5], [0.5, 0.9], [0.5, 2, 9]]) {
     await using subject = await withWriteInFlight(latenciesMs, 2);
     await subject.put("a");
     assertEquals(subject.batches(), ["a"], `after answers of ${latenciesMs} ms`);
   }
 });
 
-Deno.test("write pace: a disk that stalls delays one batch by 4 ms, and no further batch", async () => {
+Deno.test("write pace: a disk that stalls delays one batch by 8 ms, and no further batch", async () => {
   await using stalled = await withWriteInFlight(nearAndBusy, 1_000);
   await stalled.put("a");
-  await stalled.cluster.clock.advance(3.9);
+  await stalled.cluster.clock.advance(7.9);
   assertEquals(stalled.batches(), []);
   await stalled.cluster.clock.advance(0.2);
   await stalled.put("b");
