@@ -42,3 +42,18 @@ Deno.test("ChangeBlock: a sealed block keeps no space for undone changes, also i
     assertEquals([block.changeAt(0).value, block.changeAt(1).value], ["é".repeat(100), "ascii"]);
   }
 });
+
+Deno.test("ChangeBlock: a block with as much text as the previous one allocates one buffer", () => {
+  const entry = EncodedEntry.ofText(new Utf8Text(new Uint8Array(1_000).fill(65)), 1);
+  const fill = (block: ChangeBlock) => {
+    for (let index = 1; index <= 16; index++) block.push(index, 0, "k", entry, 0);
+    block.seal();
+    return block;
+  };
+  const previous = fill(new ChangeBlock(null));
+  const { allocUnsafeSlow } = Buffer;
+  const sizes: number[] = [];
+  using _ = stub(Buffer, "allocUnsafeSlow", (bytes) => (sizes.push(bytes), allocUnsafeSlow(bytes)));
+  fill(new ChangeBlock(null, previous));
+  assertEquals(sizes, [17_000]);
+});
