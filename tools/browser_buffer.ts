@@ -41,7 +41,7 @@ function from(source: string | ArrayBuffer | ArrayLike<number>, option?: Encodin
   );
 }
 
-function alloc(length: number): Bytes {
+function allocUnsafeSlow(length: number): Bytes {
   return new Bytes(length);
 }
 
@@ -56,7 +56,7 @@ function compare(left: Uint8Array, right: Uint8Array): number {
 }
 
 /** Stands in for `Buffer`. */
-export const Buffer = { prototype: Bytes.prototype, from, alloc, allocUnsafeSlow: alloc, byteLength, compare };
+export const Buffer = { prototype: Bytes.prototype, from, allocUnsafeSlow, byteLength, compare };
 
 /** Whether no byte has its highest bit set. */
 export function isAscii(bytes: Uint8Array): boolean {
