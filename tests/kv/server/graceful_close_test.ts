@@ -506,7 +506,9 @@ slow.test("graceful close: it ends the pending call of a Clerk that nobody holds
     const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
     const platform = new MemoryPlatform();
     const server = await KvServer.start({ id: "n1", listen: peers.n1, peers, dataDir: "n1", platform, onEvent() {} });
-    const call = server.clerk({ timeoutMs: 5000 }).put("k", "v").catch(({ code }) => code);
+    // The module's own frame would hold the Clerk.
+    const put = () => server.clerk({ timeoutMs: 5000 }).put("k", "v");
+    const call = put().catch(({ code }) => code);
     await new Promise((resolve) => setTimeout(resolve));
     gc();
     await server.close({ graceMs: 0 });
