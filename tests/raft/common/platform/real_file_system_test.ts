@@ -12,6 +12,7 @@ import { StorageError, type StrictIdentity } from "../../../../raft/common/ports
 import { MemoryFileSystem } from "../../../../raft/common/platform/memory.ts";
 import { strictIdentityOf } from "../../../../raft/common/platform/operating_system.ts";
 import { folderOf, NoDirectorySyncError, RealFileSystem } from "../../../../raft/common/platform/real_file_system.ts";
+import { SyncLatency } from "../../../../raft/common/platform/sync_latency.ts";
 import { FileStorage } from "../../../../raft/storage/file_storage.ts";
 import { batch, commands, inChunks, owner, pattern, snapshotAt } from "../../storage/samples.ts";
 import { testNeeding } from "../../../support/requirements.ts";
@@ -252,25 +253,26 @@ Deno.test("where a directory cannot be locked, its lock file alone excludes othe
     await assertRejects(() => open(directory), StorageError, `held by process ${Deno.pid}`);
   }));
 
-Deno.test("a write to the log that must not block lets the event loop run, however fast the disk is", () =>
+Deno.test("a write to the log that must not block syncs in the thread pool, however fast the disk is", () =>
   withDirectory(async (directory) => {
     // Every fsync seems to take no time.
     const nowMs = performance.now();
     using _ = stub(performance, "now", () => nowMs);
     await using storage = await open(directory);
-    const endsInMicrotasks = async (index: number, mayBlock: boolean): Promise<boolean> => {
-      let hasEnded = false;
-      const writing = storage.write({ ...batch(commands(index, index, 1)), avoidsBlocking: !mayBlock }).then(() =>
-        hasEnded = true
-      );
-      for (let microtask = 0; microtask < 200; microtask++) await null;
-      const result = hasEnded;
-      await writing;
-      return result;
+    // Timing cannot tell the two kinds apart: Deno resolves a call without a turn of the event loop if the pool is quick.
+    let poolSyncs = 0;
+    using _pool = stub(SyncLatency.prototype, "await", (sync) => {
+      poolSyncs++;
+      return sync;
+    });
+    const poolSyncsOf = async (index: number, avoidsBlocking: boolean): Promise<number> => {
+      poolSyncs = 0;
+      await storage.write({ ...batch(commands(index, index, 1)), avoidsBlocking });
+      return poolSyncs;
     };
     // The first writes also extend the file.
-    for (let index = 1; index <= 3; index++) await endsInMicrotasks(index, true);
-    assertEquals([await endsInMicrotasks(4, false), await endsInMicrotasks(5, true)], [false, true]);
+    for (let index = 1; index <= 3; index++) await poolSyncsOf(index, false);
+    assertEquals([await poolSyncsOf(4, true), await poolSyncsOf(5, false)], [1, 0]);
   }));
 
 Deno.test("a program's file is synced without an argument, also while reads wait", async () => {
