@@ -331,8 +331,10 @@ Deno.test("eventStream: the plain close of a server without a port ends its Cler
 Deno.test("eventStream: only a request of HTTP/1 gets the header Connection, about which Node's HTTP/2 warns", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
-  const connectionOf = (scheme: string, headers: Record<string, string>): string | null =>
-    eventStream(clerk, tagged, new Request(`${scheme}://localhost`, { headers })).headers.get("connection");
+  const connectionOf = (scheme: string, given: Record<string, string>): string | null => {
+    const headers = { accept: "text/event-stream", ...given };
+    return eventStream(clerk, tagged, new Request(`${scheme}://localhost`, { headers })).headers.get("connection");
+  };
   assertEquals(connectionOf("https", { host: "localhost", connection: "keep-alive" }), "close");
   assertEquals(connectionOf("http", { host: "localhost" }), "close");
   assertEquals(connectionOf("http", {}), null);
@@ -341,4 +343,13 @@ Deno.test("eventStream: only a request of HTTP/1 gets the header Connection, abo
   // Behind a proxy, which need not send Connection, a framework builds the browser's URL.
   assertEquals(connectionOf("https", { host: "localhost", "x-forwarded-proto": "https" }), "close");
   assertEquals(connectionOf("https", { host: "localhost", "x-forwarded-for": "192.0.2.1" }), "close");
+});
+
+Deno.test("eventStream: a request that the app has built without the browser's headers ends its connection", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  for (const url of ["http://localhost", "https://localhost"]) {
+    const request = new Request(url, { headers: { "last-event-id": "" } });
+    assertEquals(eventStream(clerk, tagged, request).headers.get("connection"), "close");
+  }
 });
