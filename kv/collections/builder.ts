@@ -13,9 +13,10 @@
 import { fillPage } from "./backfill.ts";
 import { type Call, mapsByClerk, startCall } from "./call.ts";
 import { type Catalog, findReady, isSame, type State } from "./catalog.ts";
-import { CollectionError, quote } from "./errors.ts";
+import { CollectionError } from "./errors.ts";
 import type { Definition, Index } from "./layout.ts";
 import type { CallOptions, KeyCalls } from "../client/mod.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Settings of `Collection.sync`. It has no time limit by default. */
 export interface SyncOptions extends CallOptions {

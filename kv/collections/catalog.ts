@@ -17,9 +17,10 @@
  */
 import { guardOf, storedOf } from "./attempt.ts";
 import type { Call } from "./call.ts";
-import { CollectionError, quote } from "./errors.ts";
+import { CollectionError } from "./errors.ts";
 import { type Definition, type Index, Layout, parseObject } from "./layout.ts";
 import { ClerkError, step, type TransactionWrite, type Value } from "../client/mod.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const format = 1;
 

@@ -7,7 +7,7 @@ import { Attempt, storedOf, type Tx } from "./attempt.ts";
 import { build, sync, type SyncOptions } from "./builder.ts";
 import { internalsOf, startCall } from "./call.ts";
 import { Catalog, findReady } from "./catalog.ts";
-import { CollectionError, invalid, limitKinds, quote, strictCheck } from "./errors.ts";
+import { CollectionError, invalid, limitKinds, strictCheck } from "./errors.ts";
 import { type Definition, nameProblem } from "./layout.ts";
 import { count, getBy, list, type Reader } from "./queries.ts";
 import type { Query } from "./ranges.ts";
@@ -20,6 +20,7 @@ import { randomName } from "../client/queue/layout.ts";
 import { tagOf } from "../shards/hash_tags.ts";
 import { cancellable, withSignal } from "../../raft/common/async/cancellable.ts";
 import { whileListening } from "../../raft/common/async/signals.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Settings of a call on one record. */
 export interface RecordOptions extends CallOptions {

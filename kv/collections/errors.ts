@@ -46,8 +46,6 @@ export class CollectionError extends Error {
   }
 }
 
-export { quote };
-
 export const invalid = (message: string): CollectionError => new CollectionError("invalid", message);
 
 /** The kinds of a call's limits. */

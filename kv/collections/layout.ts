@@ -21,11 +21,12 @@
  *
  * @module
  */
-import { invalid, quote } from "./errors.ts";
+import { invalid } from "./errors.ts";
 import { ClerkError, type Value } from "../client/mod.ts";
 import { maxKeyBytes } from "../limits.ts";
 import { isRecord } from "../../raft/common/arguments.ts";
 import { describeNumber, textProblem } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 export type Doc = Record<string, unknown> & { id: string };
 

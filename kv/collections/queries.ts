@@ -11,11 +11,12 @@ import { readAll, storedOf } from "./attempt.ts";
 import { build } from "./builder.ts";
 import type { Call } from "./call.ts";
 import { type Catalog, findReady } from "./catalog.ts";
-import { invalid, quote } from "./errors.ts";
+import { invalid } from "./errors.ts";
 import { type Doc, encode, hasKey, type Index, isTooLong } from "./layout.ts";
 import { encodeCursor, pageOf, type Query, type Range, rangeOf } from "./ranges.ts";
 import type { RecordPage } from "./types.ts";
 import type { Page, RangeEntry } from "../client/mod.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** A query in progress. */
 export type Reader = { readonly call: Call; readonly catalog: Catalog };

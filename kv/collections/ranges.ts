@@ -4,12 +4,13 @@
  * @module
  */
 import { Buffer } from "node:buffer";
-import { invalid, quote } from "./errors.ts";
+import { invalid } from "./errors.ts";
 import { encode, type Index, isTooLong, type Layout } from "./layout.ts";
 import type { Paging } from "./types.ts";
 import type { CallOptions, RangeOptions } from "../client/mod.ts";
 import { maxPageKeys } from "../limits.ts";
 import { integerProblem } from "../../raft/common/encoding/fields.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** A program's query, whose values are not checked yet. */
 export type Query = Paging & CallOptions & { readonly [Part in "index" | "equals" | "from" | "to"]?: unknown };

@@ -5,8 +5,9 @@
  */
 import type { Attempt } from "./attempt.ts";
 import type { Catalog } from "./catalog.ts";
-import { CollectionError, quote } from "./errors.ts";
+import { CollectionError } from "./errors.ts";
 import { type Entry, hasKey, parseObject } from "./layout.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
 
 /** Null deletes the record. Nothing is written until all checks have passed, because a transaction may catch errors. */
 export async function writeRecord(tx: Attempt, catalog: Catalog, id: string, json: string | null): Promise<void> {
