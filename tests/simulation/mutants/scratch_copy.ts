@@ -5,7 +5,7 @@
  */
 import { dirname } from "node:path";
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
-import { releasedBundle } from "../queues/released.ts";
+import { scenarioReleases } from "../released.ts";
 
 /** The repository root. */
 const root = new URL("../../../", import.meta.url);
@@ -16,11 +16,9 @@ const folders = ["raft", "kv", "tests/simulation", "tests/support"];
 /** What it needs besides, to run earlier releases. No mutant patches these. */
 const releaseFiles = [
   "mod.ts",
-  "tests/releases/bundle.ts",
   "tests/releases/releases.ts",
   "tests/releases/releases.json",
-  "tests/releases/0.14.0/bundle.js.gz",
-  releasedBundle,
+  ...Object.values(scenarioReleases).map((release) => `tests/releases/${release}/bundle.js.gz`),
 ];
 
 /** Returns the files that a simulation needs, relative to the repository root. */

@@ -7,7 +7,6 @@ import type * as balsa from "../../../mod.ts";
 import type { NodeOptions, Platform } from "../../../raft/mod.ts";
 import { sourceOf } from "../../../raft/rsm/machine/state_machine.ts";
 import type { RaftNode } from "../../../raft/node/node.ts";
-import { unpackBundle } from "../../releases/bundle.ts";
 import type { LayerName } from "./sequences.ts";
 
 /** The code that a node runs: today's, or a release's. */
@@ -27,23 +26,6 @@ const encode = (text: string): Uint8Array => new TextEncoder().encode(text);
 const decode = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
 
 const timeoutMs = 1_000;
-
-/** The bundle has its own class for a closed port, and would take the simulator's for silence. */
-const refusalName = /name ?= ?"ConnectionRefusedError"/;
-const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==="ConnectionRefusedError"}';
-
-/** Loads the code of a release, for use in the simulator. */
-export async function loadRelease(release = "0.7.0"): Promise<Library> {
-  const directory = await Deno.makeTempDir();
-  try {
-    const url = new URL(await unpackBundle(release, directory));
-    const code = await Deno.readTextFile(url);
-    await Deno.writeTextFile(url, code.replace(refusalName, `$&;${recognizeRefusal}`));
-    return await import(url.href);
-  } finally {
-    await Deno.remove(directory, { recursive: true });
-  }
-}
 
 export function startProgram(layer: LayerName, library: Library, options: ProgramOptions): Promise<Program> {
   return layer === "store" ? startStore(library, options) : startMachine(library, options);

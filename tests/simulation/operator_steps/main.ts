@@ -14,7 +14,7 @@
  */
 import process from "node:process";
 import { CommandLine } from "../../support/command_line.ts";
-import { loadRelease } from "./layers.ts";
+import { loadRelease } from "../released.ts";
 import { describeFault, findFaults, findRegressions, shrink } from "./search.ts";
 import { allPairs, parseSequence, randomSequence } from "./sequences.ts";
 

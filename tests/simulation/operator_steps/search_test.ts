@@ -1,7 +1,7 @@
 /** The search finds the faults of release 0.7.0, and shrinks them. Today's code does not have them. */
 import { assert, assertEquals } from "@std/assert";
 import { slow } from "../../support/slow.ts";
-import { loadRelease } from "./layers.ts";
+import { loadRelease } from "../released.ts";
 import { runSequence } from "./run_sequence.ts";
 import { describeFault, findRegressions, shrink } from "./search.ts";
 import { allPairs, formatSequence, parseSequence } from "./sequences.ts";

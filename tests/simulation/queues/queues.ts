@@ -12,10 +12,10 @@ import { settlesWithin } from "../checks/healing_context.ts";
 import { Violation } from "../checks/violation.ts";
 import { Counters } from "../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
+import { loadRelease, scenarioReleases } from "../released.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { checkLayout, checkOutcomes, keyPrefix } from "./checks.ts";
 import { Programs } from "./programs.ts";
-import { releasedClients } from "./released.ts";
 import { type AnyClerk, type Clients, queueName, QueueStore } from "./store.ts";
 
 const workerNames = ["w1", "w2", "w3"];
@@ -208,6 +208,6 @@ class Queues implements Scenario {
 
 /** Runs the queue scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runQueues(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  const released = seed % 2 === 1 ? await releasedClients() : undefined;
+  const released = seed % 2 === 1 ? await loadRelease(scenarioReleases.queues) : undefined;
   return await runScenario(seed, options, new Queues(seed, options, isSharded, released));
 }

@@ -15,7 +15,8 @@
 import { electionKey } from "../../../../kv/client/locks/election.ts";
 import { type SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Violation } from "../../checks/violation.ts";
-import { type Library, loadRelease } from "../../operator_steps/layers.ts";
+import type { Library } from "../../operator_steps/layers.ts";
+import { loadRelease, scenarioReleases } from "../../released.ts";
 import { Counters } from "../../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../../scenario.ts";
@@ -194,14 +195,10 @@ class Stops implements Scenario, App {
   }
 }
 
-/** Loaded once, on first use. */
-let olderRelease: Promise<Library> | undefined;
-
 /** Runs the scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runStops(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
   const hasQueue = isSharded || seed % 2 === 1;
   const hasOlder = !isSharded && Math.floor(seed / 2) % 2 === 1;
-  if (hasOlder) olderRelease ??= loadRelease("0.14.0");
-  const older = hasOlder ? await olderRelease ?? null : null;
+  const older = hasOlder ? await loadRelease(scenarioReleases.stops) : null;
   return await runScenario(seed, options, new Stops(seed, options, { isSharded, hasQueue, older }));
 }
