@@ -12,6 +12,7 @@ import { currentVersion } from "../../../raft/core/version.ts";
 import { unpackBundle } from "../../releases/bundle.ts";
 import { until } from "../../support/until.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
+import { StreamedText } from "./streamed_text.ts";
 import { WatchedQueue } from "./watched_queue.ts";
 
 /** The number of Clerks in each client process. */
@@ -182,6 +183,8 @@ interface EarlierRelease {
   readonly switchesVersion: boolean;
   /** Whether the load includes a queue and watches, and the test ends by rolling all nodes back. */
   readonly isRoundTrip?: boolean;
+  /** Whether the load includes text in many scripts, which a page follows through an event stream. */
+  readonly hasText?: boolean;
 }
 
 /** Fills the store to 60 % of its quota, and returns the quota. */
@@ -205,6 +208,15 @@ async function finishUpgrade(nodes: ProcessCluster, quotaBytes: number): Promise
   }, { timeoutMs: 30_000 });
 }
 
+/** Waits until all nodes have found their digests equal at a new checkpoint. A node that has diverged never does. */
+async function untilAgreed(nodes: ProcessCluster): Promise<void> {
+  const statuses = () => Promise.all(nodes.ids.map((id) => nodes.status(id)));
+  const index = Math.max(...(await statuses()).map((status) => status?.commitIndex ?? 0));
+  await until(`all nodes to agree on their state after entry ${index}`, async () => {
+    return (await statuses()).every((status) => status !== null && status.agreedIndex > index);
+  }, { timeoutMs: 30_000, intervalMs: 50 });
+}
+
 /** Upgrades a cluster. Throws if a call fails or is not applied exactly once, or if the lock has two holders. */
 export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   await using nodes = new ProcessCluster();
@@ -224,6 +236,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   await using first = new ClientProcess(`${directory}/first_clients.ts`, "first", servers, `${directory}/holder`);
   await using later = new ClientProcess(`${directory}/now_clients.ts`, "now", servers, `${directory}/holder`);
   await using jobs = earlier.isRoundTrip ? new WatchedQueue(servers, (await import(bundle)).Clerk) : null;
+  await using text = earlier.hasText ? new StreamedText(servers, (await import(bundle)).Clerk) : null;
   const untilProgress = async (): Promise<void> => {
     const before = [first, later].map(({ progress }) => progress.calls);
     const turnsOf = (): number => first.progress.turns + later.progress.turns;
@@ -233,7 +246,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
       return turnsOf() > turnsBefore + 3 &&
         [first, later].every(({ progress }, at) => progress.calls > (before[at] ?? 0) + 200);
     }, { timeoutMs: 30_000 });
-    await jobs?.untilProgress();
+    await Promise.all([jobs?.untilProgress(), text?.untilProgress(), earlier.isRoundTrip && untilAgreed(nodes)]);
   };
   await untilProgress();
   const steps = [["n1", "now"], ["n2", "now"], ["n1", "first"], ["n3", "now"], ["n1", "now"]] as const;
@@ -266,6 +279,7 @@ export async function upgradeUnderLoad(earlier: EarlierRelease): Promise<void> {
   }
 
   if (jobs !== null) console.log(`${await jobs.finish()} jobs, each completed once and seen by both watches`);
+  if (text !== null) console.log(await text.finish());
   const outcomes = await Promise.all([first.finish(), later.finish()]);
   for (const { problem } of outcomes) assertEquals(problem, undefined);
   const shared = (await clerk.get("shared")).split(";").slice(0, -1);
