@@ -107,6 +107,7 @@ async function killOneOfThree(node: string, cwd: string): Promise<void> {
   const leader = apps[roles.indexOf("leader")]!;
   const others = apps.filter((app) => app !== leader);
   await assertNoAnonymousSession(leader, clerk);
+  assertEquals((await leader.fetch("/events", { method: "HEAD" })).status, 200);
   const cookie = (await leader.fetch("/login/ada", { method: "POST" })).headers.getSetCookie()[0]!.split(";")[0]!;
   const requests = (apps: Program[], count: number) =>
     Array.from({ length: count }, (_, at) => apps[at % apps.length]!.fetch("/api"));
