@@ -1,4 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
+import { Buffer } from "node:buffer";
+import { EncodedEntry } from "../../../kv/state/entry.ts";
 import {
   type KeyChange,
   WatchHistory,
@@ -9,6 +12,7 @@ import type { Operation } from "../../../kv/operations/mod.ts";
 import type { KeyWrite } from "../../../kv/operations/steps.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { measure } from "../../../kv/values.ts";
+import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
 import { SeededRandom } from "../../../raft/testing/mod.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { setThresholds } from "../../support/thresholds.ts";
@@ -222,4 +226,25 @@ slow.test("WatchHistory: reads stay exact while blocks are joined, indexed, undo
       assertEquals(changesOf(history.read(selection, { index: first, offset: 0 }, 1e6)), expected);
     }
   }
+});
+
+Deno.test("WatchHistory: transactions that are undone after a full block share one buffer", () => {
+  const history = new WatchHistory();
+  const entry = EncodedEntry.ofText(new Utf8Text(new Uint8Array(100).fill(65)), 1);
+  let index = 0;
+  const put = () => {
+    history.begin(++index);
+    history.changed("k", entry);
+  };
+  while (index < 1024) put();
+  const putAndUndo = () => {
+    put();
+    history.rollBack(1024);
+  };
+  putAndUndo();
+  const { allocUnsafeSlow } = Buffer;
+  const sizes: number[] = [];
+  using _ = stub(Buffer, "allocUnsafeSlow", (bytes) => (sizes.push(bytes), allocUnsafeSlow(bytes)));
+  for (let round = 0; round < 3; round++) putAndUndo();
+  assertEquals(sizes, []);
 });
