@@ -204,6 +204,9 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
     cacheNitroPage(node, cwd));
   await test.step("three Express processes share logins, a rate limit and ticks while the leader is killed", () =>
     killOneOfThree(node, cwd));
+  await test.step("a stop that waits for node-cron's shutdown() lets its tick finish", async () => {
+    assertMatch(await run("cron_stop.mjs"), /^reports 1$/m);
+  });
   await test.step("the guide's programs for caches and pino", async () => {
     assertMatch(await run("cache.mjs"), /^\{ age: 36 \}$[^]*^Hello$/m);
     assertMatch(await run("logging.mjs"), /^\{"level":30,.*"node":"n0".*"msg":/m);

@@ -118,21 +118,8 @@ testBoth("a graceful close waits for a claimed tick of a schedule", async (world
   assertEquals(await world.clerk.get("report"), "sent");
 });
 
-testBoth(
-  "a graceful close waits for node-cron's ticks until they end, or their time does",
-  async (world, simulation) => {
-    const coordinator = cronCoordinator(world.clerkOn("w1"));
-    const [ends, dies, anothers, timeless] = [..."abcd"].map((name) => `${name}:${new Date(0).toISOString()}`);
-    await cronCoordinator(world.clerk).shouldRun(anothers);
-    const claims = [[ends, 30_000], [dies, 1_000], [anothers, 30_000], [timeless]];
-    assertEquals(await Promise.all(claims.map((claim) => coordinator.shouldRun(...claim))), [true, true, false, true]);
-    simulation.clock.after(500, () => coordinator.onComplete(ends));
-    assertBetween(await close(world, { graceMs: 5_000 }), 1_000, 1_100);
-  },
-);
-
 testBoth("a graceful close does not wait for a claim that a program has made itself", async (world) => {
-  assert(await cronCoordinator(world.clerkOn("w1")).shouldRun("report/2027-01-04", 86_400_000));
+  assert(await cronCoordinator(world.clerkOn("w1")).shouldRun(`report:${new Date(0).toISOString()}`, 86_400_000));
   assertBetween(await close(world, { graceMs: 5_000 }), 0, 100);
 });
 
