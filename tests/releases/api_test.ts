@@ -33,6 +33,8 @@ export type Level = "strong" | "stale";
 export interface Base { timeoutMs?: number }
 export interface Options extends Base { level?: Level; keys: readonly string[]; onRetry?: (count: number) => void }
 export interface Page<Item> { items: Item[]; state: "open" | "done" }
+export type Prefixes<Rest, Fixed extends unknown[] = []> =
+  Rest extends [infer Next, ...infer Tail] ? Prefixes<Tail, [...Fixed, Next]> | { fixed: Fixed } : never;
 export class Client {
   #secret = 1;
   constructor(options: Pick<Options, "keys" | "timeoutMs">) {}
@@ -47,6 +49,7 @@ export class Client {
 /** Edits of the example, each with one of the breaking changes that it causes, or with null if it is compatible. */
 const edits: readonly (readonly [from: string, to: string, problem: string | null])[] = [
   ["level?: Level; ", "", "Options.level: was removed"],
+  ["{ fixed: Fixed }", "{ other: Fixed }", "Prefixes<2>.fixed: was removed"],
   [" extends Base", "", "Options.timeoutMs: was removed"],
   [' | "stale"', "", 'Client.list(parameter 2).level: no longer includes "stale"'],
   ["level?:", "level:", "Client.list(parameter 2).level: is now required"],

@@ -35,6 +35,12 @@ function parametersOf(now: Signature, old: Signature): Slot[] {
   return now.parameters.map((slot) => ({ ...slot, type: substitute(slot.type, new Map(added)) }));
 }
 
+/** Returns the definitions through which a type may recur: its own, or the generic ones of a union. */
+function definedNamesOf(type: Type, api: Api): string {
+  const named = type.kind === "union" ? type.parts.filter((part) => "parts" in part && part.parts.length > 0) : [type];
+  return named.filter((part) => part.kind === "named" && part.name in api.definitions).map(nameOf).join("|");
+}
+
 class Comparison {
   readonly #released: Api;
   readonly #current: Api;
@@ -48,13 +54,14 @@ class Comparison {
   }
 
   types(old: Type, now: Type, flow: Flow): string[] {
-    if (old.kind !== "named" || now.kind !== "named") return this.#alternatives(old, now, flow);
-    const definition = this.#released.definitions[old.name];
-    if (definition === undefined) return this.#alternatives(old, now, flow);
-    const [pair, key] = [`${old.name} ${now.name} ${flow}`, JSON.stringify([old, now, flow])];
+    const oldNames = definedNamesOf(old, this.#released);
+    if (oldNames === "" || old.kind !== now.kind) return this.#alternatives(old, now, flow);
+    const pair = `${old.kind} ${oldNames} ${definedNamesOf(now, this.#current)} ${flow}`;
     if (this.#open.has(pair)) return [];
     this.#open.add(pair);
-    const problems = this.#known.get(key) ?? this.#alternatives(old, now, definition.isClass ? "out" : flow);
+    const key = JSON.stringify([old, now, flow]);
+    const isClass = old.kind === "named" && this.#released.definitions[old.name]?.isClass;
+    const problems = this.#known.get(key) ?? this.#alternatives(old, now, isClass ? "out" : flow);
     this.#open.delete(pair);
     this.#known.set(key, problems);
     return problems;
