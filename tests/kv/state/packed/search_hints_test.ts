@@ -19,6 +19,15 @@ Deno.test("search hints: a search begins where its key was last found", () => {
   assertEquals([128, 5].map((size) => firstProbe(hintSlotOf(keys[5]), size)), [5, 2]);
 });
 
+Deno.test("search hints: similar keys keep their own hints, also after a long common prefix", () => {
+  for (const prefix of ["", "tenants/".repeat(10)]) {
+    const similar = keys.map((key) => prefix + key);
+    const map = mapOf(similar);
+    for (const key of similar) map.get(key);
+    assertEquals(similar.map((key) => firstProbe(hintSlotOf(key), 128)), [...similar.keys()]);
+  }
+});
+
 Deno.test("search hints: no hint changes the result of a search", () => {
   const map = mapOf(keys);
   const sought = ["", "hinted/", "hinted/001", "hinted/0100", "hinted/253", "z", keys[0], keys[64], keys[127]];
