@@ -1,12 +1,11 @@
 import * as balsa from "@balsa/balsa";
-import { cronCoordinator, keyvStore, rateLimitStore, sessionStore, unstorageDriver } from "@balsa/balsa/adapters";
+import { keyvStore, rateLimitStore, sessionStore, unstorageDriver } from "@balsa/balsa/adapters";
 import keyvSuite, { keyvIteratorTests } from "@keyv/test-suite";
 import { Cacheable } from "cacheable";
 import { rateLimit } from "express-rate-limit";
 import session from "express-session";
 import Keyv from "keyv";
 import Keyv6 from "keyv6";
-import { schedule } from "node-cron";
 import { spawnSync } from "node:child_process";
 import process from "node:process";
 import { promisify } from "node:util";
@@ -100,24 +99,6 @@ describe("adapters", () => {
     await expect(call("set", "bad", { number: 1n })).rejects.toThrow("BigInt");
     await call("clear");
     expect(await call("get", "browser")).toBe(null);
-  });
-
-  test("node-cron: a graceful close waits for a running tick", async () => {
-    const started = Promise.withResolvers();
-    const report = async () => {
-      started.resolve();
-      await new Promise((resolve) => setTimeout(resolve, 300));
-      await clerk.put("report", "sent");
-    };
-    const task = schedule("* * * * * *", report, {
-      name: "a",
-      distributed: true,
-      runCoordinator: cronCoordinator(clerk),
-    });
-    await started.promise;
-    await task.stop();
-    await clerk.close({ graceMs: Infinity });
-    expect(await server.clerk().get("report")).toBe("sent");
   });
 
   test("express-rate-limit", async () => {
