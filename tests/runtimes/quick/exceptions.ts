@@ -22,6 +22,11 @@ const onBoth: readonly Exception[] = [
     reason: "These test Deno's sockets; the same tests run for those of node:net",
   },
   {
+    test: /local connections: a loop of quick calls makes at most 32/,
+    error: /: 3\d\d turns/,
+    reason: "Only Deno needs empty turns; other runtimes poll their sockets in every turn",
+  },
+  {
     test: /errors: the name, stack and plain properties reach the caller/,
     error: /Expected actual: "TypeError: .*\s+at priceOf /,
     reason: "The library cuts its own frames from the stack by their file name, which a bundle does not have",

@@ -1,11 +1,13 @@
 /** In-memory connections beside a real port. */
 import { assert, assertEquals } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { setImmediate } from "node:timers";
 import type { Socket } from "../../../../raft/common/ports/network.ts";
 import { deliverLater } from "../../../../raft/common/platform/delivery_queue.ts";
 import { noNetwork, withLocalConnections } from "../../../../raft/common/platform/local_connections.ts";
 import { MemorySocket } from "../../../../raft/common/platform/memory.ts";
 import { realNetwork } from "../../../../raft/common/platform/real_network.ts";
+import { realTime } from "../../../../raft/common/runtime/host_time.ts";
 import { freeAddress } from "../../../support/free_ports.ts";
 import { until } from "../../../support/until.ts";
 import { networkContract } from "../ports/network_contract.ts";
@@ -79,6 +81,9 @@ Deno.test("local connections: a reply arrives in a microtask, and a request wait
 });
 
 Deno.test("local connections: a loop of quick calls makes at most 32 of them in 64 turns, which end with a poll", async () => {
+  // On a busy machine, a slice could otherwise end with a timer instead of its empty turns.
+  const nowMs = realTime.nowMs();
+  using _ = stub(realTime, "nowMs", () => nowMs);
   let turns = 0;
   let isOver = false;
   const countTurns = () => {
@@ -88,6 +93,6 @@ Deno.test("local connections: a loop of quick calls makes at most 32 of them in 
   countTurns();
   for (let call = 0; call < 10 * 32; call++) await new Promise(deliverLater);
   isOver = true;
-  // Ten slices take 608 turns. If the process is paused, one ends with a timer instead of its empty turns.
-  assert(turns >= 7 * 64, `${turns} turns`);
+  // Ten slices take 608 turns, without the empty ones of the last.
+  assert(turns >= 9 * 64, `${turns} turns`);
 });
