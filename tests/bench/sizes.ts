@@ -34,9 +34,11 @@ export interface Sizes {
   readonly shardedMebibytes: number;
   /** The number of trials for each kind of leader failure, or for each system in a comparison. */
   readonly trials: number;
-  /** The letters of the mixes that the part "mixes" runs; all by default. */
-  readonly mixes?: readonly string[] | undefined;
+  /** The letters of the mixes that the part "mixes" runs. */
+  readonly mixes: readonly string[];
 }
+
+const mixLetters = allMixes.map((mix) => mix.letter);
 
 /** The default sizes. A run takes several minutes. */
 export const defaultSizes: Sizes = {
@@ -53,6 +55,7 @@ export const defaultSizes: Sizes = {
   textMebibytes: 256,
   shardedMebibytes: 1024,
   trials: 30,
+  mixes: mixLetters,
 };
 
 /** The sizes for a smoke test, which takes under a minute and gives rough results. */
@@ -70,6 +73,7 @@ export const quickSizes: Sizes = {
   textMebibytes: 16,
   shardedMebibytes: 16,
   trials: 2,
+  mixes: mixLetters,
 };
 
 /** The sizes for a comparison with other systems. A trial takes minutes. Half of the trials run in reverse order. */
@@ -166,7 +170,7 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       textMebibytes: size("text-mebibytes", base.textMebibytes),
       shardedMebibytes: size("sharded-mebibytes", base.shardedMebibytes),
       trials: size("trials", base.trials),
-      mixes: line.string("mixes")?.split(",").map(readMix),
+      mixes: line.string("mixes")?.split(",").map(readMix) ?? base.mixes,
     },
     only: only?.split(",") ?? [],
     against: against === undefined ? null : readPeers(against),
@@ -177,9 +181,8 @@ export function benchArguments(args: readonly string[]): BenchArguments {
 }
 
 function readMix(letter: string): string {
-  const letters = allMixes.map((mix) => mix.letter);
-  if (letters.includes(letter)) return letter;
-  throw new Error(`Cannot run the mix "${letter}": use ${letters.join(", ")}`);
+  if (mixLetters.includes(letter)) return letter;
+  throw new Error(`Cannot run the mix "${letter}": use ${mixLetters.join(", ")}`);
 }
 
 function readPeers(text: string): readonly PeerName[] {

@@ -94,7 +94,7 @@ async function measureMix(mix: Mix, all: readonly Store[], turns: number, second
 
 /** Measures each mix on each store for at least `seconds` in all. */
 export async function mixes({ keys, seconds, trials, mixes: letters }: Sizes): Promise<Findings> {
-  const chosen = allMixes.filter(({ letter }) => letters?.includes(letter) ?? true);
+  const chosen = allMixes.filter(({ letter }) => letters.includes(letter));
   await using stack = new AsyncDisposableStack();
   const stores: Store[] = [];
   for (const start of await allStores()) stores.push(await start(stack, { keys, record }));
