@@ -1,6 +1,7 @@
 /** `close({ graceMs, waitFor })` of a KvServer, in an app of three instances. */
 import { assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, KvServer, MembersClient } from "../../../mod.ts";
+import { oncePerTick } from "../../../kv/adapters/mod.ts";
 import { maxQueueNames } from "../../../kv/server/embedded_clerks.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
@@ -294,6 +295,45 @@ for (
     assertEquals(server.status().state, "stopped");
   });
 }
+
+const grace = { graceMs: 5_000 };
+
+/** For each case: the close that has begun elsewhere, and the one that the tick then awaits. */
+const closesInTick = {
+  "its server's close": [() => {}, ({ server }) => server.close(grace)],
+  "its server's close, during a stop": [({ server }) => server.close(grace), ({ server }) => server.close()],
+  "its server's close, while its Clerk closes": [({ clerk }) => clerk.close(grace), ({ server }) => server.close()],
+  "its Clerk's close, during a stop": [({ server }) => server.close(grace), ({ clerk }) => clerk.close()],
+  "its Clerk's disposal, while that closes": [
+    ({ clerk }) => clerk.close(grace),
+    ({ clerk }) => clerk[Symbol.asyncDispose](),
+  ],
+  "another Clerk's close, during a stop": [({ server }) => server.close(grace), ({ server }) => server.clerk().close()],
+};
+
+for (const [name, [begin, awaited]] of Object.entries(closesInTick)) {
+  test(`a tick can await ${name}`, async (app, simulation) => {
+    const server = app.cluster.server(app.leader);
+    const clerk = server.clerk();
+    const startMs = simulation.nowMs;
+    const tick = oncePerTick(clerk, "stop", () => simulation.sleep(1_000).then(() => awaited({ server, clerk })))();
+    await Promise.all([tick, begin({ server, clerk })]);
+    assertBetween(simulation.nowMs - startMs, 1_000, 2_000);
+    assertEquals(server.status().state, name.includes("disposal") ? "running" : "stopped");
+  });
+}
+
+test("a tick that disposes of its own Clerk during a stop is still waited for", async (app, simulation) => {
+  const server = app.cluster.server(app.leader);
+  const clerk = server.clerk();
+  const tick = oncePerTick(clerk, "report", async () => {
+    await server.clerk()[Symbol.asyncDispose]();
+    await simulation.sleep(2_000);
+    await clerk.put("report", "sent");
+  })();
+  await Promise.all([tick, server.close(grace)]);
+  assertEquals(await app.cluster.client().get("report"), "sent");
+});
 
 test("a wait with a timeout fails while the node still closes, so that its request can answer", async (app) => {
   const server = app.cluster.server(app.leader);

@@ -118,6 +118,30 @@ testBoth("a graceful close waits for a claimed tick of a schedule", async (world
   assertEquals(await world.clerk.get("report"), "sent");
 });
 
+testBoth("a tick can await a graceful close, which still waits for another tick", async (world, simulation) => {
+  const clerk = world.clerkOn("w1");
+  let tookMs;
+  const stop = oncePerTick(clerk, "stop", async () => {
+    await oncePerTick(clerk, "short", () => simulation.sleep(100))();
+    tookMs = await close(world, { graceMs: 5_000 });
+  });
+  const report = oncePerTick(clerk, "report", () => simulation.sleep(1_500).then(() => clerk.put("report", "sent")));
+  await Promise.all([stop(), report()]);
+  assertBetween(tookMs, 1_000, 1_600);
+  assertEquals(await world.clerk.get("report"), "sent");
+});
+
+testBoth("a graceful close waits for a tick that has closed another Clerk", async (world, simulation) => {
+  const clerk = world.clerkOn("w1");
+  const tick = oncePerTick(clerk, "report", async () => {
+    await world.clerkOn("w2").close({ graceMs: 5_000 });
+    await simulation.sleep(1_000);
+    await clerk.put("report", "sent");
+  })();
+  await Promise.all([tick, close(world, { graceMs: 5_000 })]);
+  assertEquals(await world.clerk.get("report"), "sent");
+});
+
 testBoth("a graceful close does not wait for a claim that a program has made itself", async (world) => {
   assert(await cronCoordinator(world.clerkOn("w1")).shouldRun(`report:${new Date(0).toISOString()}`, 86_400_000));
   assertBetween(await close(world, { graceMs: 5_000 }), 0, 100);
