@@ -9,16 +9,22 @@ import { runSeed } from "../simulation/run_seed.ts";
 // tasks, so a seed would produce a different trace of events than on other runtimes. This replacement takes the
 // prescribed number of microtasks.
 if ("Bun" in globalThis) {
-  Promise.prototype.finally = function (onFinally: () => void): Promise<unknown> {
+  Promise.prototype.finally = function (onFinally?: (() => void) | null): Promise<unknown> {
     return this.then(
-      (value) => Promise.resolve(onFinally()).then(() => value),
+      (value) => Promise.resolve(onFinally?.()).then(() => value),
       (reason) =>
-        Promise.resolve(onFinally()).then(() => {
+        Promise.resolve(onFinally?.()).then(() => {
           throw reason;
         }),
     );
   };
 }
+
+// Node has these since version 25. The simulation uses them, but the library does not.
+Uint8Array.prototype.toHex ??= function (this: Uint8Array): string {
+  return Array.from(this, (byte) => byte.toString(16).padStart(2, "0")).join("");
+};
+Uint8Array.fromHex ??= (hex) => Uint8Array.from(hex.match(/../g) ?? [], (pair) => parseInt(pair, 16));
 
 /** Runs the seeds from 1 to `count`, and returns the trace hash of each. */
 export async function traceHashes(count: number, skipScenarios: boolean): Promise<string[]> {
