@@ -123,7 +123,7 @@ testBoth("a tick can await a graceful close, which still waits for another tick"
   let tookMs;
   const stop = oncePerTick(clerk, "stop", async () => {
     await oncePerTick(clerk, "short", () => simulation.sleep(100))();
-    tookMs = await close(world, { graceMs: 5_000 });
+    [tookMs] = await Promise.all([close(world, { graceMs: 5_000 }), clerk.close()]);
   });
   const report = oncePerTick(clerk, "report", () => simulation.sleep(1_500).then(() => clerk.put("report", "sent")));
   await Promise.all([stop(), report()]);
