@@ -9,18 +9,18 @@ import type { Lifetime } from "../lifetime.ts";
 
 interface Tick {
   readonly lifetime: Lifetime;
-  /** Ends its work for {@link lifetime}; null once it has been called. */
-  endWork: (() => void) | null;
+  /** Stops {@link lifetime} from counting it; null once it has been called. */
+  end: (() => void) | null;
 }
 
 /** It is created on first use, because a web page has no async context. */
 let currentTick: AsyncLocalStorage<Tick> | undefined;
 let runningTicks = 0;
 
-/** Runs `job` as work of a client. */
+/** Runs `job` as a tick of a client. */
 export async function runTick(lifetime: Lifetime, job: () => unknown): Promise<void> {
   currentTick ??= new AsyncLocalStorage();
-  const tick: Tick = { lifetime, endWork: lifetime.beginWork() };
+  const tick: Tick = { lifetime, end: lifetime.beginTick() };
   runningTicks++;
   try {
     await currentTick.run(tick, job);
@@ -32,7 +32,7 @@ export async function runTick(lifetime: Lifetime, job: () => unknown): Promise<v
   }
 }
 
-/** Call it when a program calls a close of `clients`. If the caller is a tick of theirs, it no longer counts as work. */
+/** Call it when a program calls a close of `clients`. If the caller is a tick of theirs, no close waits for it. */
 export function releaseCallingTick(clients: () => readonly { readonly lifetime: Lifetime }[]): void {
   const tick = currentTick?.getStore();
   if (tick === undefined) return;
@@ -40,6 +40,6 @@ export function releaseCallingTick(clients: () => readonly { readonly lifetime: 
 }
 
 function release(tick: Tick): void {
-  tick.endWork?.();
-  tick.endWork = null;
+  tick.end?.();
+  tick.end = null;
 }

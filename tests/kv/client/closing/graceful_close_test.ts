@@ -131,6 +131,21 @@ testBoth("a tick can await a graceful close, which still waits for another tick"
   assertEquals(await world.clerk.get("report"), "sent");
 });
 
+for (const [graceMs, expectedMs] of [[5_000, 5_000], [Infinity, 0]]) {
+  testBoth(`a tick that awaits a close begun elsewhere holds it for ${expectedMs} of ${graceMs} ms`, async (world) => {
+    const started = Promise.withResolvers<void>();
+    const closed = Promise.withResolvers<void>();
+    const tick = oncePerTick(world.clerkOn("w1"), "stop", () => {
+      started.resolve();
+      return closed.promise;
+    })();
+    await started.promise;
+    assertBetween(await close(world, { graceMs }), expectedMs, expectedMs + 100);
+    closed.resolve();
+    await tick;
+  });
+}
+
 testBoth("a graceful close waits for a tick that has closed another Clerk", async (world, simulation) => {
   const clerk = world.clerkOn("w1");
   const tick = oncePerTick(clerk, "report", async () => {
