@@ -323,6 +323,23 @@ for (const [name, [begin, awaited]] of Object.entries(closesInTick)) {
   });
 }
 
+for (const deadlines of [[Infinity], [Infinity, 5_000], [5_000, Infinity]]) {
+  test(`a stop waits for a tick only if it has a deadline: ${deadlines.join(", ")}`, async (app, simulation) => {
+    const server = app.cluster.server(app.leader);
+    const started = Promise.withResolvers<void>();
+    let hasFinished = false;
+    const tick = oncePerTick(server.clerk(), "report", async () => {
+      started.resolve();
+      await simulation.sleep(3_000);
+      hasFinished = true;
+    })();
+    await started.promise;
+    await Promise.all(deadlines.map((graceMs) => server.close({ graceMs })));
+    assertEquals(hasFinished, deadlines.includes(5_000));
+    await tick;
+  });
+}
+
 test("a tick that disposes of its own Clerk during a stop is still waited for", async (app, simulation) => {
   const server = app.cluster.server(app.leader);
   const clerk = server.clerk();

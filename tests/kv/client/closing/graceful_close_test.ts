@@ -131,7 +131,7 @@ testBoth("a tick can await a graceful close, which still waits for another tick"
   assertEquals(await world.clerk.get("report"), "sent");
 });
 
-for (const [graceMs, expectedMs] of [[5_000, 5_000], [Infinity, 0]]) {
+for (const [graceMs, expectedMs] of [[5_000, 5_000], [2 ** 31 - 1, 0], [Infinity, 0]]) {
   testBoth(`a tick that awaits a close begun elsewhere holds it for ${expectedMs} of ${graceMs} ms`, async (world) => {
     const started = Promise.withResolvers<void>();
     const closed = Promise.withResolvers<void>();
