@@ -15,8 +15,7 @@ import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
 import { runCrashCampaign } from "../campaigns/crash_campaign.ts";
-import { archiveOf } from "../releases/releases.ts";
-import { scenarioReleases } from "../simulation/released.ts";
+import { archiveOf, lastRelease } from "../releases/releases.ts";
 import { avoidingDefaultPort } from "../support/default_port.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { CommandLine, runProgram } from "../support/command_line.ts";
@@ -95,11 +94,9 @@ async function install(): Promise<void> {
     await Deno.writeTextFile(program, `#!/bin/sh\nexec ${command} "$@"\n`, { mode: 0o755 });
   }
   await bundleSuites(["contracts.ts", "seeds.ts"], work);
-  // The bundled scenarios look for earlier releases beside their own file.
-  for (const release of Object.values(scenarioReleases)) {
-    await Deno.mkdir(`${work}/${release}`);
-    await Deno.copyFile(archiveOf(release, "bundle.js.gz"), `${work}/${release}/bundle.js.gz`);
-  }
+  // The bundled scenarios look for the last release beside their own file.
+  await Deno.mkdir(`${work}/${lastRelease}`);
+  await Deno.copyFile(archiveOf(lastRelease, "bundle.js.gz"), `${work}/${lastRelease}/bundle.js.gz`);
   await build({
     ...forNode,
     entryPoints: [

@@ -1,5 +1,5 @@
 /**
- * Loads the code of earlier releases for the simulator, on Deno, Node and Bun.
+ * Loads the code of the last release for the simulator, on Deno, Node and Bun.
  *
  * @module
  */
@@ -8,25 +8,24 @@ import * as os from "node:os";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type * as balsa from "../../mod.ts";
-import { archiveOf } from "../releases/releases.ts";
+import { archiveOf, lastRelease } from "../releases/releases.ts";
 
-/** The releases that scenarios run beside today's code: the first with queues, and the last whose voters stop alone. */
-export const scenarioReleases = { queues: "0.12.0", stops: "0.14.0" } as const;
+/** The exports of a release. */
+export type Release = typeof balsa;
 
 /** A bundle has its own class for a closed port, and would take the simulator's for silence. */
 const refusalName = /name ?= ?"ConnectionRefusedError"/;
 const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==="ConnectionRefusedError"}';
 
-const loaded = new Map<string, Promise<typeof balsa>>();
+let loading: Promise<Release> | undefined;
 
-/** Loads a release, once. Call it outside a simulation, because it does real I/O. */
-export function loadRelease(release = "0.7.0"): Promise<typeof balsa> {
-  const loading = loaded.get(release) ?? load(release);
-  loaded.set(release, loading);
+/** Loads the last release, once. Call it outside a simulation, because it does real I/O. */
+export function loadLastRelease(): Promise<Release> {
+  loading ??= load(lastRelease);
   return loading;
 }
 
-async function load(release: string): Promise<typeof balsa> {
+async function load(release: string): Promise<Release> {
   const code = gunzipSync(fs.readFileSync(archiveOf(release, "bundle.js.gz"))).toString();
   const directory = fs.mkdtempSync(`${os.tmpdir()}/balsa-release-`);
   try {

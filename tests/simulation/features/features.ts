@@ -69,9 +69,7 @@ export class Features {
       ? this.#random.shuffle(features.names).slice(0, 1 + this.#random.integer(features.maxCount))
       : [];
     this.#thinkMs = this.#random.between(400, 1_400);
-    // A jump of a wall clock can shorten a lease only in an earlier release, and only runs with upgrades use that
-    // release.
-    const hasAccurateClocks = faults.clockRates === 0 && (faults.wallJumps === 0 || faults.upgrades === 0);
+    const hasAccurateClocks = faults.clockRates === 0;
     const onExecuted: FeatureContext["onExecuted"] = (listener) => context.monitor.operationListeners.push(listener);
     const featureContext = { ...context, hasAccurateClocks, onExecuted };
     this.#workloads = names.map((name) => [name, new workloads[name](featureContext)] as const);

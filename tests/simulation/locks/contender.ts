@@ -16,11 +16,6 @@ export const lockName = "job";
 export interface Contest {
   readonly simulation: Simulation;
   readonly addresses: readonly string[];
-  /**
-   * Whether the programs may send transactions that compare the lock's fencing token. False in runs that test an
-   * upgrade, because such a transaction would raise the cluster version and so end the upgrade early.
-   */
-  readonly comparesLocks: boolean;
   /** Every acquisition so far. */
   readonly holders: { readonly name: string; readonly held: HeldLock }[];
 }
@@ -33,8 +28,7 @@ export class Contender {
   readonly #lockClerk: LockClerk;
 
   /**
-   * Starts the process `name`. With `isPolling`, the program polls for the lock instead of joining its queue, as
-   * clients of earlier releases do.
+   * Starts the process `name`. With `isPolling`, the program polls for the lock instead of joining its queue.
    */
   constructor(contest: Contest, name: string, isPolling = false) {
     this.name = name;
@@ -83,7 +77,7 @@ export class Contender {
     const held = await this.acquire(random.pick([600, 1_500, 3_000]), { timeoutMs, signal: cancel.signal });
     await sleep(clock, random.pick([0, 100, 400, 1_200]));
     const wasReleased = await held.release();
-    if (!this.#contest.comparesLocks || !(wasReleased && random.chance(0.3))) return;
+    if (!(wasReleased && random.chance(0.3))) return;
     if (await this.clerk.transaction({ compare: [{ lock: lockName, token: held.token }] })) {
       throw new Violation("mutual-exclusion", `a transaction accepted token ${held.token} after its release`);
     }

@@ -1,19 +1,24 @@
 /**
  * Programs contend for one lock, while nodes and programs are killed, paused and cut off, and wall clocks jump. Some
- * programs give up waiting. One polls for the lock instead of joining its queue, as clients of earlier releases do. No
- * two programs may hold the lock at once, and no waiter may be overtaken unless its lease has expired.
+ * programs give up waiting. One polls for the lock instead of joining its queue. No two programs may hold the lock at
+ * once, and no waiter may be overtaken unless its lease has expired.
+ *
+ * With every fifth seed, the nodes begin with the last release, which holds the cluster at a version without lock
+ * queues. Each switches to today's code when it restarts, and the first such leader migrates the cluster.
  *
  * After the faults, the scenario checks that the lock passes promptly to the next waiter, and that it expires even if
  * no client writes.
  *
  * @module
  */
+import { KvServer } from "../../../kv/mod.ts";
 import { lockQueuesSince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
 import { RecoveryHosts } from "../recoveries/machines.ts";
+import { loadLastRelease, type Release } from "../released.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { Violation, violationOf } from "../checks/violation.ts";
@@ -24,6 +29,9 @@ import { GrantChecker } from "./grant_checker.ts";
 const programs = ["p1", "p2", "p3", "p4", "poller"];
 
 const faultCount = 10;
+
+/** The cluster version at which an upgrade begins. */
+const oldVersion = lockQueuesSince - 1;
 
 /**
  * How long it may take on a healthy cluster until the next waiter has the lock, in milliseconds. A waiter with a long
@@ -41,22 +49,18 @@ class Locks implements Scenario, Contest {
   readonly simulation: Simulation;
   readonly counters = new Counters();
   readonly holders: Contest["holders"] = [];
-  /**
-   * Whether this run tests an upgrade. The nodes then start with a release that has no lock queues, and each switches
-   * to the current release when it restarts.
-   */
-  readonly #isUpgraded: boolean;
+  /** The release with which the nodes begin; null if this run tests no upgrade. */
+  readonly #release: Release | null;
   readonly #random: SeededRandom;
   readonly #machines: RecoveryHosts;
 
-  constructor(seed: number, { record = false }: RunOptions) {
+  constructor(seed: number, { record = false }: RunOptions, release: Release | null) {
     this.simulation = new Simulation({ seed: `locks ${seed}`, record });
     this.#random = this.simulation.random.stream("plan");
-    this.#isUpgraded = seed % 5 === 0;
+    this.#release = release;
     const options = {
       timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
       maxRaftState: this.#random.pick([-1, 1_000, 1_000]),
-      upgradeAfterMs: 1_000,
     };
     this.#machines = new RecoveryHosts(this.simulation, 3, options);
   }
@@ -73,30 +77,60 @@ class Locks implements Scenario, Contest {
     return this.holders.length;
   }
 
-  get comparesLocks(): boolean {
-    return !this.#isUpgraded;
-  }
-
   async live(): Promise<void> {
     const { simulation, names } = this;
-    this.#machines.version = this.#isUpgraded ? lockQueuesSince - 1 : currentVersion;
-    for (const name of names) this.#machines.start(name);
-    this.#machines.version = currentVersion;
-    await simulation.sleep(2_000);
+    const isUpgraded = this.#release !== null;
+    if (this.#release !== null) await this.#startOldCluster(this.#release);
+    else await this.#startAll();
     for (const name of programs) this.#startProgram(name);
     for (let count = 0; count < faultCount; count++) {
-      if (this.#isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
+      if (isUpgraded && count < names.length) await this.#restart(names[count] ?? "");
       await simulation.sleep(this.#random.between(0, 1_000));
       const end = this.#random.pick(this.#faults)();
-      // Clocks jump during the fault, for example while a node is down. Upgrade runs skip this, because in earlier
-      // releases a jump can end a lease early.
-      if (!this.#isUpgraded) this.#stepClocks();
+      // Clocks jump during the fault, for example while a node is down. Upgrade runs skip this, because at the old
+      // cluster version a jump can end a lease early.
+      if (!isUpgraded) this.#stepClocks();
       await simulation.sleep(this.#random.pick([100, 800, 2_500]));
       end();
     }
     for (const name of programs) simulation.process(name).kill();
     await simulation.sleep(8_000);
+    if (isUpgraded) this.#checkMigrated();
     await this.#checkHandovers();
+  }
+
+  async #startAll(): Promise<void> {
+    for (const name of this.names) this.#machines.start(name);
+    await this.simulation.sleep(2_000);
+  }
+
+  /** Leaves the nodes running `release`, with directories of an old cluster version in which the lock was taken. */
+  async #startOldCluster(release: Release): Promise<void> {
+    const machines = this.#machines;
+    machines.startServer = (options) =>
+      release.KvServer.start({ ...options, platform: { ...options.platform, version: oldVersion } });
+    await this.#startAll();
+    const former = this.simulation.process("former");
+    await new release.Clerk(this.addresses, former.start()).acquireLock(lockName, 600);
+    former.kill();
+    for (const name of this.names) machines.stop(name);
+
+    machines.startServer = (options) => release.KvServer.start({ ...options, upgradeAfterMs: Infinity });
+    await this.#startAll();
+    this.#checkClusterVersion("harness", oldVersion);
+    machines.startServer = (options) => KvServer.start(options);
+  }
+
+  #checkMigrated(): void {
+    this.#checkClusterVersion("versions", currentVersion);
+    this.counters.add("old cluster migrated");
+  }
+
+  #checkClusterVersion(check: "harness" | "versions", expected: number): void {
+    for (const name of this.names) {
+      const found = this.#machines.server(name)?.status().clusterVersion;
+      if (found !== expected) throw new Violation(check, `${name} is at cluster version ${found}, not ${expected}`);
+    }
   }
 
   get #faults(): readonly Fault[] {
@@ -200,7 +234,7 @@ class Locks implements Scenario, Contest {
 
 /** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new Locks(seed, options);
+  const scenario = new Locks(seed, options, seed % 5 === 0 ? await loadLastRelease() : null);
   const { simulation, counters } = scenario;
   using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
   using _checker = new GrantChecker(lockName, counters, (violation) => {

@@ -4,21 +4,21 @@
  * @module
  */
 import { dirname } from "node:path";
+import { lastRelease } from "../../releases/releases.ts";
 import { type Edit, editsOf, type Mutant, patched } from "./mutant.ts";
-import { scenarioReleases } from "../released.ts";
 
 /** The repository root. */
 const root = new URL("../../../", import.meta.url);
 
 /** The folders that a simulation needs. */
-const folders = ["raft", "kv", "tests/simulation", "tests/support"];
+const folders = ["raft", "kv", "tests/linearizability", "tests/simulation", "tests/support"];
 
-/** What it needs besides, to run earlier releases. No mutant patches these. */
+/** What it needs besides, to run the last release. No mutant patches these. */
 const releaseFiles = [
   "mod.ts",
   "tests/releases/releases.ts",
   "tests/releases/releases.json",
-  ...Object.values(scenarioReleases).map((release) => `tests/releases/${release}/bundle.js.gz`),
+  `tests/releases/${lastRelease}/bundle.js.gz`,
 ];
 
 /** Returns the files that a simulation needs, relative to the repository root. */

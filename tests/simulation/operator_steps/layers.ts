@@ -10,7 +10,10 @@ import type { RaftNode } from "../../../raft/node/node.ts";
 import type { LayerName } from "./sequences.ts";
 
 /** The code that a node runs: today's, or a release's. */
-export type Library = Pick<typeof balsa, "KvServer" | "ReplicatedStateMachine">;
+export interface Library {
+  readonly KvServer: Pick<typeof balsa.KvServer, "start">;
+  readonly ReplicatedStateMachine: typeof balsa.ReplicatedStateMachine;
+}
 
 export type ProgramOptions = NodeOptions & { readonly platform: Platform };
 

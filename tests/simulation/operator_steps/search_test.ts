@@ -1,32 +1,44 @@
-/** The search finds the faults of release 0.7.0, and shrinks them. Today's code does not have them. */
+/** The search finds deliberate faults, and shrinks them. Today's code passes the sequences that once failed. */
 import { assert, assertEquals } from "@std/assert";
 import { slow } from "../../support/slow.ts";
-import { loadRelease } from "../released.ts";
+import { loadLastRelease } from "../released.ts";
+import { bootstrapsAlone, givesNoAdvice, givesWay } from "./faulty_libraries.ts";
 import { runSequence } from "./run_sequence.ts";
 import { describeFault, findRegressions, shrink } from "./search.ts";
 import { allPairs, formatSequence, parseSequence } from "./sequences.ts";
 
-/** Each has its violation in 0.7.0. */
-const faults = {
-  "peers store: lose all, start all, restore n1": "two-clusters",
-  "grown store: stop all, lose n1, start n1": "two-clusters",
-  "peers store: damage n1, recover n1": "replaced",
-  "peers store: restore n1": "replaced",
-  "grown store: close n3, restore n3 as n1": "replaced",
-  "peers store: close n3, restore n3 as n1": "replaced",
-  "peers machine: import n1": "two-clusters",
-  "grown store: stop all, recover n2, start n2, stop n2, recover n3, start n3": "two-clusters",
-  "grown machine: lose n2, import n1": "advice",
-  "single store: restore n1, damage n1": "advice",
-  "grown store: revert all, adopt n3, obey all, lose all": "advice",
-};
+/** Each violated an invariant in 0.7.0. */
+const formerFaults = [
+  "peers store: lose all, start all, restore n1",
+  "grown store: stop all, lose n1, start n1",
+  "peers store: damage n1, recover n1",
+  "peers store: restore n1",
+  "grown store: close n3, restore n3 as n1",
+  "peers store: close n3, restore n3 as n1",
+  "peers machine: import n1",
+  "grown store: stop all, recover n2, start n2, stop n2, recover n3, start n3",
+  "grown machine: lose n2, import n1",
+  "single store: restore n1, damage n1",
+  "grown store: revert all, adopt n3, obey all, lose all",
+];
 
-for (const [text, check] of Object.entries(faults)) {
+for (const text of formerFaults) {
   slow.test(`operator steps: ${text}`, async () => {
-    const sequence = parseSequence(text);
-    assertEquals((await runSequence(sequence))?.message, undefined);
-    const release = await loadRelease();
-    assertEquals((await runSequence(sequence, { libraryOf: () => release }))?.check, check);
+    assertEquals((await runSequence(parseSequence(text)))?.message, undefined);
+  });
+}
+
+for (
+  const [check, faulty, text] of [
+    ["two-clusters", bootstrapsAlone, "peers store: lose n1"],
+    ["replaced", givesWay, "peers store: lose n1"],
+    ["advice", givesNoAdvice, "peers store: restore n1"],
+  ] as const
+) {
+  slow.test(`operator steps: the check "${check}" finds its fault`, async () => {
+    const library = faulty();
+    assertEquals((await runSequence(parseSequence(text), { libraryOf: () => library }))?.check, check);
+    assertEquals((await runSequence(parseSequence(text)))?.message, undefined);
   });
 }
 
@@ -48,17 +60,16 @@ slow.test("operator steps: a new node says what to do about a lost member at its
 });
 
 slow.test("operator steps: a fault shrinks to the steps that it needs", async () => {
-  const release = await loadRelease();
-  const options = { libraryOf: () => release };
-  const sequence = parseSequence("peers machine: adopt n2, start all, import n1, stop n3");
+  const options = { libraryOf: bootstrapsAlone };
+  const sequence = parseSequence("peers store: adopt n2, start all, lose n1, stop n3");
   const violation = await runSequence(sequence, options);
   assert(violation !== null);
-  assertEquals(formatSequence((await shrink({ sequence, violation }, options)).sequence), "peers machine: import n1");
+  assertEquals(formatSequence((await shrink({ sequence, violation }, options)).sequence), "peers store: lose n1");
 });
 
 for (const [at, names] of [["n1"], ["n2", "n3"]].entries()) {
-  slow.test(`operator steps: a sample is no worse with 0.7.0 on ${names.join(" and ")} than on all nodes`, async () => {
+  slow.test(`operator steps: a sample is no worse with the last release on ${names.join(" and ")} than on all nodes`, async () => {
     const sample = allPairs().filter((_, index) => index % 331 === at);
-    assertEquals(await Array.fromAsync(findRegressions(sample, await loadRelease(), names), describeFault), []);
+    assertEquals(await Array.fromAsync(findRegressions(sample, await loadLastRelease(), names), describeFault), []);
   });
 }

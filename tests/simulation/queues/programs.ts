@@ -58,15 +58,20 @@ export class Programs {
     await orUnknown(queue.retry(id));
   }
 
-  /** Resolves when a worker of this release starts a job that takes a while. */
+  /** Resolves when a worker starts a job that takes a while. */
   nextLongJob(): Promise<void> {
     this.#longJob = Promise.withResolvers();
     return this.#longJob.promise;
   }
 
-  work(clerk: AnyClerk): QueueWorker {
+  /** `isReleased` says that the Clerk is of the last release. */
+  work(clerk: AnyClerk, isReleased: boolean): QueueWorker {
     const random = this.#random;
-    return clerk.queue<number>(queueName).work((job) => this.#handle(clerk, job), {
+    const handle = (job: RunningJob<number>): Promise<void> => {
+      if (isReleased) this.#counters.add("job run by an earlier release");
+      return this.#handle(clerk, job);
+    };
+    return clerk.queue<number>(queueName).work(handle, {
       attempts,
       jobTimeoutMs,
       concurrency: random.pick([1, 2, 8]),
@@ -106,7 +111,7 @@ export class Programs {
       if (signal.reason.code === "closed") this.#counters.add("job handed back");
     });
     const workMs = random.chance(0.05) ? jobTimeoutMs + random.between(-5, 300) : random.pick([0, 0, 20, 600]);
-    if (workMs >= 600 && "postpone" in running) this.#longJob.resolve();
+    if (workMs >= 600) this.#longJob.resolve();
     await sleep(clerk.clock, workMs);
     if (random.chance(0.2)) throw new Error("planned");
     if (random.chance(0.1)) {
@@ -114,9 +119,8 @@ export class Programs {
       return;
     }
     const complete = () => this.#complete(clerk, running, job);
-    const endings = [complete, complete, complete, complete];
-    if ("postpone" in running) endings.push(() => this.#postpone(running), () => this.#fail(running, job));
-    else this.#counters.add("job run by an earlier release");
+    const postpone = () => this.#postpone(running);
+    const endings = [complete, complete, complete, complete, postpone, () => this.#fail(running, job)];
     await Promise.all(Array.from({ length: random.pick([1, 1, 1, 2]) }, () => random.pick(endings)()));
   }
 
@@ -125,13 +129,12 @@ export class Programs {
     const position = job.completions.push("unknown") - 1;
     const compare = this.#comparisons(job);
     const then = [step.append(doneKey(job), `${position};`)];
-    const queue = clerk.queue(queueName);
-    if (!("prepare" in queue && random.chance(0.3))) {
+    if (!random.chance(0.3)) {
       job.completions[position] = await running.complete({ compare, then });
       return;
     }
     const next = this.#newJob(reusedIds.includes(job.id) ? job.id : undefined);
-    const adding = queue.prepare(next.number, { id: next.id, delayMs: random.pick([0, 50]) });
+    const adding = clerk.queue(queueName).prepare(next.number, { id: next.id, delayMs: random.pick([0, 50]) });
     next.added = await running.complete({
       compare: [...compare, ...adding.compare],
       then: [...then, ...adding.then, step.increment(addedKey(next))],

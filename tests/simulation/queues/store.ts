@@ -30,8 +30,8 @@ const queueShard = shardOf("q", shardCount);
 export class QueueStore {
   readonly cluster: SimulatedCluster<KvServer | ShardServer, { quotaBytes: number }, null, unknown>;
   readonly isSharded: boolean;
-  /** The nodes of a plain store that run an earlier release, with its server. */
-  readonly olderServers = new Map<string, typeof KvServer>();
+  /** The nodes of a plain store that run the last release, with its server. */
+  readonly olderServers = new Map<string, Pick<typeof KvServer, "start">>();
   /** The group that has the queue, or to which it is moving. */
   #group = 1;
 

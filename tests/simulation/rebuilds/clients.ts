@@ -21,10 +21,10 @@ export class Program {
   readonly name: string;
   readonly clerk: Clerk;
   /**
-   * Whether the program ignores cluster ids, and so does not notice that its cluster was replaced. Clients of the old
-   * release 0.1.0-late behave like this once all their servers have been replaced.
+   * Whether the program ignores cluster ids, and so does not notice that its cluster was replaced. A hand-written
+   * client may behave like this, so the ids that a cluster issues must protect it.
    */
-  readonly isLegacy: boolean;
+  readonly ignoresClusterIds: boolean;
   lock: HeldLock | null = null;
   lease: HeldLease | null = null;
   /** The last value of the followed key. */
@@ -33,7 +33,7 @@ export class Program {
   watchError: unknown = null;
   readonly #simulation: Simulation;
 
-  constructor(simulation: Simulation, name: string, addresses: readonly string[], isLegacy: boolean) {
+  constructor(simulation: Simulation, name: string, addresses: readonly string[], ignoresClusterIds: boolean) {
     const ports = simulation.process(name).start();
     const connect: Connect = async (address, options) => {
       // The check of the dial would see the real id, and the Clerk would get two ids for one server.
@@ -42,17 +42,15 @@ export class Program {
         get isOpen(): boolean {
           return client.isOpen;
         },
-        // A client of the first release cannot tell clusters apart.
         server: { ...client.server, clusterId: "any", addresses: [] },
-        version: 0,
         progressBytes: 0,
         call: client.call.bind(client),
         close: client.close.bind(client),
       };
     };
     this.name = name;
-    this.isLegacy = isLegacy;
-    this.clerk = new Clerk(addresses, { ...ports, timeoutMs: 30_000, ...isLegacy && { connect } });
+    this.ignoresClusterIds = ignoresClusterIds;
+    this.clerk = new Clerk(addresses, { ...ports, timeoutMs: 30_000, ...ignoresClusterIds && { connect } });
     this.#simulation = simulation;
   }
 
@@ -60,7 +58,7 @@ export class Program {
   async start(key: string): Promise<void> {
     this.lock = await new Lock(this.clerk, "lock", { leaseMs }).tryAcquire();
     this.lease = await this.clerk.lease({ ttlMs: leaseMs });
-    if (this.isLegacy) return;
+    if (this.ignoresClusterIds) return;
     const watch = this.clerk.watch({ key });
     await watch.started;
     Array.fromAsync(watch).catch((error) => this.watchError = error);

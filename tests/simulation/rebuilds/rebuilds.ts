@@ -11,7 +11,6 @@
  */
 import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
 import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
-import { currentVersion, scopedIdsSince } from "../../../raft/core/version.ts";
 import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../recoveries/machines.ts";
@@ -22,12 +21,8 @@ import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Violation } from "../checks/violation.ts";
 import { leaseMs, Program } from "./clients.ts";
 
-/**
- * The ways to replace the cluster. With "older release", the cluster is rebuilt with nodes that number sessions, leases
- * and fencing tokens from 1 again. The same ids then occur in every cluster, so it is up to the clients to notice the
- * replacement.
- */
-const kinds = ["rebuilt", "older release", "restored", "recovered"] as const;
+/** The ways to replace the cluster. */
+const kinds = ["rebuilt", "restored", "recovered"] as const;
 
 const followedKey = "setting";
 
@@ -52,7 +47,6 @@ class Rebuilds implements Scenario {
       timing: { tickMs: 50, heartbeatTicks: 4, electionTimeoutTicks: 10, clockDriftBound: 1.1 },
       maxRaftState: this.#random.pick([-1, 2_000]),
     });
-    this.#machines.version = this.#kind === "older release" ? scopedIdsSince - 1 : currentVersion;
   }
 
   get names(): readonly string[] {
@@ -96,8 +90,8 @@ class Rebuilds implements Scenario {
 
   /** Starts a new program, and then lets all programs write. */
   async #useCluster(generation: number): Promise<void> {
-    const isLegacy = this.#kind !== "older release" && this.#random.chance(0.6);
-    const newcomer = new Program(this.simulation, `program${generation}`, this.#machines.addresses, isLegacy);
+    const ignoresClusterIds = this.#random.chance(0.6);
+    const newcomer = new Program(this.simulation, `program${generation}`, this.#machines.addresses, ignoresClusterIds);
     await newcomer.start(followedKey);
     this.#checkIssued(newcomer);
     this.#programs.push(newcomer);
@@ -124,7 +118,6 @@ class Rebuilds implements Scenario {
   }
 
   #checkIssued({ name, lock, lease }: Program): void {
-    if (this.#kind === "older release") return;
     for (const id of [lock?.token, lease?.id].filter((id) => id !== undefined)) {
       const highest = Math.max(0, ...this.#issued);
       if (id <= highest) {
@@ -144,8 +137,8 @@ class Rebuilds implements Scenario {
   }
 
   #checkWatches(generation: number): void {
-    for (const [started, { name, isLegacy, followed, watchError }] of this.#programs.entries()) {
-      if (isLegacy) continue;
+    for (const [started, { name, ignoresClusterIds, followed, watchError }] of this.#programs.entries()) {
+      if (ignoresClusterIds) continue;
       if (followed !== `of cluster ${generation}`) {
         throw new Violation("watch", `in cluster ${generation}, ${name} still sees the old value "${followed}"`);
       }
@@ -162,10 +155,10 @@ class Rebuilds implements Scenario {
     const { network } = this.simulation;
     const links = this.#programs.flatMap(({ name }) => this.names.map((node) => [node, name] as const));
     for (const [node, name] of links) network.block(node, name);
-    // A legacy client does not notice the replacement, and its session may still exist in the backup or copy. Its retry
+    // A client that ignores cluster ids misses the replacement, and its session may still exist in the backup or copy. Its retry
     // then succeeds in the new cluster. That is correct, because the first execution was lost with the old cluster, but
-    // `#checkCallsInFlight` expects "unknown". So legacy clients take part only if the cluster is rebuilt from scratch.
-    const programs = this.#programs.filter(({ isLegacy }) => !isLegacy || this.#kind === "rebuilt");
+    // `#checkCallsInFlight` expects "unknown". So such clients take part only if the cluster is rebuilt from scratch.
+    const programs = this.#programs.filter(({ ignoresClusterIds }) => !ignoresClusterIds || this.#kind === "rebuilt");
     this.#inFlight = programs.map((program) => {
       const key = `in flight/${generation}/${program.name}`;
       return { key, outcome: program.put(key) };
@@ -211,6 +204,6 @@ class Rebuilds implements Scenario {
 /** Runs the rebuild scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runRebuilds(seed: number, options: RunOptions = {}): Promise<SeedReport> {
   const scenario = new Rebuilds(seed, options);
-  using _tiny = shrinkThresholds(scenario.simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
+  using _tiny = shrinkThresholds(scenario.simulation.random.stream("thresholds"), seed % 4 === 0 ? 0.5 : 0);
   return await runScenario(seed, options, scenario);
 }

@@ -4,10 +4,9 @@
  *
  * @module
  */
-import { KvServer } from "../../../kv/kv_server.ts";
+import { KvServer, type KvServerOptions } from "../../../kv/kv_server.ts";
 import type { Backup } from "../../../raft/rsm/admin/backup.ts";
 import { nameOf } from "../../../raft/core/types.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
 import { MembersClient, MembersError } from "../../../raft/members/client.ts";
 import { electionTimeoutMs, type Timing } from "../../../raft/node/contracts/timing.ts";
 import { openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
@@ -28,8 +27,9 @@ export class RecoveryHosts {
    * value by default.
    */
   readonly peers: Readonly<Record<string, string>>;
-  /** The cluster version that nodes support from their next start onwards. */
-  version: number = currentVersion;
+  /** Starts a node's server. Replace it to run another release from the next start onwards. */
+  startServer = (options: KvServerOptions & { readonly platform: Platform }): Promise<KvServer> =>
+    KvServer.start(options);
   readonly #simulation: Simulation;
   readonly #options: { readonly timing: Timing; readonly maxRaftState: number };
   readonly #servers = new Map<string, KvServer>();
@@ -91,14 +91,14 @@ export class RecoveryHosts {
     const process = this.#simulation.process(name);
     if (process.isAlive) return;
     this.#servers.delete(name);
-    const platform = { ...process.start(), version: this.version };
+    const platform = process.start();
     const life = process.lives;
     const failed = (error: unknown): void => {
       if (!process.isAlive || process.lives !== life) return;
       this.#simulation.scheduler.fail(new Violation("node-failure", `${name}: ${error}`, { cause: error }));
     };
     const options = { id: name, listen: this.addressOf(name), dataDir, platform, ...this.#options, ...flags };
-    KvServer.start({ ...options, onStopped: (reason) => reason === null || failed(reason) }).then((server) => {
+    this.startServer({ ...options, onStopped: (reason) => reason === null || failed(reason) }).then((server) => {
       if (process.isAlive && process.lives === life) this.#servers.set(name, server);
     }, failed);
   }

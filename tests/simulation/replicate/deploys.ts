@@ -2,6 +2,7 @@
  * The scenario "deploys": a `replicate()` program with timers, effects and idempotency keys, under rolling deploys,
  * rollbacks, migrations that throw, kills, pauses and partitions. An *edition* is one revision of the program's code
  * (see `deploys_program.ts`). At the end comes a job that hangs, blocks or crashes its node (see `deploys_jobs.ts`).
+ * With every fourth seed, the nodes begin with directories of an old cluster version, and must migrate them.
  *
  * The scenario checks these properties:
  *
@@ -16,19 +17,21 @@
  *
  * @module
  */
-import { currentVersion } from "../../../raft/core/version.ts";
+import { systemAreaSince } from "../../../raft/core/version.ts";
 import { connect, type Connected, type ConnectOptions } from "../../../raft/rsm/replicate/connect.ts";
 import {
   CallError,
   CommandError,
   type EffectContext,
   replicate,
+  ReplicatedMap,
   StateError,
 } from "../../../raft/rsm/replicate/replicate.ts";
 import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_node.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
+import { loadLastRelease, type Release } from "../released.ts";
 import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
@@ -48,7 +51,11 @@ import {
   versionOf,
 } from "./deploys_program.ts";
 
-type NodeSettings = ServiceOptions & { readonly program: ReturnType<typeof programOf> };
+type NodeSettings = ServiceOptions & {
+  readonly program: ReturnType<typeof programOf>;
+  /** The release that the node runs; null for today's code. */
+  readonly release: Release | null;
+};
 
 /** Timeout of the calls that must succeed, in milliseconds. */
 const patientMs = 30_000;
@@ -64,7 +71,8 @@ class DeploysScenario implements Scenario {
   readonly #cluster: SimulatedCluster<App, NodeSettings, Connected<App>, ConnectOptions>;
   /** The edition that is being deployed. */
   #edition = 0;
-  #isUpgrade = false;
+  /** The release that writes the old directories; null if the cluster is new. */
+  readonly #release: Release | null;
   #isCalm = false;
   #serial = 0;
   /** The first answer to each request: a position, or the message of its error. */
@@ -80,7 +88,8 @@ class DeploysScenario implements Scenario {
   readonly #highest = new Map<string, number>();
   readonly #maxKeyBytes: number | undefined;
 
-  constructor(seed: number, { record = false }: RunOptions) {
+  constructor(seed: number, { record = false }: RunOptions, release: Release | null) {
+    this.#release = release;
     const network = { latency: { minMs: 1, maxMs: 6 } };
     this.simulation = new Simulation({ seed: `deploys ${seed}`, record, network });
     const random = this.#random = this.simulation.random.stream("scenario");
@@ -88,8 +97,8 @@ class DeploysScenario implements Scenario {
     const kind: ServerKind<App, NodeSettings, Connected<App>, ConnectOptions> = {
       // In the options of a simulated server, `version` selects the Balsa release. The program's own `version` is
       // therefore passed inside `program`.
-      start: ({ program, ...options }) =>
-        replicate({ ...options, version: undefined, ...program } as never) as Promise<App>,
+      start: ({ program, release, ...options }) =>
+        (release?.replicate ?? replicate)({ ...options, version: undefined, ...program } as never) as Promise<App>,
       connect: (addresses, options) => connect<App>(addresses, options),
     };
     this.#cluster = new SimulatedCluster(this.simulation, kind, {
@@ -110,11 +119,10 @@ class DeploysScenario implements Scenario {
 
   async live(): Promise<void> {
     const [cluster, random] = [this.#cluster, this.#random];
-    const isUpgrade = this.#isUpgrade = random.chance(0.25);
+    const isUpgrade = this.#release !== null;
+    if (isUpgrade) await this.#writeOldDirectories();
     // The nodes that bootstrap a new cluster may run different editions.
-    const release = isUpgrade ? 6 : random.pick([7, currentVersion, currentVersion]);
-    const start = (id: string): Promise<void> =>
-      this.#start(id, isUpgrade ? 0 : random.pick([0, 0, 1, 2]), { release });
+    const start = (id: string): Promise<void> => this.#start(id, isUpgrade ? 0 : random.pick([0, 0, 1, 2]));
     await Promise.all(cluster.ids.map(start));
     await using client = cluster.client();
     const working = this.#work(client);
@@ -150,6 +158,15 @@ class DeploysScenario implements Scenario {
     this.#check(await client.read((state) => state, { timeoutMs: patientMs }) as State, misdeed);
   }
 
+  /** Runs the last release at a cluster version that does not record which fields were deleted, and deletes one. */
+  async #writeOldDirectories(): Promise<void> {
+    const cluster = this.#cluster;
+    await Promise.all(cluster.ids.map((id) => this.#start(id, 0, { release: this.#release })));
+    await cluster.server("n1").call.drop(undefined, { timeoutMs: patientMs });
+    for (const id of cluster.ids) cluster.kill(id, "process");
+    this.counters.add("old cluster migrated");
+  }
+
   #fail(check: EndCheckName, message: string): void {
     this.simulation.scheduler.fail(new Violation(check, message));
   }
@@ -162,7 +179,7 @@ class DeploysScenario implements Scenario {
   async #start(
     id: string,
     edition: number,
-    { release = currentVersion, brokenBatch = null as number | null } = {},
+    { release = null as Release | null, brokenBatch = null as number | null } = {},
   ): Promise<void> {
     const version = versionOf(edition);
     this.#highest.set(id, Math.max(version, this.#highest.get(id) ?? 0));
@@ -191,10 +208,15 @@ class DeploysScenario implements Scenario {
         if (count < this.names.length / 2) this.#fail("members", `only ${id} has run version ${version}, and migrates`);
       },
       brokenBatch,
-      isUpgrade: this.#isUpgrade,
+      isUpgrade: this.#release !== null,
+      newMap: () => new (release?.ReplicatedMap ?? ReplicatedMap)(),
       maxKeyBytes: this.#maxKeyBytes,
     });
-    const started: Promise<App> = this.#cluster.start(id, { program, version: release });
+    const started: Promise<App> = this.#cluster.start(id, {
+      program,
+      release,
+      ...release !== null && { version: systemAreaSince - 1 },
+    });
     await started;
   }
 
@@ -411,7 +433,7 @@ class DeploysScenario implements Scenario {
 
 /** Runs the scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runDeploys(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new DeploysScenario(seed, options);
+  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await loadLastRelease() : null);
   const random = scenario.simulation.random.stream("thresholds");
   using _tiny = shrinkThresholds(random, random.pick([0, 0, 0.3, 0.7]));
   return await runScenario(seed, options, scenario);

@@ -14,7 +14,7 @@ import {
   type Replicated,
   type ReplicatedContext,
   type ReplicatedEffect,
-  ReplicatedMap,
+  type ReplicatedMap,
 } from "../../../raft/rsm/replicate/replicate.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 
@@ -116,6 +116,8 @@ export interface Variation {
    * the existing state unless the program declares a `version`.
    */
   readonly isUpgrade: boolean;
+  /** Returns an empty map of the release that runs the program. */
+  readonly newMap: () => State["orders"];
 }
 
 /** Returns the version of an edition. */
@@ -229,7 +231,7 @@ export function programOf(
       batches: 0,
       badTimers: 0,
       migrations: [],
-      orders: new ReplicatedMap(),
+      orders: variation.newMap(),
       pending: {},
       charges: {},
       ticks: [],

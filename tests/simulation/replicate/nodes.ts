@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { replicate } from "../../../raft/rsm/replicate/replicate.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import type { Counters } from "../reports/counters.ts";
@@ -30,10 +29,6 @@ export interface RunningNode {
 export class Nodes {
   /** The addresses by name. */
   readonly peers: Readonly<Record<string, string>>;
-  /** The cluster version that a node supports when it is started. */
-  release: number;
-  /** Whether the program's code changes with each node start, as if a developer had edited it. */
-  isEdited: boolean;
   /** Called after each start. */
   onStart: (node: RunningNode) => void = () => {};
   readonly #simulation: Simulation;
@@ -41,6 +36,7 @@ export class Nodes {
   readonly #counters: Counters;
   readonly #random: SeededRandom;
   readonly #running = new Map<string, RunningNode & { readonly onKill: () => void }>();
+  /** The program's code changes with each start of a node, as if a developer had edited it. */
   #edition = 0;
 
   constructor(simulation: Simulation, plan: Plan, counters: Counters) {
@@ -48,8 +44,6 @@ export class Nodes {
     this.#plan = plan;
     this.#counters = counters;
     this.#random = simulation.random.stream("faults");
-    this.release = plan.firstRelease;
-    this.isEdited = plan.firstRelease >= speculativeEntriesSince;
     this.peers = Object.fromEntries(
       Array.from({ length: plan.nodes }, (_, at) => [`n${at + 1}`, `10.0.0.${at + 1}:7001`]),
     );
@@ -74,7 +68,7 @@ export class Nodes {
     const plan = this.#plan;
     const fail = (check: string, message: string): void =>
       this.#simulation.scheduler.fail(new Violation(check, `${id}: ${message}`));
-    if (this.isEdited && ++this.#edition > plan.nodes) this.#counters.add("program edited");
+    if (++this.#edition > plan.nodes) this.#counters.add("program edited");
     const app = await replicate<State, Commands>({
       id,
       listen: peers[id] ?? "",
@@ -82,11 +76,10 @@ export class Nodes {
       dataDir: "data",
       insecure: true,
       maxRaftState: plan.maxRaftState,
-      upgradeAfterMs: 300,
       limits: plan.refusesEntries
         ? { maxUncommittedBytes: 4 * plan.maxTextLength, maxAppendBytes: plan.maxTextLength }
         : {},
-      platform: { ...this.#simulation.process(id).start(), version: this.release },
+      platform: this.#simulation.process(id).start(),
       state: () => initialState(plan),
       commands: commandsOf(plan, this.#edition, id),
       onStopped: (error) => error !== null && fail("node-failure", `stopped: ${error.message}`),
@@ -108,16 +101,6 @@ export class Nodes {
     this.#simulation.process(id).kill({ kind });
     this.#running.get(id)?.onKill();
     this.#running.delete(id);
-  }
-
-  /** Restarts each node that runs an older release. */
-  async upgradeAll(): Promise<void> {
-    this.release = currentVersion;
-    for (const { id, app } of this.running) {
-      if (app.status().version === currentVersion) continue;
-      this.kill(id, "process");
-      await this.start(id);
-    }
   }
 
   /** Turns occasional fsync stalls on or off. */

@@ -69,15 +69,14 @@ export function execute(state: State, { name, isLarge }: Addition, tag: string, 
 }
 
 /**
- * Returns the commands of one edition, that is, one revision of the program's code. In edition 1 and later, the
- * commands give different results on different nodes. That is allowed because only the leader runs them. Edition 0 must
- * be deterministic, because it is used below cluster version 4, where every node runs the commands.
+ * Returns the commands of one edition, that is, one revision of the program's code. The commands give
+ * different results on different nodes. That is allowed because only the leader runs them.
  */
 export function commandsOf(plan: Plan, edition: number, id: string): Commands {
   let count = 0;
   return withoutSources<Commands>({
     add(state, addition) {
-      const position = execute(state, addition, edition === 0 ? "" : `${id} ${edition} ${++count}`, plan);
+      const position = execute(state, addition, `${id} ${edition} ${++count}`, plan);
       const { error } = addition;
       if (error !== null) throw Object.assign(withoutStack(error.unit.repeat(error.count)), { code: error.unit });
       return position;

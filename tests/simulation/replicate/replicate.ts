@@ -1,6 +1,6 @@
 /**
- * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults, upgrades of
- * Balsa and changes to the program's code.
+ * The scenario "replicate": a cluster of `replicate()` nodes and its `connect()` clients, under faults and
+ * changes to the program's code.
  *
  * | invariant | checked in |
  * |---|---|
@@ -13,7 +13,6 @@
  *
  * @module
  */
-import { currentVersion, speculativeEntriesSince } from "../../../raft/core/version.ts";
 import { connect } from "../../../raft/rsm/replicate/connect.ts";
 import { WaitReport } from "../../../raft/rsm/service/client/channels/wait_report.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
@@ -95,7 +94,6 @@ class ReplicateScenario implements Scenario {
     await Promise.all(nodes.ids.map((id) => nodes.start(id)));
     const callers = this.#startClients();
     await (this.plan.isOverloaded ? this.#overload(callers) : this.#chaos());
-    await this.#upgrade();
     await this.#chaos();
     this.#isBusy = false;
     await Promise.all(this.#tasks);
@@ -202,31 +200,9 @@ class ReplicateScenario implements Scenario {
     nodes.setStalls(this.plan.stalls);
     while (simulation.nowMs < endMs) {
       await simulation.sleep(this.#random.between(0, 1_000));
-      if (simulation.nowMs > endMs - chaosMs / 2) nodes.release = currentVersion;
       await nodes.fault(this.#clients);
     }
     nodes.setStalls(false);
-  }
-
-  /**
-   * Upgrades the remaining nodes, and then allows the program's code to change. Log entries from before
-   * `speculativeEntriesSince` are replayed by running their commands, so a snapshot must cover those entries first.
-   */
-  async #upgrade(): Promise<void> {
-    const nodes = this.#nodes;
-    await nodes.upgradeAll();
-    if (nodes.isEdited) return;
-    await using caller = this.#connect();
-    const deadlineMs = this.simulation.nowMs + patientMs;
-    while (nodes.running.some(({ app }) => app.status().clusterVersion < speculativeEntriesSince)) {
-      if (this.simulation.nowMs > deadlineMs) throw new Violation("liveness", "the cluster version was not raised");
-      await caller.call(patient);
-      await this.simulation.sleep(100);
-    }
-    await caller.call(patient);
-    await Promise.all(nodes.running.map(({ app }) => app.read(() => null, patient)));
-    await this.simulation.sleep(1_000);
-    nodes.isEdited = true;
   }
 
   /** Makes calls whose error messages together exceed the size of a log entry. */

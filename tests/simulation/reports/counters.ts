@@ -68,6 +68,7 @@ export const faultNames = [
   "cluster grown from one node",
   "first node restarted with its defaults",
   "node upgraded",
+  "old cluster migrated",
   "node downgraded",
   "program edited",
   "job crashed its node",

@@ -174,12 +174,7 @@ export class SwarmCluster {
   versionOf(label: string): number {
     const name = nameOf(label);
     const life = label === name ? this.process(name).lives : label.split("#").at(-1);
-    return this.#versions.get(`${name}#${life}`) ?? this.#firstVersion;
-  }
-
-  /** The version that all nodes support initially. */
-  get #firstVersion(): number {
-    return this.#plan.faults.upgrades > 0 ? releases.older : releases.newer;
+    return this.#versions.get(`${name}#${life}`) ?? releases.older;
   }
 
   /** Replaces the data directory of a node that is dead. An empty image simulates a new disk. */
@@ -215,7 +210,7 @@ export class SwarmCluster {
     const machine = process.start();
     const life = process.lives;
     const { timing, maxRaftState, walLimits } = this.#plan;
-    const version = this.#installed.get(id) ?? this.#firstVersion;
+    const version = this.#installed.get(id) ?? releases.older;
     this.#versions.set(`${id}#${life}`, version);
     const platform = { ...machine, walLimits, version };
     const { disk } = process;

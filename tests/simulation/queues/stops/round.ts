@@ -15,8 +15,7 @@
  *
  * So instances that close with the same `graceMs`, within {@link maxSkewMs} and without a kill, never lose an attempt.
  *
- * A request or a resignation of a closing instance must be stored by the same rule, unless a node is killed. Release
- * 0.14.0 neither reports such work nor stays for it, so the others count on its voter only until its signal.
+ * A request or a resignation of a closing instance must be stored by the same rule, unless a node is killed.
  *
  * @module
  */
@@ -42,15 +41,13 @@ export interface AttemptTimes {
 /** All times are virtual milliseconds. */
 export class Round {
   readonly #voters: readonly string[];
-  readonly #olderVoters: readonly string[];
   readonly #signals = new Map<string, number>();
   readonly #deadlines = new Map<string, number>();
   readonly #kills = new Map<string, number>();
   #election: { readonly startMs: number; readonly endMs: number } | null = null;
 
-  constructor(voters: readonly string[], olderVoters: readonly string[]) {
+  constructor(voters: readonly string[]) {
     this.#voters = voters;
-    this.#olderVoters = olderVoters;
   }
 
   get hasFailedOver(): boolean {
@@ -80,18 +77,14 @@ export class Round {
   mayLose(machine: string, times: AttemptTimes): boolean {
     if (this.#mayBeUnheardOf(machine, times)) return true;
     const dueMs = Math.min(times.endedMs, this.#deadlines.get(machine) ?? Infinity);
-    const [, majorityLimitMs = Infinity] = this.#voters.map((voter) => this.#limitMs(voter)).sort((a, b) => a - b);
-    return this.#storedByMs(dueMs) > Math.min(this.#limitMs(machine), majorityLimitMs);
+    return this.#storedByMs(dueMs) > Math.min(this.#limitMs(machine), this.#majorityLimitMs);
   }
 
   /** Whether a write that the closing instance on `machine` sends at `sentMs` must be stored. */
   mustStore(machine: string, sentMs: number): boolean {
-    if (this.#kills.size > 0 || this.#olderVoters.includes(machine)) return false;
-    const limitOf = (voter: string): number =>
-      this.#olderVoters.includes(voter) ? this.#signals.get(voter) ?? Infinity : this.#limitMs(voter);
-    const [, majorityLimitMs = Infinity] = this.#voters.map(limitOf).sort((a, b) => a - b);
+    if (this.#kills.size > 0) return false;
     const dueMs = Math.max(sentMs, this.#signals.get(machine) ?? Infinity);
-    return dueMs + storeMs <= Math.min(this.#deadlines.get(machine) ?? Infinity, majorityLimitMs);
+    return dueMs + storeMs <= Math.min(this.#deadlines.get(machine) ?? Infinity, this.#majorityLimitMs);
   }
 
   toJSON(): unknown {
@@ -108,6 +101,12 @@ export class Round {
     const election = this.#election;
     if (election === null || dueMs + storeMs < election.startMs) return dueMs + storeMs;
     return Math.max(dueMs, election.endMs) + storeMs;
+  }
+
+  /** Until when two of the three voters are up. */
+  get #majorityLimitMs(): number {
+    const [, limitMs = Infinity] = this.#voters.map((voter) => this.#limitMs(voter)).sort((a, b) => a - b);
+    return limitMs;
   }
 
   /** Until when the others can count on `machine`. */
