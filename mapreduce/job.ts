@@ -20,6 +20,7 @@
  * @module
  */
 import { argumentsCheck, errorText, JobError } from "./errors.ts";
+import { decodeText, TextError } from "../raft/common/encoding/text.ts";
 import { createHash } from "node:crypto";
 
 /** A pair that a map function returns. */
@@ -131,6 +132,7 @@ export function jobFromModule(module: Readonly<Record<string, unknown>>, where: 
  * module was edited after the job was submitted, so some tasks may have used the old code.
  */
 export async function loadJob(url: string, hash = ""): Promise<Job> {
+  await readModule(url);
   let module: Readonly<Record<string, unknown>>;
   try {
     module = await import(url);
@@ -145,10 +147,22 @@ export async function loadJob(url: string, hash = ""): Promise<Job> {
 
 /** Returns the hash of a module's own file, not including its imports. Returns "" if the module is not a local file. */
 export async function hashModule(url: string): Promise<string> {
-  if (!url.startsWith("file:")) return "";
+  const bytes = await readModule(url);
+  return bytes === null ? "" : createHash("sha256").update(bytes).digest("hex");
+}
+
+/**
+ * Returns the bytes of a module, or null if it is not a local file. Refuses a file that is not UTF-8, because `import`
+ * would silently replace its invalid bytes.
+ */
+async function readModule(url: string): Promise<Uint8Array | null> {
+  if (!url.startsWith("file:")) return null;
   try {
-    return createHash("sha256").update(await Deno.readFile(new URL(url))).digest("hex");
+    const bytes = await Deno.readFile(new URL(url));
+    decodeText(bytes);
+    return bytes;
   } catch (error) {
-    throw new JobError(`Cannot load the job ${url}: ${errorText(error)}`, { cause: error });
+    const reason = error instanceof TextError ? error.message : errorText(error);
+    throw new JobError(`Cannot load the job ${url}: ${reason}`, { cause: error });
   }
 }

@@ -8,12 +8,13 @@ import { decompressed } from "./compression.ts";
 import { accessHint, JobError } from "../errors.ts";
 import { type FilePart, partOf } from "./inputs.ts";
 import { inputBlockBytes } from "../limits.ts";
+import { utf8Blocks } from "./utf16.ts";
 import { readLines, readText, TextError } from "../../raft/common/encoding/text.ts";
 
 /** Reads a file's whole text. Calls `onInvalid` if it is not valid UTF-8. */
 export async function readFileText(path: string, onInvalid: () => void): Promise<string> {
   try {
-    return await readText(blocksOf(partOf(path)), { onInvalid });
+    return await readText(utf8Blocks(blocksOf(partOf(path))), { onInvalid });
   } catch (error) {
     throw unreadable(error);
   }
@@ -22,7 +23,8 @@ export async function readFileText(path: string, onInvalid: () => void): Promise
 /** Yields a part's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
 export async function* readFileLines(part: FilePart, onInvalid: () => void): AsyncGenerator<readonly string[]> {
   try {
-    yield* readLines(blocksOf(part), { onInvalid, linesBefore: part.linesBefore });
+    const blocks = part.linesBefore > 0 ? blocksOf(part) : utf8Blocks(blocksOf(part));
+    yield* readLines(blocks, { onInvalid, linesBefore: part.linesBefore });
   } catch (error) {
     throw unreadable(error);
   }

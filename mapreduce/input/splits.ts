@@ -10,7 +10,7 @@ import { compressionOf } from "./compression.ts";
 import { JobError } from "../errors.ts";
 import { type FilePart, groupBySize, type InputFile, type MapInput, partOf } from "./inputs.ts";
 import { tasksPerWorker, usualMapBytes } from "../limits.ts";
-import { startsAsUtf8 } from "../../raft/common/encoding/text.ts";
+import { encodingOf } from "./utf16.ts";
 
 const lineFeed = 10;
 const blockBytes = 1024 * 1024;
@@ -55,7 +55,7 @@ export async function splitFile(path: string, partBytes: number, signal?: AbortS
 }
 
 function isPlainUtf8(firstBlock: Uint8Array): boolean {
-  return compressionOf(firstBlock) === null && startsAsUtf8(firstBlock);
+  return compressionOf(firstBlock) === null && encodingOf(firstBlock) === "utf-8";
 }
 
 /** Finds the parts of a file in its consecutive blocks. */

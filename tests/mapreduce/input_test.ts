@@ -1,5 +1,7 @@
 /** Tests input files in the encodings that editors and spreadsheets produce, and words in non-Latin scripts. */
-import { assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
+import { pathToFileURL } from "node:url";
+import { hashModule, loadJob } from "../../mapreduce/job.ts";
 import { examineInput, JobError, runSequential } from "../../mapreduce/mod.ts";
 import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
 import * as topK from "../../mapreduce/samples/top_k.ts";
@@ -35,6 +37,21 @@ Deno.test("input: a UTF-16 file yields the same words as a UTF-8 file", async ()
       assertEquals(await runSequential(jobFromModule(wordCount, "wc"), [path]), "Grün\t2\nblau\t1\n");
       assertEquals((await runSequential(jobFromModule(topK, "top"), [path])).trim(), "top\tGrün 2, blau 1");
     });
+  }
+});
+
+Deno.test("job: a module that is not UTF-8 is refused, because its strings would change", async () => {
+  const source = 'export const map = () => [{ key: "M\xfcller", value: "" }], reduce = () => "";';
+  const path = await Deno.makeTempFile({ suffix: ".js" });
+  try {
+    await Deno.writeFile(path, Uint8Array.from(source, (character) => character.charCodeAt(0)));
+    const { href } = pathToFileURL(path);
+    for (const load of [loadJob, hashModule]) {
+      const { message } = await assertRejects(() => load(href), JobError, `Cannot load the job ${href}: `);
+      assertStringIncludes(message, "save it as UTF-8");
+    }
+  } finally {
+    await Deno.remove(path);
   }
 });
 

@@ -1,10 +1,9 @@
 /**
  * Decodes user-supplied text from files and streams, in the forms that editors, spreadsheets and other systems produce:
  *
- * - UTF-8 is accepted with or without a byte order mark (BOM). Invalid bytes cause an error that gives their position.
- *   Without this check, the non-ASCII characters of a file in a Windows code page would become U+FFFD, and two
- *   different keys in the file could become equal.
- * - UTF-16 is detected by its BOM or by the zero bytes in its first characters (RFC 4627, section 3).
+ * - Only UTF-8 is accepted, with or without a byte order mark (BOM). Invalid bytes cause an error that gives their
+ *   position. Without this check, the non-ASCII characters of a file in a Windows code page would become U+FFFD, and
+ *   two different keys in the file could become equal.
  * - Lines end in LF or CRLF. The last line needs no line ending. A bare CR ends a line only if the input has no LF, as
  *   in files exported by old Mac spreadsheets.
  *
@@ -29,9 +28,9 @@ export interface TextOptions {
    * invalid bytes are an error.
    */
   readonly onInvalid?: (() => void) | undefined;
-  /** The number of lines that precede the input in its file. If there are any, the input is UTF-8 without a BOM. */
+  /** The number of lines that precede the input in its file. If there are any, it has no BOM. */
   readonly linesBefore?: number;
-  /** Called with each block, as UTF-8, before it is buffered. It may throw to refuse the input. */
+  /** Called with each block before it is buffered. It may throw to refuse the input. */
   readonly onBlock?: (block: Uint8Array) => void;
 }
 
@@ -69,7 +68,7 @@ export async function* readLines(
     count += lines.length;
     return lines;
   };
-  for await (const block of linesBefore > 0 ? blocks : utf8Blocks(blocks, onInvalid)) {
+  for await (const block of blocks) {
     onBlock?.(block);
     const first = block.indexOf(lineFeed);
     const last = block.lastIndexOf(lineFeed);
@@ -92,7 +91,7 @@ export async function readText(
   { onInvalid }: Pick<TextOptions, "onInvalid"> = {},
 ): Promise<string> {
   const pending = new PendingBytes();
-  for await (const block of utf8Blocks(blocks, onInvalid)) {
+  for await (const block of blocks) {
     pending.add(block);
     if (pending.length > maxTextBytes) throw new TextError(`it is too long: it has more than ${maxTextBytes} bytes`);
   }
@@ -101,98 +100,28 @@ export async function readText(
 
 /** Decodes bytes as {@link readText} does. */
 export function decodeText(bytes: Uint8Array): string {
-  const { encoding, bomLength } = encodingOf(bytes);
-  const rest = bytes.subarray(bomLength);
-  return encoding === "utf-8"
-    ? decodeUtf8(rest, undefined, 0)
-    : decodeUtf16(new TextDecoder(encoding, utf16Options), rest);
+  return decodeUtf8(bytes, undefined, 0);
 }
 
-/** Whether an input with these first bytes is read as UTF-8. Throws {@link TextError} for UTF-32. */
-export function startsAsUtf8(head: Uint8Array): boolean {
-  return encodingOf(head).encoding === "utf-8";
-}
-
-/** The encoding detected from the first bytes of the input. */
-interface Encoding {
-  readonly encoding: "utf-8" | "utf-16le" | "utf-16be";
-  readonly bomLength: number;
-}
-
-function encodingOf([a, b, c, d]: Uint8Array): Encoding {
-  if (a === 0xef && b === 0xbb && c === 0xbf) return { encoding: "utf-8", bomLength: 3 };
-  if ((a === 0xff && b === 0xfe && c === 0 && d === 0) || (a === 0 && b === 0 && c === 0xfe && d === 0xff)) {
-    throw new TextError("it is UTF-32; save it as UTF-8");
-  }
-  if (a === 0xff && b === 0xfe) return { encoding: "utf-16le", bomLength: 2 };
-  if (a === 0xfe && b === 0xff) return { encoding: "utf-16be", bomLength: 2 };
-  // Without a BOM, UTF-16 is recognized if the first two characters are below U+0100.
-  if (a && b === 0 && c && d === 0) return { encoding: "utf-16le", bomLength: 0 };
-  if (a === 0 && b && c === 0 && d) return { encoding: "utf-16be", bomLength: 0 };
-  return { encoding: "utf-8", bomLength: 0 };
-}
-
-/** Number of bytes needed to detect the encoding. */
-const headBytes = 4;
-
-/**
- * Whether more bytes are needed to detect the encoding. A complete line of UTF-8 is enough even if it is shorter than
- * `headBytes`: the line may be a command, and its sender may wait for the reply before sending more.
- */
-function isTooShort(head: Uint8Array): boolean {
-  return head.length < headBytes && (!head.includes(lineFeed) || (head[0] ?? 0) >= 0xef || head.includes(0));
-}
-
-/** Yields the blocks of the input as UTF-8, without the BOM. */
-async function* utf8Blocks(
-  blocks: AsyncIterable<Uint8Array>,
-  onInvalid: TextOptions["onInvalid"],
-): AsyncGenerator<Uint8Array> {
-  let head: Uint8Array | null = new Uint8Array();
-  let decoder: TextDecoder | null = null;
-  const encoder = new TextEncoder();
-  const convert = (bytes: Uint8Array): Uint8Array =>
-    decoder === null ? bytes : encoder.encode(decodeUtf16(decoder, bytes, true));
-  const begin = (bytes: Uint8Array): Uint8Array => {
-    const { encoding, bomLength } = encodingOf(bytes);
-    head = null;
-    if (encoding !== "utf-8") decoder = new TextDecoder(encoding, { ...utf16Options, fatal: onInvalid === undefined });
-    return convert(bytes.subarray(bomLength));
-  };
-  for await (const block of blocks) {
-    if (head === null) {
-      yield convert(block);
-      continue;
-    }
-    const first: Uint8Array = head.length === 0 ? block : new Uint8Array([...head, ...block]);
-    if (isTooShort(first)) head = first.slice();
-    else yield begin(first);
-  }
-  if (head !== null && head.length > 0) yield begin(head);
-  if (decoder !== null) yield encoder.encode(decodeUtf16(decoder, new Uint8Array()));
-}
-
-const utf16Options = { fatal: true, ignoreBOM: true } as const;
-
-function decodeUtf16(decoder: TextDecoder, bytes: Uint8Array, stream = false): string {
-  try {
-    return decoder.decode(bytes, { stream });
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    throw new TextError("it is UTF-16, but has a lone surrogate or is cut short; save it as UTF-8");
-  }
-}
-
-/** Decodes UTF-8. `linesBefore` is used only to compute the line number in an error message. */
+/** Decodes whole lines. `linesBefore` is the number of lines that precede them in the input. */
 function decodeUtf8(bytes: Uint8Array, onInvalid: TextOptions["onInvalid"], linesBefore: number): string {
+  const isStart = linesBefore === 0;
+  if (isStart && onInvalid === undefined) checkFirstLine(bytes);
   try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: !isStart }).decode(bytes);
   } catch (error) {
     if (!(error instanceof TypeError)) throw error;
     if (onInvalid === undefined) throw invalidUtf8(bytes, linesBefore);
     onInvalid();
-    return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+    return new TextDecoder("utf-8", { ignoreBOM: !isStart }).decode(bytes);
   }
+}
+
+/** ASCII in a wider encoding is also valid UTF-8, with zeros between its characters. The decoder would accept it. */
+function checkFirstLine(bytes: Uint8Array): void {
+  const end = bytes.indexOf(lineFeed);
+  if (!bytes.subarray(0, end === -1 ? undefined : end).includes(0)) return;
+  throw new TextError("line 1 is not UTF-8 text: it has a zero byte, as UTF-16 does; save it as UTF-8");
 }
 
 /** Returns an error that reports the position of the first invalid byte. */

@@ -35,10 +35,6 @@ const written: Readonly<Record<string, Uint8Array>> = {
   "CRLF line endings": encode(`${lines.join("\r\n")}\r\n`),
   "CR line endings": encode(`${lines.join("\r")}\r`),
   "a byte-order mark": encode(`\ufeff${lines.join("\n")}`),
-  "UTF-16": utf16(`\ufeff${lines.join("\r\n")}`),
-  "big-endian UTF-16": utf16(`\ufeff${lines.join("\n")}`, false),
-  "UTF-16 without a BOM": utf16(`${lines.join("\n")}`),
-  "big-endian UTF-16 without a BOM": utf16(`${lines.join("\n")}`, false),
 };
 
 for (const [form, bytes] of Object.entries(written)) {
@@ -49,6 +45,29 @@ for (const [form, bytes] of Object.entries(written)) {
     assertEquals(decodeText(bytes), text);
   });
 }
+
+const otherEncodings: Readonly<Record<string, Uint8Array>> = {
+  "UTF-16": utf16("\ufeffkey,value\r\na,1"),
+  "big-endian UTF-16": utf16("\ufeffkey,value\na,1", false),
+  "UTF-16 without a BOM": utf16("key,value\na,1"),
+  "big-endian UTF-16 without a BOM": utf16("key,value\na,1", false),
+  "UTF-16 without ASCII": utf16("\ufeff日本"),
+  "UTF-32": new Uint8Array([0xff, 0xfe, 0, 0, 65, 0, 0, 0]),
+};
+
+for (const [encoding, bytes] of Object.entries(otherEncodings)) {
+  Deno.test(`text: ${encoding} is refused before any line is yielded`, async () => {
+    for (const size of [1, 2, 3, bytes.length]) {
+      await assertRejects(() => readLines(blocksOf(bytes, size)).next(), TextError, "save it as UTF-8");
+    }
+    await assertRejects(() => readText(blocksOf(bytes, 3)), TextError, "save it as UTF-8");
+    assertThrows(() => decodeText(bytes), TextError, "save it as UTF-8");
+  });
+}
+
+Deno.test("text: a zero byte after the first line is data", async () => {
+  for (const size of [1, 100]) assertEquals(await linesIn(encode("a\n\0b\0\n"), size), ["a", "\0b\0"]);
+});
 
 Deno.test("text: a short complete line is yielded without waiting for more input", async () => {
   async function* pipe(): AsyncGenerator<Uint8Array> {
@@ -66,8 +85,6 @@ Deno.test("text: invalid UTF-8 is refused with a message that gives the line, th
   }
   assertThrows(() => decodeText(bytes), TextError, "line 2 is not UTF-8");
   await assertRejects(() => readText(blocksOf(bytes, 3)), TextError, "iconv");
-  await assertRejects(() => linesIn(utf16("\ufeffab").slice(0, 5), 2), TextError, "cut short");
-  assertThrows(() => decodeText(new Uint8Array([0xff, 0xfe, 0, 0, 65, 0, 0, 0])), TextError, "UTF-32");
 });
 
 Deno.test("text: with onInvalid, invalid bytes are reported and decoded as U+FFFD", async () => {

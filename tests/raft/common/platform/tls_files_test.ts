@@ -13,14 +13,12 @@ function utf16(text: string): Uint8Array {
   return new Uint8Array(new Uint16Array([0xfeff, ...new TextEncoder().encode(text)]).buffer);
 }
 
-const forms: Record<string, (text: string) => string | Uint8Array> = {
+const forms: Record<string, (text: string) => string> = {
   "blank lines": (text) => `\n\n${text.replaceAll("\n", "\n\n")}\n \n`,
   "a byte-order mark": (text) => `\ufeff${text}`,
   "text around the blocks": (text) => `Bag Attributes\n  friendlyName: Gr\u00fc\u00dfe -----\n${text}# the end`,
-  "text in a code page": (text) => new Uint8Array([0xfc, 10, ...new TextEncoder().encode(text)]),
   "CRLF line endings": (text) => text.replaceAll("\n", "\r\n"),
   "indented lines": (text) => text.replace(/^/gm, "    "),
-  "PowerShell's UTF-16 encoding": utf16,
 };
 
 for (const [form, change] of Object.entries(forms)) {
@@ -29,13 +27,26 @@ for (const [form, change] of Object.entries(forms)) {
     const originals = new TlsFiles(files).refresh();
     const changed = { cert: `${files.cert}.2`, key: `${files.key}.2`, ca: `${files.ca}.2` };
     for (const name of ["cert", "key", "ca"] as const) {
-      const content = change(await Deno.readTextFile(files[name]));
-      await Deno.writeFile(changed[name], typeof content === "string" ? new TextEncoder().encode(content) : content);
+      await Deno.writeTextFile(changed[name], change(await Deno.readTextFile(files[name])));
     }
     const { cert, key, ca } = new TlsFiles(changed).refresh();
     assertEquals({ cert, key, ca }, { cert: originals.cert, key: originals.key, ca: originals.ca });
   });
 }
+
+test("TLS files: a file in another encoding is refused by its name, and is not quoted", async () => {
+  const files = (await TestCertificates.make()).of("node");
+  const codePage = (text: string) => new Uint8Array([...new TextEncoder().encode(text), 0xfc]);
+  for (const name of ["cert", "key", "ca"] as const) {
+    for (const encode of [utf16, codePage]) {
+      const path = `${files[name]}.2`;
+      await Deno.writeFile(path, encode(await Deno.readTextFile(files[name])));
+      const error = assertThrows(() => new TlsFiles({ ...files, [name]: path }), TlsFilesError);
+      assertStringIncludes(error.message, `Cannot use ${path}: it is not UTF-8 text in PEM format; save it as UTF-8`);
+      assertEquals(error.cause, undefined);
+    }
+  }
+});
 
 test("TLS files: one file may hold certificate and key, and a missing key is reported", async () => {
   const certificates = await TestCertificates.make();
