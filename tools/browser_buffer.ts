@@ -15,6 +15,12 @@ class Bytes extends Uint8Array {
     return text;
   }
 
+  utf8Write(text: string, start: number): number {
+    const bytes = bytesOf(text);
+    this.set(bytes, start);
+    return bytes.length;
+  }
+
   override toString(encoding?: Encoding, start = 0, end = this.length): string {
     if (encoding === "latin1") return this.latin1Slice(start, end);
     if (encoding === undefined) return new TextDecoder().decode(this.subarray(start, end));

@@ -11,11 +11,11 @@ Deno.test("ChangeBlock: sealing copies the value of a put, but not the whole val
   const block = new ChangeBlock(null);
   block.push(1, 0, "k", new Entry(put, 1, put.length, 0), 0);
   block.push(2, 0, "k", new LooseEntry(appended, 2, appended.length, 0), 0);
-  const encodeInto = TextEncoder.prototype.encodeInto.bind(new TextEncoder());
+  const { utf8Write } = Buffer.prototype;
   const copied: string[] = [];
-  using _encodeInto = stub(TextEncoder.prototype, "encodeInto", (text, target) => {
+  using _utf8Write = stub(Buffer.prototype, "utf8Write", function (this: Uint8Array, text: string, ...range: number[]) {
     copied.push(text);
-    return encodeInto(text, target);
+    return utf8Write.call(this, text, ...range);
   });
   block.seal();
   assertEquals(copied, [put]);
