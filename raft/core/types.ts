@@ -23,7 +23,7 @@ export function nameOf(id: NodeId): string {
 
 /**
  * A Raft term (paper, section 5.1). It is 0 before the first election, increases with each election, and never exceeds
- * {@link maxTerm}.
+ * 2^52.
  */
 export type Term = number;
 

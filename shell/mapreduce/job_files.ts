@@ -3,7 +3,8 @@
  *
  * @module
  */
-import { examineInput, type InputFile, JobError, maxTextBytes } from "../../mapreduce/mod.ts";
+import { JobError } from "../../mapreduce/mod.ts";
+import { examineInput, type InputFile, maxTextBytes } from "../../mapreduce/internal.ts";
 import { globSync } from "node:fs";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";

@@ -9,7 +9,8 @@
  *
  * @module
  */
-import { loadJob, runWorker, StuckError } from "../../mapreduce/mod.ts";
+import { runWorker, StuckError } from "../../mapreduce/mod.ts";
+import { loadJob } from "../../mapreduce/internal.ts";
 import { describeFailure, exitOk } from "../common/failure.ts";
 import { exitStuck, type MapUnit, type WorkerSettings } from "./settings.ts";
 import { untilInputEnds } from "../process/run_server.ts";

@@ -3,7 +3,8 @@
  */
 import { assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { CoordinatorClient, CoordinatorServer, jobFromModule } from "../../mapreduce/mod.ts";
+import { CoordinatorClient, CoordinatorServer } from "../../mapreduce/mod.ts";
+import { jobFromModule } from "../../mapreduce/job.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";

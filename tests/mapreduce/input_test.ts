@@ -2,7 +2,8 @@
 import { assertEquals, assertRejects, assertStringIncludes, assertThrows } from "@std/assert";
 import { pathToFileURL } from "node:url";
 import { hashModule, loadJob } from "../../mapreduce/job.ts";
-import { examineInput, JobError, runSequential } from "../../mapreduce/mod.ts";
+import { JobError, runSequential } from "../../mapreduce/mod.ts";
+import { examineInput } from "../../mapreduce/input/inputs.ts";
 import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
 import * as topK from "../../mapreduce/samples/top_k.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";

@@ -8,7 +8,7 @@
  *
  * @module
  */
-import { jobFromModule } from "../../mapreduce/mod.ts";
+import { jobFromModule } from "../../mapreduce/job.ts";
 import * as wordCount from "../../mapreduce/samples/word_count.ts";
 import { MembersClient, realPlatform } from "../../raft/mod.ts";
 import { LocalJob } from "../../shell/mapreduce/local_job.ts";

@@ -2,7 +2,9 @@
  * End-to-end tests of jobs, from the input files to the output directory, with coordinators and workers as processes.
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { JobError, jobFromModule, maxTextBytes } from "../../mapreduce/mod.ts";
+import { JobError } from "../../mapreduce/mod.ts";
+import { jobFromModule } from "../../mapreduce/job.ts";
+import { maxTextBytes } from "../../mapreduce/limits.ts";
 import * as grep from "../../mapreduce/samples/grep.ts";
 import * as invertedIndex from "../../mapreduce/samples/inverted_index.ts";
 import * as topK from "../../mapreduce/samples/top_k.ts";

@@ -5,7 +5,7 @@
  * @module
  */
 import { assert, assertEquals, assertGreaterOrEqual } from "@std/assert";
-import { jobFromModule } from "../../../mapreduce/mod.ts";
+import { jobFromModule } from "../../../mapreduce/job.ts";
 import * as invertedIndex from "../../../mapreduce/samples/inverted_index.ts";
 import * as wordCount from "../../../mapreduce/samples/word_count.ts";
 import { fileURLToPath } from "node:url";

@@ -5,7 +5,7 @@
  * @module
  */
 import type { ReplicatedArgument } from "../program/calls.ts";
-import type { CommandResult, EffectContext, ReplicatedContext } from "../program/program.ts";
+import type { EffectContext, ReplicatedContext } from "../program/program.ts";
 
 /** The argument of the command or effect `Name`, as a list. It is `[argument?: unknown]` if the type is not known. */
 export type JobArgument<Name, Commands, Effects> = Name extends keyof Commands
@@ -43,28 +43,6 @@ export interface CheckedContext<Commands, Effects = Record<never, never>> extend
       : [argument: JobArgument<Name, Commands, Effects>[0], options?: { readonly key?: string | undefined }]
   ): void;
 }
-
-/** A `ReplicatedCommand` that can schedule only the jobs `Names`. */
-export type CheckedCommand<State, Names extends string> = {
-  command(
-    state: State,
-    argument: unknown,
-    context: Omit<ReplicatedContext, "after"> & {
-      /** See {@link ReplicatedContext.after}. */
-      after<Name extends string>(
-        delayMs: number,
-        name: JobName<Name, Names>,
-        argument?: unknown,
-        options?: { readonly key?: string | undefined },
-      ): void;
-    },
-  ): CommandResult;
-}["command"];
-
-/** The commands `Own`. Both records are needed for a compile error to point at the faulty command. */
-export type CheckedCommands<State, Own extends string, Names extends string> =
-  & Record<string, CheckedCommand<State, Names>>
-  & { readonly [Name in Own]?: CheckedCommand<State, Names> };
 
 /**
  * A `ReplicatedEffect` whose result does not take part in type inference. It can therefore call a command of the node

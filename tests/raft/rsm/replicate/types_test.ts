@@ -1,9 +1,7 @@
 /** Programs with `replicate()` that TypeScript must reject, and programs that it must accept. */
 import { assertEquals } from "@std/assert";
 import {
-  type CheckedCommands,
   type CheckedContext,
-  type CheckedEffect,
   type CheckedEvery,
   type CommandState,
   type EffectContext,
@@ -204,19 +202,6 @@ const programs = {
       readonly commands: ThisType<Commands>;
     },
   ): Promise<Replicated<State, Commands>> => replicate<State, Commands>(options),
-
-  /** The signature of release 0.3. */
-  checkedSignature: <
-    State extends object,
-    Commands extends CheckedCommands<CommandState<State>, "go", "go" | "mail">,
-  >(
-    options: Omit<ReplicateOptions<State, Commands>, "effects" | "every"> & {
-      readonly state: () => StorableState<State>;
-      readonly commands: ThisType<Commands> & { readonly go?: unknown };
-      readonly effects?: (Record<string, CheckedEffect> & { readonly mail?: unknown }) | undefined;
-      readonly every?: { readonly go?: number; readonly mail?: number } | undefined;
-    },
-  ): Promise<Replicated<State, Commands>> => replicate<State, Commands, "go", "mail">(options),
 
   /** Also of release 0.2: generic names, and recurring work that does without the argument that its type requires. */
   generic: <Known extends "trim" | "mail", Free extends string>(known: Known, free: Free) =>
