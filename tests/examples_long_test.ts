@@ -79,7 +79,7 @@ function run(program: string): Promise<{ code: number; text: string }> {
   return deno(["run", "--quiet", "--no-check", "-A"], [program]);
 }
 
-const folders = ["raft/", "kv/", "mapreduce/"];
+const folders = ["raft/", "kv/", "mapreduce/", "tests/linearizability/"];
 const paths = ["README.md", "mod.ts", ...(await Promise.all(folders.map(sourcesIn))).flat()];
 const examples: Example[] = [];
 for (const path of paths) {

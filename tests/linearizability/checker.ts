@@ -93,7 +93,7 @@ export interface Undecided {
  *
  * @example
  * ```ts
- * import { checkLinearizability, parseHistory } from "@balsa/balsa/testing";
+ * import { checkLinearizability, parseHistory } from "./mod.ts";
  *
  * const verdict = checkLinearizability(parseHistory(
  *   '{"process":0,"type":"invoke","f":"put","key":"color","value":"blue","time":1}\n' +

@@ -402,7 +402,7 @@ export interface RecordedCall {
  *
  * @example
  * ```ts
- * import { checkLinearizability, HistoryRecorder } from "@balsa/balsa/testing";
+ * import { checkLinearizability, HistoryRecorder } from "./mod.ts";
  *
  * const recorder = new HistoryRecorder(() => performance.now() * 1e6);
  * const call = recorder.begin({ f: "put", key: "color", value: "blue" });

@@ -23,7 +23,7 @@ export interface DrawOptions {
  *
  * @example
  * ```ts
- * import { checkLinearizability, drawHistory, HistoryRecorder } from "@balsa/balsa/testing";
+ * import { checkLinearizability, drawHistory, HistoryRecorder } from "./mod.ts";
  *
  * const recorder = new HistoryRecorder(() => performance.now() * 1e6);
  * recorder.begin({ f: "put", key: "color", value: "blue" }).ok();
