@@ -63,7 +63,9 @@ export const shellCommand: Command<Output> = {
   name: "shell",
   description: "Open a shell on a running cluster or a stopped store.",
   details: [
-    "Put straight quotes around the whole value.",
+    "Put straight quotes around the whole value. A curly quote that starts a word,",
+    "or any quote after `=`, `:`, `,` or an opening bracket, must close within that",
+    "word. Otherwise the command is refused, with all lines up to the closing quote.",
     "",
     "The prompt takes JSON's other escapes (`\\b`, `\\f`, `\\u001b`) literally, and",
     "warns once. `scan` and `watch` can print those, so to copy data with such",

@@ -15,7 +15,6 @@ import { LineJoiner } from "./line_joiner.ts";
 import { LineRunner } from "./line_runner.ts";
 import { counted, cut, palette } from "../common/render.ts";
 import type { ShellContext } from "../common/session.ts";
-import { openAfter, refusalOf, type StrayQuote, strayQuoteOf } from "./stray_quotes.ts";
 import { onOneLine } from "./tokenize.ts";
 
 export { complete } from "./completion.ts";
@@ -70,8 +69,6 @@ class Repl {
   readonly #joiner = new LineJoiner();
   /** Commands that the user has entered while another command is running. */
   readonly #pending: string[] = [];
-  /** The quote that a refused command has left open. Lines are skipped until it is closed. */
-  #strayQuote: StrayQuote | null = null;
   #inFlight: AbortController | null = null;
   /** Whether Ctrl-D has ended the input. The editor stays open for Ctrl-C until the queue is empty. */
   #hasInputEnded = false;
@@ -102,7 +99,6 @@ class Repl {
 
   #onLine(line: string): void {
     if (this.#hasInputEnded) return this.#context.output.note("The line was not run, because it follows Ctrl-D");
-    if (this.#strayQuote !== null) return this.#skipUntilClosed(openAfter(this.#strayQuote, line));
     const command = this.#joiner.add(line);
     this.#editor.setPrompt(command === null ? continuationPrompt : prompt);
     if (command === null || command.trim() === "") {
@@ -112,21 +108,8 @@ class Repl {
     const entry = onOneLine(command);
     this.#history.add(entry);
     this.#editor.remember(entry);
-    const quote = strayQuoteOf(command);
-    if (quote?.startsString) return this.#refuseOpenQuote(quote);
     this.#pending.push(command);
     if (this.#inFlight === null) void this.#runPending();
-  }
-
-  #refuseOpenQuote(quote: StrayQuote): void {
-    this.#reportError(`${refusalOf(quote)}.\nNothing runs until the closing ${quote.closer} or Ctrl-C`);
-    this.#skipUntilClosed(quote);
-  }
-
-  #skipUntilClosed(quote: StrayQuote | null): void {
-    this.#strayQuote = quote;
-    this.#editor.setPrompt(quote === null ? prompt : continuationPrompt);
-    if (this.#inFlight === null) this.#editor.draw();
   }
 
   async #runPending(): Promise<void> {
@@ -158,8 +141,7 @@ class Repl {
 
   #interrupt(): void {
     const { output } = this.#context;
-    const discarded = (this.#strayQuote?.opener ?? this.#joiner.take()) + this.#editor.line;
-    this.#strayQuote = null;
+    const discarded = this.#joiner.take() + this.#editor.line;
     this.#editor.discardLine();
     this.#editor.setPrompt(prompt);
     if (discarded !== "") output.control("^C\n");

@@ -9,6 +9,8 @@
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
  * - JSON and quoted strings may span lines; see `line_joiner.ts`.
+ * - Other quotes are literal: `it's`, `12"`, `a="b"`. But a word must close a quote that it opens, as `a="b` and `“b` do
+ *   not. Its command lasts until the quote is closed, so that the quoted lines do not run, and is then rejected.
  *
  * An ambiguous word is rejected, with advice on how to quote it.
  *
@@ -63,17 +65,14 @@ class Unreadable extends Error {
 
 const comment = /^\s*#/;
 
-/**
- * Splits `line` into words. By default, an unclosed bracket can start a JSON value that continues on the next line.
- * `isComplete` means that there is no next line, so an unclosed bracket is an ordinary character.
- */
-export function tokenize(line: string, isComplete = false): Tokens {
+/** Splits `line` into words. */
+export function tokenize(line: string): Tokens {
   const words: string[] = [];
   if (comment.test(line)) return { kind: "words", words };
   try {
     const reader = new WordReader(line);
     while (!reader.isAtEnd) {
-      const depth = isComplete ? 0 : reader.openDepth();
+      const depth = reader.openDepth();
       if (depth > 0) return { kind: "unfinished", depth };
       words.push(reader.read().text);
     }
@@ -291,13 +290,23 @@ function readQuoted(line: string, start: number): Word {
   }
 }
 
-/** Returns the quote that a Unix shell would find open at the end of `line`, if any. */
-function unpairedQuote(line: string, start: number): string | undefined {
-  let open: string | undefined;
+/** The closing quote for each opening one. */
+const closers: Readonly<Record<string, string>> = {
+  '"': '"',
+  "'": "'",
+  "“": "”",
+  "”": "”",
+  "„": "“",
+  "‘": "’",
+  "«": "»",
+};
+
+/** Returns the quote that a Unix shell would find open at the end of `line`, if any. `open` is open at `start`. */
+function unpairedQuote(line: string, start: number, open?: string): string | undefined {
   for (let at = start; at < line.length; at++) {
     const character = line.charAt(at);
     if (character === "\\" && open !== "'") at++;
-    else if (character === open) open = undefined;
+    else if (open !== undefined && character === closers[open]) open = undefined;
     else if (character === '"' || character === "'") open ??= character;
   }
   return open;
@@ -369,7 +378,7 @@ function isQuoteOrBackslash(character: string): boolean {
 function readPlain(line: string, start: number): Word {
   const [written = ""] = line.slice(start).split(/(?<!\\)[ \t]/, 1);
   const end = start + written.length;
-  checkSpaceBeforeQuote(written);
+  checkOpenQuote(line, start, written);
   checkQuotes(line, written, end);
 
   const escaped = [...written.matchAll(backslashPair)].map(([, character = ""]) => character);
@@ -393,18 +402,28 @@ function readPlain(line: string, start: number): Word {
   );
 }
 
-/** Rejects a word whose first quote seems to start a new word, as in text that was copied from a web page. */
-function checkSpaceBeforeQuote(written: string): void {
-  const before = written.charAt(written.search(/["'“]/) - 1);
-  if (!/[\u00a0\u2007\u202f]/.test(before)) return;
-  throw new Unreadable(
-    `the space before the quote in ${written} is a no-break space; type an ordinary space, or quote the whole word`,
-  );
+/** Rejects a word that opens a quote, at its start or after a separator, and does not close it on the same line. */
+function checkOpenQuote(line: string, start: number, written: string): void {
+  const [word = ""] = written.split("\n", 1);
+  const openers = /(?<=^|[\s=:,([{])["'“”„‘«]/g;
+  for (let found = openers.exec(word); found !== null; found = openers.exec(word)) {
+    const { 0: opener, index } = found;
+    const closedAt = word.indexOf(closers[opener] ?? "", index + 1);
+    // Text that was copied from a web page has such spaces.
+    const followsNoBreakSpace = /[\u00a0\u2007\u202f]/.test(word.charAt(index - 1));
+    openers.lastIndex = closedAt + 1;
+    if (closedAt !== -1 && !followsNoBreakSpace) continue;
+    const problem = followsNoBreakSpace
+      ? `the space before the quote in ${word} is a no-break space; type an ordinary space, or quote the whole word`
+      : `the quote in ${word} does not start a quoted value; put straight quotes around the whole value`;
+    const skipped = line.includes("\n", start) ? ". No line runs up to the closing quote" : "";
+    throw new Unreadable(problem + skipped, unpairedQuote(line, start + index + 1, opener));
+  }
 }
 
 /**
  * Rejects a word with an unpaired quote if the same quote character appears later in the line, as in
- * `name="Ada Lovelace"`. The user probably meant one value. But a quote in the middle of a word is an ordinary
+ * `b"Ada Lovelace"`. The user probably meant one value. But a quote in the middle of a word is an ordinary
  * character, so the space would split the value into two words.
  */
 function checkQuotes(line: string, written: string, end: number): void {
@@ -414,7 +433,7 @@ function checkQuotes(line: string, written: string, end: number): void {
     const open = quoteOpenAfter(line, end);
     throw new Unreadable(
       `the quote within ${written} does not join words because it is not at the start of a word; put quotes around the whole value`,
-      // In `separator=", "`, the second quote is meant to close the first.
+      // In `b"c, "`, the second quote is meant to close the first.
       open === quote ? undefined : open,
     );
   }

@@ -46,8 +46,8 @@ Deno.test("the prompt of deno task start", { ignore: Deno.build.os !== "linux" }
   });
 
   await test.step("nothing runs between misplaced quotes, until they close or Ctrl-C is pressed", async () => {
-    await terminal.type('put cache MOTD="Reset:\rdel cache\r', /until the closing "[^]*del cache\n +\.\.\.> $/);
-    await terminal.type('wait"\r', /balsa> $/);
+    await terminal.type('put cache MOTD="Reset:\rdel cache\r', /del cache\n +\.\.\.> $/);
+    await terminal.type('wait"\r', /does not start a quoted value[^]*balsa> $/);
     await terminal.type('put cache “Reset:\rdel cache\r\x03put size 12"\r', ok);
     assertEquals([await stored("cache"), await stored("size")], ["warm", '12"']);
   });

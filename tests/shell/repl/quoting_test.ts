@@ -2,7 +2,6 @@
 import { assertEquals, assertStringIncludes } from "@std/assert";
 import { runBatch } from "../../../shell/repl/line_runner.ts";
 import { onOneLine, quoted } from "../../../shell/repl/tokenize.ts";
-import { strayQuoteOf } from "../../../shell/repl/stray_quotes.ts";
 import { renderField } from "../../../shell/common/render.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { fakeContext } from "../fakes.ts";
@@ -43,7 +42,7 @@ slow.test("no pasted line runs, whatever precedes the quote and however it is cu
     const pick = (choices: readonly string[]): string => choices[Math.floor(random() * choices.length)] ?? "";
     const [opener, closer] = pick(['""', "''", "“”", "‘’", "„“", "””", "«»"]);
     const start = pick(["put a MOTD=", "put a b\u00a0", "put a say(", "put a b ", "export A=", "MOTD=", "put a {b:"]);
-    const parts = ["\nput intruder x\n", "\nexit\n", "\n", " ", "\u00a0", "#", "[", "é", "it’s", "--json"];
+    const parts = ["\nput intruder x\n", "\nexit\n", "\n", " ", "\u00a0", "#", "[", "é", "--json"];
     const text = Array.from({ length: seed % 8 }, () => pick(parts)).join("");
     const firstWords = pick(["To reset:", "Reset:", ""]);
     const script = `${start}${opener}${firstWords}${text}\nput intruder x\n${closer}\nput after 1`;
@@ -52,18 +51,19 @@ slow.test("no pasted line runs, whatever precedes the quote and however it is cu
   }
 });
 
-slow.test("skipped lines are reported once for each quote, and later lines keep their numbers", async () => {
+Deno.test("an open quote is refused once, with its line and the cure, and later lines keep their numbers", async () => {
   for (
-    const [first, inner, last] of [
-      ['put note\u00a0"To reset:', '\\"', '"'],
-      ["put note\u202f“To reset:", "“nested”", "\\”"],
-      ["put a B='To reset:", "it's", "'"],
-      ['put a b"To reset:', '"pair"', '"'],
+    const [first, inner, last, cure] of [
+      ['put note\u00a0"To reset:', '\\"', '"', "type an ordinary space"],
+      ["put note\u202f“To reset:", "it’s", "”", "type an ordinary space"],
+      ["put a B='To reset:", '"', "'", "put straight quotes around the whole value"],
+      ['put a X="word', '"pair"', 'put b 12"', "put straight quotes around the whole value"],
+      ["put a “Note:", "# comment", "”", "No line runs up to the closing quote"],
     ]
   ) {
     const { values, notes } = await run(`${first}\n${inner}\nput intruder x\n${last}\n`.repeat(2));
-    assertEquals([values, notes.map((note) => note.split(":")[0])], [[], ["line 1", "line 2", "line 5", "line 6"]]);
-    assertStringIncludes(notes[3] ?? "", "because line 5 leaves a quote open");
+    assertEquals([values, notes.map((note) => note.split(":")[0])], [[], ["line 1", "line 5"]], first);
+    assertStringIncludes(notes[1] ?? "", cure);
   }
 });
 
@@ -75,44 +75,15 @@ Deno.test("apostrophes, inch marks and paired quotes are stored as typed", async
   }
 });
 
-Deno.test("a valid line of a script keeps its open quote, with one warning", async () => {
-  const { exitCode, values, notes } = await run('put a href="\nput b “');
-  assertEquals([exitCode, values, notes.length], [0, [["a", 'href="'], ["b", "“"]], 1]);
-  assertStringIncludes(notes.join(), "line 1: an open quote is taken literally");
-});
-
-Deno.test("a valid line is refused if a line that is no command closes its quote", async () => {
-  for (const [first, last] of [['put a X="word', 'then wait"'], ["put a “Note:", "”"], ['put a b"c', '"']]) {
-    const { exitCode, values, notes } = await run(`${first}\nput intruder x\n${last}\nput after 1`);
-    assertEquals([exitCode, values], [1, [["after", "1"]]]);
-    assertStringIncludes(notes.join(), "line 1: Cannot read the line");
-  }
-});
-
-Deno.test("a script runs if a command or a comment closes an open quote", async () => {
-  for (const closing of ['put b 12"', '# 12"']) {
-    const { exitCode, values } = await run(`put a href="\n${closing}\nput c 1`);
-    assertEquals([exitCode, values[0], values.at(-1)], [0, ["a", 'href="'], ["c", "1"]]);
-  }
+Deno.test("a quote that is never closed is refused, and the advice stores it", async () => {
+  const { exitCode, values, notes } = await run(`put a 'href="'\nput b href="\nput c 1`);
+  assertEquals([exitCode, values, notes.length], [1, [["a", 'href="']], 1]);
+  assertStringIncludes(notes.join(), 'line 2: Cannot read the line: the quote in href=" does not start a quoted value');
 });
 
 Deno.test("a refused line with an inch mark fails only itself", async () => {
   const { exitCode, values } = await run('put tv 55" screen\nput b 1');
   assertEquals([exitCode, values], [1, [["b", "1"]]]);
-});
-
-Deno.test("a line with an open quote runs although the pipe stays open", async () => {
-  const { context, store } = fakeContext();
-  const script = new TextEncoder().encode('put a href="\nexit\n');
-  const exitCode = await runBatch(context, new ReadableStream({ start: (pipe) => pipe.enqueue(script) }));
-  assertEquals([exitCode, [...store.values]], [0, [["a", 'href="']]]);
-});
-
-Deno.test("a quote seems to start a string after a separator, or if its text runs into the next word", () => {
-  const startsString = (line: string): boolean => strayQuoteOf(line)?.startsString ?? false;
-  const opening = ['put a B="c', "“a", 'put a b"c d'];
-  const others = ['cas a 12" 14', 'put a b"c --json', "# “a", `put a '“'`, 'put a b=\\"c'];
-  assertEquals([...opening, ...others].filter(startsString), opening);
 });
 
 for (
