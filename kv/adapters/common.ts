@@ -3,8 +3,7 @@
  *
  * @module
  */
-import { checkOf } from "../client/checks.ts";
-import { invalidArgument } from "../client/errors.ts";
+import { assertClerk, checkOf } from "../client/checks.ts";
 import type { KeyCalls } from "../client/key_calls.ts";
 import { maxKeyTtlMs } from "../limits.ts";
 import type { Value } from "../values.ts";
@@ -23,9 +22,7 @@ const check = checkOf<AdapterOptions>({ prefix: "string" });
 
 /** Checks the arguments of the function `call`, and returns its prefix. */
 export function checkedPrefix(call: string, clerk: KeyCalls, options: AdapterOptions, defaultPrefix: string): string {
-  if (typeof clerk?.getWithVersion !== "function") {
-    throw invalidArgument(`Cannot call ${call}: the first argument is not a client; give a Clerk or a ShardClerk`);
-  }
+  assertClerk(call, clerk);
   check.assert(call, options);
   return options.prefix ?? defaultPrefix;
 }

@@ -3,9 +3,8 @@
  *
  * @module
  */
-import type { ClerkInternals } from "../client/internals.ts";
 import { type CallOptions, ClerkError, type KeyCalls } from "../client/mod.ts";
-import { checkedTimeout, defaultTimeoutMs } from "../client/options.ts";
+import { checkedTimeout } from "../client/options.ts";
 import { within } from "../../raft/common/async/waiting.ts";
 
 /** A call in progress. */
@@ -16,9 +15,6 @@ export interface Call {
   /** Waits for `work`, which goes on if the wait ends first. `timeoutReason` then completes the error's message. */
   wait<Result>(work: Promise<Result>, timeoutReason: string): Promise<Result>;
 }
-
-/** A stand-in for a Clerk has none of these. */
-export const internalsOf = (clerk: KeyCalls): ClerkInternals => clerk as unknown as ClerkInternals;
 
 /** Returns a function that gives each Clerk a map. Its handles share that: an app may make one for each request. */
 export function mapsByClerk<Item>(): (clerk: KeyCalls) => Map<string, Item> {
@@ -31,7 +27,7 @@ export function mapsByClerk<Item>(): (clerk: KeyCalls) => Map<string, Item> {
 
 /** Without `timeoutMs`, the Clerk's timeout applies: to the whole call, or if it `isLong`, to each request. */
 export function startCall(clerk: KeyCalls, { timeoutMs, signal }: CallOptions, isLong = false): Call {
-  const requestMs = checkedTimeout(timeoutMs ?? internalsOf(clerk).defaultTimeoutMs ?? defaultTimeoutMs);
+  const requestMs = checkedTimeout(timeoutMs ?? clerk["defaultTimeoutMs"]);
   const endMs = clerk.clock.monotonicMs() + (isLong ? timeoutMs ?? Infinity : requestMs);
   const remainingMs = (): number => Math.ceil(endMs - clerk.clock.monotonicMs());
   const errorOf = (timeoutReason: string): ClerkError =>

@@ -12,10 +12,9 @@
  */
 import { checks } from "../checks.ts";
 import { ClerkError } from "../errors.ts";
-import type { ClerkInternals } from "../internals.ts";
 import { closedError, type Lifetime, whenGone } from "../lifetime.ts";
 import type { CallOptions, InternalCallOptions } from "../options.ts";
-import { RenewalRounds } from "./renewal_rounds.ts";
+import type { RenewalRounds } from "./renewal_rounds.ts";
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 import type { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { Closing } from "../../../raft/common/async/closing.ts";
@@ -41,9 +40,9 @@ export const closedReason = "its client was closed";
 interface RenewedLeaseOptions {
   readonly clock: Clock;
   /** The lifetime of the client that renews the lease. */
-  readonly lifetime: Lifetime | undefined;
-  /** The rounds of that client. Without them, the lease is renewed alone. */
-  readonly rounds: RenewalRounds | undefined;
+  readonly lifetime: Lifetime;
+  /** The rounds of that client. */
+  readonly rounds: RenewalRounds;
   /** The lock that the lease belongs to, if any. */
   readonly lock?: string;
   /** The duration of the lease, in milliseconds. Each renewal restarts it. */
@@ -63,7 +62,6 @@ interface RenewedLeaseOptions {
 /** A held lease. It is renewed until it is released or lost. */
 export abstract class RenewedLease implements AsyncDisposable {
   readonly #options: RenewedLeaseOptions;
-  readonly #rounds: RenewalRounds;
   readonly #lost = new AbortController();
   /** When the lease expires unless it is renewed, in monotonic milliseconds. */
   #expiresAtMs: number;
@@ -87,11 +85,10 @@ export abstract class RenewedLease implements AsyncDisposable {
    */
   constructor(options: RenewedLeaseOptions) {
     this.#options = options;
-    this.#rounds = options.rounds ?? new RenewalRounds(() => options.clock);
     this.#expiresAtMs = options.sentAtMs + options.durationMs;
     this.#renewAfter(options.sentAtMs, renewalShare * options.durationMs);
-    this.#leaveServer = options.lifetime?.server?.onGone(() => this.#lose("its server was closed"));
-    if (options.lifetime !== undefined) this.#leaveClient = options.lifetime.onEnd(() => this.#onClose());
+    this.#leaveServer = options.lifetime.server?.onGone(() => this.#lose("its server was closed"));
+    this.#leaveClient = options.lifetime.onEnd(() => this.#onClose());
   }
 
   /** Whether the lease is still held, according to this client's clock. */
@@ -168,7 +165,7 @@ export abstract class RenewedLease implements AsyncDisposable {
 
   #renewAfter(sinceMs: number, delayMs: number): void {
     const schedule = { dueMs: sinceMs + delayMs, toleranceMs: earlyShare * delayMs, lock: this.#options.lock };
-    this.#timer = this.#rounds.join(schedule, () => void this.#renew());
+    this.#timer = this.#options.rounds.join(schedule, () => void this.#renew());
   }
 
   async #renew(): Promise<void> {
@@ -177,7 +174,7 @@ export abstract class RenewedLease implements AsyncDisposable {
     const timeoutMs = this.#expiresAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("the lease has expired");
     // Combining signals would be much of the cost of a renewal.
-    using gone = lifetime?.server === undefined ? null : whenGone(lifetime.server);
+    using gone = lifetime.server === undefined ? null : whenGone(lifetime.server);
     try {
       const isHeld = await renew({ timeoutMs, scope, signal: gone?.signal, isBookkeeping: true });
       if (this.#hasEnded) return;
@@ -220,12 +217,10 @@ export abstract class RenewedLease implements AsyncDisposable {
 }
 
 /** The part of a Clerk that a lease uses. */
-export interface LeaseClerk {
-  /** The clock that measures the lease. */
+interface LeaseClerk {
   readonly clock: Clock;
-  /** See `Clerk.keepLeaseAlive`. */
+  readonly lifetime: Lifetime;
   keepLeaseAlive(lease: number, options?: CallOptions): Promise<void>;
-  /** See `Clerk.revokeLease`. */
   revokeLease(lease: number, options?: CallOptions): Promise<number>;
 }
 
@@ -239,12 +234,23 @@ export class HeldLease extends RenewedLease {
   /** How long the lease lasts without a renewal, in milliseconds. */
   readonly ttlMs: number;
 
-  /** Created by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds. */
-  constructor(clerk: LeaseClerk, id: number, ttlMs: number, sentAtMs: number, scope?: ClusterScope) {
+  /**
+   * Created by `Clerk.lease`. `sentAtMs` is when the lease was requested, in monotonic milliseconds.
+   *
+   * @internal
+   */
+  constructor(
+    clerk: LeaseClerk,
+    rounds: RenewalRounds,
+    id: number,
+    ttlMs: number,
+    sentAtMs: number,
+    scope?: ClusterScope,
+  ) {
     super({
       clock: clerk.clock,
-      lifetime: (clerk as ClerkInternals).lifetime,
-      rounds: (clerk as ClerkInternals).renewalRounds,
+      lifetime: clerk.lifetime,
+      rounds,
       durationMs: ttlMs,
       sentAtMs,
       scope,

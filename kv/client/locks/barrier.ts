@@ -14,7 +14,7 @@
  *
  * @module
  */
-import { checks } from "../checks.ts";
+import { assertClerk, checks } from "../checks.ts";
 import type { Clerk } from "../clerk.ts";
 import { ClerkError } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
@@ -62,7 +62,7 @@ export class Barrier {
 
   /** Creates a participant of the barrier `name`. The barrier opens when `participants` participants have entered. */
   constructor(clerk: Clerk, name: string, participants: number) {
-    checks.call.assertArguments("new Barrier()", { clerk: [clerk, "object"] });
+    assertClerk("new Barrier()", clerk);
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);
     if (!Number.isSafeInteger(participants) || participants < 1) {

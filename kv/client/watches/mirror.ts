@@ -13,6 +13,7 @@ import { copyOfValue, type Value, valuesEqual } from "../../values.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
 import { type Clock, SharedTimer, type Timer } from "../../../raft/common/ports/clock.ts";
 import { messageOf } from "../../../raft/common/errors/errors.ts";
+import { closeRejection } from "../../../raft/common/arguments.ts";
 
 /** Settings of `Clerk.mirror`. `timeoutMs` limits the first read of the keys, and `signal` also closes the mirror. */
 export interface MirrorOptions extends CallOptions {
@@ -143,7 +144,7 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
 
   /** Stops following the store. The contents stay readable. */
   async close(): Promise<void> {
-    await this.#watch.return();
+    await (closeRejection(arguments) ?? this.#watch.return());
     await this.#following;
   }
 

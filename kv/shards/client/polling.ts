@@ -3,7 +3,6 @@
  *
  * @module
  */
-import type { ClerkInternals } from "../../client/internals.ts";
 import type { CallOptions } from "../../client/options.ts";
 import { closedError } from "../../client/lifetime.ts";
 import { pause, type SharedDeadline, type WaitingClient } from "../../client/shared_time.ts";
@@ -29,7 +28,7 @@ export async function sleepBetweenPolls(
   const remainingMs = sinceMs + timeoutMs - client.clock.monotonicMs();
   const isLate = remainingMs <= settlePollMs + pollMs;
   await pause(client, isLate ? Math.max(0, remainingMs) : settlePollMs, signal);
-  if ((client as ClerkInternals).lifetime?.hasEnded) throw closedError("wait for the groups");
+  if (client.lifetime.hasEnded) throw closedError("wait for the groups");
   return isLate || signal?.aborted === true;
 }
 

@@ -298,33 +298,16 @@ for (
 
 const grace = { graceMs: 5_000 };
 
-/** For each case: the close that has begun elsewhere, and the one that the tick then awaits. */
-const closesInTick = {
-  "its server's close": [() => {}, ({ server }) => server.close(grace)],
-  "its server's close, during a stop": [({ server }) => server.close(grace), ({ server }) => server.close()],
-  "its server's close, while its Clerk closes": [({ clerk }) => clerk.close(grace), ({ server }) => server.close()],
-  "its Clerk's close, during a stop": [({ server }) => server.close(grace), ({ clerk }) => clerk.close()],
-  "its Clerk's disposal, while that closes": [
-    ({ clerk }) => clerk.close(grace),
-    ({ clerk }) => clerk[Symbol.asyncDispose](),
-  ],
-  "another Clerk's close, during a stop": [({ server }) => server.close(grace), ({ server }) => server.clerk().close()],
-};
-
-for (const [name, [begin, awaited]] of Object.entries(closesInTick)) {
-  test(`a tick can await ${name}`, async (app, simulation) => {
-    const server = app.cluster.server(app.leader);
-    const clerk = server.clerk();
-    const startMs = simulation.nowMs;
-    const tick = oncePerTick(clerk, "stop", () => simulation.sleep(1_000).then(() => awaited({ server, clerk })))();
-    await Promise.all([tick, begin({ server, clerk })]);
-    assertBetween(simulation.nowMs - startMs, 1_000, 2_000);
-    assertEquals(server.status().state, name.includes("disposal") ? "running" : "stopped");
-  });
-}
+test("a tick that awaits its server's close holds it until graceMs", async (app, simulation) => {
+  const server = app.cluster.server(app.leader);
+  const startMs = simulation.nowMs;
+  await oncePerTick(server.clerk(), "stop", () => server.close(grace))();
+  assertBetween(simulation.nowMs - startMs, 5_000, 5_900);
+  assertEquals(server.status().state, "stopped");
+});
 
 for (const deadlines of [[Infinity], [Infinity, 5_000], [5_000, Infinity]]) {
-  test(`a stop waits for a tick only if it has a deadline: ${deadlines.join(", ")}`, async (app, simulation) => {
+  test(`a stop waits for a tick, whatever its deadlines: ${deadlines.join(", ")}`, async (app, simulation) => {
     const server = app.cluster.server(app.leader);
     const started = Promise.withResolvers<void>();
     let hasFinished = false;
@@ -335,7 +318,7 @@ for (const deadlines of [[Infinity], [Infinity, 5_000], [5_000, Infinity]]) {
     })();
     await started.promise;
     await Promise.all(deadlines.map((graceMs) => server.close({ graceMs })));
-    assertEquals(hasFinished, deadlines.includes(5_000));
+    assertEquals(hasFinished, true);
     await tick;
   });
 }

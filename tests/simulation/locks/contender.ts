@@ -3,8 +3,9 @@
  *
  * @module
  */
-import { Clerk, ClerkError, type HeldLock, Lock, type LockClerk } from "../../../kv/mod.ts";
+import { Clerk, ClerkError, type HeldLock, Lock } from "../../../kv/mod.ts";
 import type { CallOptions } from "../../../kv/client/options.ts";
+import { poll } from "../../../kv/client/shared_time.ts";
 import { sleep } from "../../../raft/common/ports/clock.ts";
 import type { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { Violation } from "../checks/violation.ts";
@@ -25,28 +26,23 @@ export class Contender {
   readonly name: string;
   readonly clerk: Clerk;
   readonly #contest: Contest;
-  readonly #lockClerk: LockClerk;
+  readonly #isPolling: boolean;
 
-  /**
-   * Starts the process `name`. With `isPolling`, the program polls for the lock instead of joining its queue.
-   */
+  /** Starts the process `name`. With `isPolling`, the program polls for the lock instead of joining its queue. */
   constructor(contest: Contest, name: string, isPolling = false) {
     this.name = name;
     this.#contest = contest;
-    const clerk = this.clerk = new Clerk(contest.addresses, contest.simulation.process(name).start());
-    this.#lockClerk = !isPolling ? clerk : {
-      clock: clerk.clock,
-      random: clerk.random,
-      acquireLock: clerk.acquireLock.bind(clerk),
-      renewLock: clerk.renewLock.bind(clerk),
-      releaseLock: clerk.releaseLock.bind(clerk),
-      lockState: clerk.lockState.bind(clerk),
-    };
+    this.clerk = new Clerk(contest.addresses, contest.simulation.process(name).start());
+    this.#isPolling = isPolling;
   }
 
   /** Acquires the lock, and checks that no other program believes that it holds the lock. */
   async acquire(leaseMs: number, options: CallOptions = {}): Promise<HeldLock> {
-    const held = await new Lock(this.#lockClerk, lockName, { leaseMs }).acquire(options);
+    const lock = new Lock(this.clerk, lockName, { leaseMs });
+    const polling = { ...options, attempt: "acquire the lock", timeoutReason: "it is held" };
+    const held = this.#isPolling
+      ? await poll(this.clerk, polling, async (limits) => await lock.tryAcquire(limits) ?? undefined)
+      : await lock.acquire(options);
     const { holders } = this.#contest;
     const other = holders.find((holder) => holder.held.isHeld);
     if (other !== undefined && held.isHeld) {

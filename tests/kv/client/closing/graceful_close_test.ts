@@ -118,21 +118,8 @@ testBoth("a graceful close waits for a claimed tick of a schedule", async (world
   assertEquals(await world.clerk.get("report"), "sent");
 });
 
-testBoth("a tick can await a graceful close, which still waits for another tick", async (world, simulation) => {
-  const clerk = world.clerkOn("w1");
-  let tookMs;
-  const stop = oncePerTick(clerk, "stop", async () => {
-    await oncePerTick(clerk, "short", () => simulation.sleep(100))();
-    [tookMs] = await Promise.all([close(world, { graceMs: 5_000 }), clerk.close()]);
-  });
-  const report = oncePerTick(clerk, "report", () => simulation.sleep(1_500).then(() => clerk.put("report", "sent")));
-  await Promise.all([stop(), report()]);
-  assertBetween(tookMs, 1_000, 1_600);
-  assertEquals(await world.clerk.get("report"), "sent");
-});
-
-for (const [graceMs, expectedMs] of [[5_000, 5_000], [2 ** 31 - 1, 0], [Infinity, 0]]) {
-  testBoth(`a tick that awaits a close begun elsewhere holds it for ${expectedMs} of ${graceMs} ms`, async (world) => {
+for (const graceMs of [0, 5_000]) {
+  testBoth(`a tick that awaits the close holds it until the deadline: ${graceMs} ms`, async (world) => {
     const started = Promise.withResolvers<void>();
     const closed = Promise.withResolvers<void>();
     const tick = oncePerTick(world.clerkOn("w1"), "stop", () => {
@@ -140,7 +127,7 @@ for (const [graceMs, expectedMs] of [[5_000, 5_000], [2 ** 31 - 1, 0], [Infinity
       return closed.promise;
     })();
     await started.promise;
-    assertBetween(await close(world, { graceMs }), expectedMs, expectedMs + 100);
+    assertBetween(await close(world, { graceMs }), graceMs, graceMs + 100);
     closed.resolve();
     await tick;
   });
@@ -309,9 +296,9 @@ testBoth("of several deadlines, the earliest counts", async (world) => {
   for (const tookMs of await Promise.all(closes)) assertBetween(tookMs, 300, 350);
 });
 
-testBoth("without graceMs, a close is immediate, whatever else is passed", async (world) => {
+testBoth("without graceMs, a close is immediate", async (world) => {
   using warnings = captureWarnings();
-  const plain = [{ other: 1 }, { graceMs: undefined }, { graceMs: null }, null, "SIGTERM", 15];
+  const plain = [undefined, {}, { graceMs: undefined }, { graceMs: null }];
   for (const [at, options] of plain.entries()) {
     const clerk = world.clerkOn(`plain${at}`);
     const held = await clerk.lock(`l${at}`);

@@ -1,14 +1,27 @@
 import { assertEquals } from "@std/assert";
 import { ClerkError } from "../../../../kv/client/errors.ts";
 import { HeldLease } from "../../../../kv/client/leases/renewed_lease.ts";
+import { RenewalRounds } from "../../../../kv/client/leases/renewal_rounds.ts";
+import { Lifetime } from "../../../../kv/client/lifetime.ts";
 import { stillClock } from "../../../raft/storage/samples.ts";
 import { ManualClock } from "../../../support/manual_clock.ts";
+
+function leaseOf(calls, ttlMs: number): HeldLease {
+  const { clock } = calls;
+  return new HeldLease(
+    { ...calls, lifetime: new Lifetime() },
+    new RenewalRounds(() => clock),
+    1,
+    ttlMs,
+    clock.monotonicMs(),
+  );
+}
 
 Deno.test("isHeld turns false 2 ms before the lease ends, because cluster time is rounded", () => {
   let nowMs = 0;
   const clock = { ...stillClock, monotonicMs: () => nowMs };
   const unanswered = () => new Promise<never>(() => {});
-  const lease = new HeldLease({ clock, keepLeaseAlive: unanswered, revokeLease: unanswered }, 1, 1_000, 0);
+  const lease = leaseOf({ clock, keepLeaseAlive: unanswered, revokeLease: unanswered }, 1_000);
   nowMs = 997.9;
   assertEquals(lease.isHeld, true);
   nowMs = 998;
@@ -25,7 +38,7 @@ for (const outcome of ["succeeds", "finds the lease revoked"]) {
       return renewal.promise;
     };
     const clerk = { clock, keepLeaseAlive, revokeLease: () => Promise.resolve(0) };
-    const lease = new HeldLease(clerk, 1, 3_000, clock.monotonicMs());
+    const lease = leaseOf(clerk, 3_000);
     await clock.advance(1_500);
     assertEquals([renewals, await lease.release()], [1, true]);
     if (outcome === "succeeds") renewal.resolve();

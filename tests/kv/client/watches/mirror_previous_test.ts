@@ -1,6 +1,6 @@
 /** The previous values that a mirror reports, for scripted changes. */
 import { assertEquals } from "@std/assert";
-import type { Lifetime } from "../../../../kv/client/lifetime.ts";
+import { Lifetime } from "../../../../kv/client/lifetime.ts";
 import { Mirror } from "../../../../kv/client/watches/mirror.ts";
 import { Watch, type WatchOptions, type WatchSource, type WatchTarget } from "../../../../kv/client/watches/watch.ts";
 import type { WatchReading } from "../../../../kv/state/watches.ts";
@@ -33,10 +33,11 @@ Deno.test("mirror: reports the values from before each command or snapshot", asy
     },
     progress: () => ({ dueMs: Infinity, index: null }),
   };
-  const watch = (target: WatchTarget, options: WatchOptions) => new Watch(() => source, target, options);
+  const watch = (target: WatchTarget, options: WatchOptions) =>
+    new Watch(() => source, target, options, new Lifetime());
   const reports: unknown[] = [];
   await using mirror = await Mirror.open(
-    { clock: new ManualClock(), lifetime: {} as Lifetime, watch },
+    { clock: new ManualClock(), lifetime: new Lifetime(), watch },
     { prefix: "" },
     {
       onChange: (keys, previous) => reports.push([keys.join(), Object.fromEntries(previous)]),

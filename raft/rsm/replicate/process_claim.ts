@@ -1,11 +1,11 @@
 /**
- * Ties a node to the process that hosts it. This module detects when a hot reload starts the same node a second time.
+ * Detects when a hot reload starts the same node a second time in one process.
  *
  * @module
  */
-import { StateError } from "../state/copy.ts";
-import type { NodeOptions } from "../../../server/open.ts";
-import { absolutePath } from "../../../common/platform/paths.ts";
+import { StateError } from "./state/copy.ts";
+import type { NodeOptions } from "../../server/open.ts";
+import { absolutePath } from "../../common/platform/paths.ts";
 
 /** The nodes of this process by data directory. The map is global, so that it survives a hot reload of this module. */
 const nodes: Map<string, string> = Reflect.get(globalThis, Symbol.for("balsa.nodes")) ?? new Map();

@@ -1,7 +1,7 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
-import { MemoryPlatform, replicate } from "../../../../../mod.ts";
-import { until } from "../../../../support/until.ts";
+import { MemoryPlatform, replicate } from "../../../../mod.ts";
+import { until } from "../../../support/until.ts";
 
 const cases = [
   { name: "is printed if nothing listens", listeners: {}, reports: 1 },
