@@ -29,12 +29,12 @@ const thresholds = defineThresholds("kvWatchSet", {
   ownPolls: { normal: 8, tiny: 0 },
 });
 
-/** How long watches poll alone after a set's poll has failed, as it does at earlier releases, in milliseconds. */
+/** How long watches poll alone after a set's poll has failed, in milliseconds. */
 const fallbackMs = 60_000;
 
 /**
  * Watches also poll alone once this many sets in a row were lost before their first answer. A lost reply explains one,
- * but a server of release 0.4 drops every set that spans both prefixes of an access token.
+ * but a server that drops every set would otherwise be asked again for ever.
  */
 const maxLostSets = 3;
 

@@ -243,7 +243,9 @@ const programs = {
     });
     const { signal } = new AbortController();
     const todos: Todo[] = await app.call.add({ text: "", done: false, tags: [] }, { timeoutMs: 100, signal });
-    const numbers: number[] = await Promise.all([1, 2].map(app.call.count));
+    // @ts-expect-error `map` would pass the index as the options.
+    void (() => [1, 2].map(app.call.count));
+    const numbers: number[] = await Promise.all([1, 2].map((by) => app.call.count(by)));
     numbers.push(await app.call.next(), await app.call.next(undefined, { signal }));
     // @ts-expect-error: the argument has the wrong type.
     await app.call.count("1");
