@@ -4,7 +4,9 @@
  * @module
  */
 import { execFileSync, spawnSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
+import { mkdirSync } from "node:fs";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import { commits } from "./releases.ts";
 
 export const root: string = fileURLToPath(new URL("../..", import.meta.url));
@@ -36,4 +38,12 @@ export function needingHistory(release: string): { test(name: string, fn: Deno.T
 export function checkOut(repository: string, commit: string, paths: readonly string[], directory: string): void {
   git(directory, "clone", "--shared", "--no-checkout", "--config", "core.autocrlf=false", repository, ".");
   git(directory, "checkout", commit, "--", ...paths);
+}
+
+/** Checks out the library of a release below `parent`, and returns the URL of its folder, without a final slash. */
+export function sourcesOf(release: string, parent: string): string {
+  const directory = join(parent, `balsa-${release}`);
+  mkdirSync(directory);
+  checkOut(root, commitOf(release), ["mod.ts", "raft", "kv", "mapreduce"], directory);
+  return pathToFileURL(directory).href;
 }

@@ -10,6 +10,7 @@ import { until } from "../support/until.ts";
 import { unpackBundle } from "./bundle.ts";
 import { needingHistory } from "./history.ts";
 import { alike, importRelease } from "./released_machine.ts";
+import { lastRelease } from "./releases.ts";
 
 const sizes = [199, 200, 201, 1_000, 8_191, 8_192, 8_193, 100_000, current.maxValueBytes];
 const values = scripts.flatMap((sample) => sizes.map((bytes) => textOfBytes(sample, bytes)));
@@ -29,10 +30,10 @@ needingHistory("0.14.0").test("releases: text in many scripts gives the snapshot
   alike(machines, (machine) => Array.from(machine.snapshot(), (slice) => slice.slice()));
 });
 
-Deno.test("releases: a cluster with a node of 0.14.0 agrees on text, and each release reads the other's files", async () => {
+Deno.test(`releases: a cluster with a node of ${lastRelease} agrees on text, and each release reads the other's files`, async () => {
   using _ = setThresholds(packing);
   await using cluster = new InProcessCluster(2, { maxRaftState: 4 * 2 ** 20, onEvent() {} });
-  const released: typeof current = await import(await unpackBundle("0.14.0", cluster.directory));
+  const released: typeof current = await import(await unpackBundle(cluster.directory));
   const hashes = new Set<string>();
   for (const [first, second] of [[current, released], [released, current]]) {
     await Promise.all([cluster.start("n1", {}, first.KvServer), cluster.start("n2", {}, second.KvServer)]);

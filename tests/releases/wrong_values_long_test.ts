@@ -3,13 +3,14 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { KvServer } from "../../mod.ts";
 import { run, StoppedStore } from "../shell/cli/stopped_store.ts";
-import { type Bundle, unpackBundle } from "./bundle.ts";
+import type { Bundle } from "./bundle.ts";
+import { needingHistory, sourcesOf } from "./history.ts";
 
 const review = "Заказ доставлен вовремя, всем рекомендую ".repeat(8).trim();
 const orders = 33_000;
 
 async function corrupt({ root, dataDir }: StoppedStore, formerValue: string | null): Promise<void> {
-  const release: Bundle = await import(await unpackBundle("0.9.0", root));
+  const release: Bundle = await import(`${sourcesOf("0.9.0", root)}/mod.ts`);
   const encodeInto = TextEncoder.prototype.encodeInto.bind(new TextEncoder());
   const { length } = new TextEncoder().encode(review);
   using _early = stub(TextEncoder.prototype, "encodeInto", (text, target) => {
@@ -25,8 +26,10 @@ async function corrupt({ root, dataDir }: StoppedStore, formerValue: string | nu
   for (let round = 0; round < 30; round++) await clerk.put("upload", "x".repeat(1e6));
 }
 
+const history = needingHistory("0.9.0");
+
 for (const [name, formerValue, end] of [["NULs", null, "\0\0"], ["invalid UTF-8", `+${review}`, "??"]] as const) {
-  Deno.test(`releases: the commands that the error names recover a store in which 0.9.0 left ${name}`, async () => {
+  history.test(`releases: the commands that the error names recover a store in which 0.9.0 left ${name}`, async () => {
     using store = new StoppedStore();
     const start = () => KvServer.start({ dataDir: store.dataDir, listen: "none", onEvent() {} });
     const commandsIn = (text: string) => [...text.matchAll(/`balsa ([^`]+)`/g)].map(([, line]) => line!.split(" "));

@@ -1,10 +1,8 @@
 /**
- * Fake releases, built from copies of the current sources. The next release adds an operation. The previous release
- * supports only a lower cluster version.
+ * A fake next release, built from a copy of the current sources. It adds an operation and a cluster version.
  *
  * @module
  */
-import { keepVersionsSince } from "../../../kv/version.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { type Edit, patched } from "../../simulation/mutants/mutant.ts";
 
@@ -50,14 +48,12 @@ try {
 }
 `;
 
-const versionEdit = (version: number): Edit => ({
-  file: "raft/core/version.ts",
-  find: `currentVersion = ${currentVersion};`,
-  replace: `currentVersion = ${version};`,
-});
-
-const nextEdits: readonly Edit[] = [
-  versionEdit(currentVersion + 1),
+const edits: readonly Edit[] = [
+  {
+    file: "raft/core/version.ts",
+    find: `currentVersion = ${currentVersion};`,
+    replace: `currentVersion = ${currentVersion + 1};`,
+  },
   {
     file: "kv/operations/mod.ts",
     find: "const all = {",
@@ -71,32 +67,23 @@ const nextEdits: readonly Edit[] = [
 ];
 
 /** A patched copy of the sources. */
-export class OtherRelease implements AsyncDisposable {
+export class NextRelease implements AsyncDisposable {
   /** The root of the copy. */
   readonly directory: string;
 
-  /** To create an instance, use {@link previous} or `NextRelease.make`. */
-  protected constructor(directory: string) {
+  private constructor(directory: string) {
     this.directory = directory;
   }
 
-  /**
-   * Creates an earlier release, in which the version number of a key restarts when the key is deleted and recreated.
-   */
-  static async previous(): Promise<OtherRelease> {
-    const release = new OtherRelease(await Deno.makeTempDir({ prefix: "balsa-previous-" }));
-    await release.copySources([
-      versionEdit(keepVersionsSince - 1),
-      { file: "kv/operations/mod.ts", find: "\n  keepVersions,\n", replace: "\n" },
-    ]);
+  /** Copies the sources and adds the new operation. */
+  static async make(): Promise<NextRelease> {
+    const release = new NextRelease(await Deno.makeTempDir({ prefix: "balsa-next-" }));
+    for (const folder of ["raft", "kv", "mapreduce", "shell"]) await release.#copy(folder);
+    await release.#write("mod.ts", await Deno.readTextFile(new URL("mod.ts", root)));
+    for (const edit of edits) await release.#write(edit.file, patched(await release.#read(edit.file), edit));
+    await release.#write("kv/operations/greet.ts", operation);
+    await release.#write("greet.ts", program);
     return release;
-  }
-
-  /** Copies the sources and applies `edits`. */
-  protected async copySources(edits: readonly Edit[]): Promise<void> {
-    for (const folder of ["raft", "kv", "mapreduce", "shell"]) await this.#copy(folder);
-    await this.write("mod.ts", await Deno.readTextFile(new URL("mod.ts", root)));
-    for (const edit of edits) await this.write(edit.file, patched(await this.#read(edit.file), edit));
   }
 
   /** Rewrites a command line so that it runs this release instead of the checkout. */
@@ -117,26 +104,13 @@ export class OtherRelease implements AsyncDisposable {
     return Deno.readTextFile(`${this.directory}/${file}`);
   }
 
-  /** Writes a file of the copy. */
-  protected write(file: string, text: string): Promise<void> {
+  #write(file: string, text: string): Promise<void> {
     return Deno.writeTextFile(`${this.directory}/${file}`, text);
   }
 
   /** Removes the copy. */
   async [Symbol.asyncDispose](): Promise<void> {
     await Deno.remove(this.directory, { recursive: true });
-  }
-}
-
-/** The next release. */
-export class NextRelease extends OtherRelease {
-  /** Copies the sources and adds the new operation. */
-  static async make(): Promise<NextRelease> {
-    const release = new NextRelease(await Deno.makeTempDir({ prefix: "balsa-next-" }));
-    await release.copySources(nextEdits);
-    await release.write("kv/operations/greet.ts", operation);
-    await release.write("greet.ts", program);
-    return release;
   }
 
   /** Calls the new operation, and returns its result or its error as a string. */

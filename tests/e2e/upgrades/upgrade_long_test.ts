@@ -1,10 +1,9 @@
 /** Tests a rolling upgrade and a rollback under load, with real processes of two releases. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import { keepVersionsSince } from "../../../kv/version.ts";
 import type { KvStatus } from "../../../mod.ts";
 import { currentVersion } from "../../../raft/core/version.ts";
 import { nodeCommandLine } from "../../../shell/process/node_settings.ts";
-import { NextRelease, OtherRelease } from "./next_release.ts";
+import { NextRelease } from "./next_release.ts";
 import { ProcessCluster } from "../../support/process_cluster.ts";
 import { until } from "../../support/until.ts";
 
@@ -123,76 +122,40 @@ Deno.test("during a rolling upgrade with one rollback, no call fails, and a new 
   );
 });
 
-Deno.test("an upgraded store enables monotonic key versions once all nodes have run the new release for a while, and until then a node can be rolled back", async () => {
-  await using previous = await OtherRelease.previous();
-  const old = new Set(["n1", "n2", "n3"]);
+Deno.test("a cluster switches its version once all nodes have run the next release for a while, and until then a node can be rolled back", async () => {
+  await using next = await NextRelease.make();
+  const upgraded = new Set<string>();
   await using nodes = ProcessCluster.start({
-    commandLine: (settings) =>
-      old.has(settings.id)
-        ? previous.commandLine(nodeCommandLine(settings))
-        : nodeCommandLine({ ...settings, upgradeAfterMs: 4_000 }),
+    commandLine: (settings) => {
+      const args = nodeCommandLine({ ...settings, upgradeAfterMs: 4_000 });
+      return upgraded.has(settings.id) ? next.commandLine(args) : args;
+    },
   });
-  await using clerk = nodes.client();
-  /**
-   * Deletes and recreates a key. Returns the key's new version, and the outcome of a conditional put that expects the
-   * version from before the delete.
-   */
-  const recreated = async (): Promise<readonly [version: number, outcome: string]> => {
-    for (let i = 0; i < 3; i++) await clerk.put("key", "old");
-    const { version: before } = await clerk.getWithVersion("key");
-    await clerk.delete("key");
-    for (let i = 0; i < before; i++) await clerk.put("key", "new");
-    const { version } = await clerk.getWithVersion("key");
-    return [version, (await clerk.putIfVersion("key", "overwritten", before)).kind];
-  };
   await nodes.leader();
   const load = new Load(nodes);
-  const [older, newer] = [keepVersionsSince - 1, currentVersion];
-  assertEquals(await recreated(), [3, "ok"], "versions restart after a delete");
+  const [older, newer] = [currentVersion, currentVersion + 1];
 
   for (const id of ["n1", "n2"]) {
-    old.delete(id);
+    upgraded.add(id);
     await restart(nodes, id);
   }
-  old.add("n2");
+  upgraded.delete("n2");
   await restart(nodes, "n2");
   assertEquals((await statusOf(nodes, "n2")).waiting, "", "a rollback is still possible");
-  await clerk.delete("key");
-  assertEquals(await recreated(), [3, "ok"], "versions restart after a delete in a mixed cluster");
   for (const id of ["n2", "n3"]) {
-    old.delete(id);
+    upgraded.add(id);
     await restart(nodes, id);
   }
-  assertEquals(
-    await versionsOf(nodes),
-    nodes.ids.map(() => [currentVersion, older]),
-    "the cluster version has not been raised yet",
-  );
-  const read = await clerk.getWithVersion("key");
-  await clerk.delete("key");
+  assertEquals(await versionsOf(nodes), nodes.ids.map(() => [newer, older]), "the delay has not passed yet");
   await until(
     "the new version to be in use",
     async () => (await versionsOf(nodes)).every(([, version]) => version === newer),
   );
-  // Monotonic key versions, which do not restart after a delete, are enabled by a separate log entry. That entry
-  // immediately follows the change of the cluster version.
-  await until("monotonic key versions", async () => {
-    await clerk.put("probe", "");
-    const { version } = await clerk.getWithVersion("probe");
-    await clerk.delete("probe");
-    return version > 1;
-  });
-  await clerk.put("key", "new");
-  assertEquals((await clerk.putIfVersion("key", "overwritten", read.version)).kind, "versionMismatch");
-  const [version, outcome] = await recreated();
-  assert(version > 3 && outcome === "versionMismatch", `${version} ${outcome}`);
   await load.stop();
 
   // The state is equal on all nodes, and survives a restart.
   for (const id of nodes.ids) await restart(nodes, id);
-  await clerk.delete("key");
-  await clerk.put("key", "last");
-  assert((await clerk.getWithVersion("key")).version > version);
+  assertMatch(await next.greet("greeted", nodes.addresses), /^\d+$/);
   await until("equal replicas", async () => {
     const states = await Promise.all(nodes.ids.map((id) => statusOf(nodes, id)));
     return new Set(states.map(({ lastApplied, hash }) => `${lastApplied} ${hash}`)).size === 1;

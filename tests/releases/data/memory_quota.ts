@@ -8,24 +8,23 @@
  * @module
  */
 import { until } from "../../support/until.ts";
-import { address, type Checkout, coverBySnapshot, soleNode, type Stage, stageOptions, stages } from "./stages.ts";
+import { address, type Checkout, coverBySnapshot, soleNode, stageOptions, stages } from "./stages.ts";
 
 /** Exceeds a quota of 1 MiB in memory, where each character takes two bytes, but not in UTF-8. */
 const wideValue = "漢".padEnd(700_000, "a");
 
 /**
- * Writes a store and a sharded store to `quota/SWITCHED`. If `switched` is "snapshot", they count memory from the
- * start. Otherwise they start with cluster version 6, and their logs contain `countMemory`.
+ * Writes a store and a sharded store to `quota/snapshot`; they count memory from the start. The archives up to 0.15.0
+ * also have `quota/log`, whose stores began with cluster version 6, so that their logs contain `countMemory`.
  */
-async function writeStores({ balsa }: Checkout, out: string, switched: Stage): Promise<void> {
+export async function writeMemoryQuotas({ balsa }: Checkout, out: string): Promise<void> {
   const { Clerk, ClerkError, KvServer, realPlatform, ShardClerk, ShardController, ShardServer } = balsa;
   const controllers = [address(17)];
   for (const stage of stages) {
-    const version = switched === "log" && stage === "snapshot" ? { version: 6 } : {};
     // A tiny heap gives the smallest quota, 1 MiB.
-    const options = { ...stageOptions(stage, { ...realPlatform, ...version, heapLimitBytes: 1 }), upgradeAfterMs: 0 };
+    const options = stageOptions(stage, { ...realPlatform, heapLimitBytes: 1 });
     const node = (id: string, n: number) => (
-      { ...soleNode(id, n), ...options, dataDir: `${out}/quota/${switched}/${id}` }
+      { ...soleNode(id, n), ...options, dataDir: `${out}/quota/snapshot/${id}` }
     );
     await using store = await KvServer.start(node("n1", 16));
     await using _controller = await KvServer.start({ ...node("c1", 17), clusterName: "shard-controller" });
@@ -48,9 +47,4 @@ async function writeStores({ balsa }: Checkout, out: string, switched: Stage): P
       }
     }
   }
-}
-
-/** Writes stores whose switch to counting memory is in the snapshot, and stores whose switch is in the log. */
-export async function writeMemoryQuotas(checkout: Checkout, out: string): Promise<void> {
-  for (const switched of stages) await writeStores(checkout, out, switched);
 }

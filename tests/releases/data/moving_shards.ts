@@ -6,6 +6,7 @@
  */
 import type { ShardClerk } from "../../../mod.ts";
 import type { Network } from "../../../raft/mod.ts";
+import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { until } from "../../support/until.ts";
 import { address, type Checkout, coverBySnapshot, soleNode, stageOptions, stages } from "./stages.ts";
 
@@ -87,7 +88,7 @@ export async function writeRecoveredMove({ balsa, raft }: Checkout, out: string)
       ...stageOptions(stage, { ...realPlatform, network: withoutGroup1(realPlatform.network) }),
       dataDir: `${out}/recovered_move/moving/${id}`,
     });
-    await raft.recoverDataDirectory(node("b1").dataDir);
+    await recoverDataDirectory(node("b1").dataDir);
     await using _controller = await KvServer.start({ ...node("c1"), clusterName: "shard-controller" });
     await using _first = await ShardServer.start({ ...node("a1"), group: 1, controllers });
     await using second = await ShardServer.start({ ...node("b1"), group: 2, controllers });

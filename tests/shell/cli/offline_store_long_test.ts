@@ -1,6 +1,7 @@
 /** Tests `--data` with the stores of earlier releases, and with real processes. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { TestClock } from "../../../kv/server/test_clock.ts";
+import { minWireVersion } from "../../../raft/core/version.ts";
 import { inspectDataDirectory } from "../../../raft/internal_node.ts";
 import { realPlatform } from "../../../raft/mod.ts";
 import { withTarget } from "../../../shell/cli/open_target.ts";
@@ -8,7 +9,8 @@ import { Flags } from "../../../shell/common/command.ts";
 import { withShell } from "../../../shell/common/session.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { type Bundle, unpackBundle } from "../../releases/bundle.ts";
-import { releases } from "../../releases/releases.ts";
+import { StoredData } from "../../releases/data/stored_data.ts";
+import { lastClusterVersion, lastRelease, releases } from "../../releases/releases.ts";
 import { TestCertificates } from "../../support/certificates.ts";
 import { freeAddress, freePorts } from "../../support/free_ports.ts";
 import { balsa } from "../../support/machines.ts";
@@ -46,34 +48,53 @@ async function useForAnHour(data: string): Promise<void> {
     }));
 }
 
-for (const { name, clusterVersion } of releases) {
-  Deno.test(`--data keeps the address, quota and cluster version of a store of ${name}`, async () => {
-    using store = new StoppedStore();
-    const { dataDir } = store;
-    const old: Bundle = await import(await unpackBundle(name, store.root));
-    const listen = freeAddress();
-    const quota = clusterVersion >= 8 ? { quotaBytes: 2 ** 21 } : {};
-    const options = { id: "db", listen, peers: { db: listen }, dataDir, onEvent() {}, ...quota };
-    {
-      await using server = await old.KvServer.start(options);
-      await using clerk = new old.Clerk([listen]);
-      await clerk.put("color", "blue");
-      if (quota.quotaBytes) await until(() => server.status().quotaBytes === quota.quotaBytes);
-    }
-    const { state: before } = await inspectDataDirectory(dataDir);
+Deno.test(`--data keeps the address, quota and cluster version of a store of ${lastRelease}`, async () => {
+  using store = new StoppedStore();
+  const { dataDir } = store;
+  const old: Bundle = await import(await unpackBundle(store.root));
+  const listen = freeAddress();
+  const quotaBytes = 2 ** 21;
+  const options = { id: "db", listen, peers: { db: listen }, dataDir, onEvent() {}, quotaBytes };
+  {
+    await using server = await old.KvServer.start(options);
+    await using clerk = new old.Clerk([listen]);
+    await clerk.put("color", "blue");
+    await until(() => server.status().quotaBytes === quotaBytes);
+  }
+  const { state: before } = await inspectDataDirectory(dataDir);
 
-    await useForAnHour(dataDir);
-    const keyed = await run(["put", "a", "b", "--idempotency-key", "once", "--data", dataDir]);
-    assertEquals(keyed.code, clusterVersion >= 8 ? 0 : 1, keyed.notes);
+  await useForAnHour(dataDir);
+  await store.output("put", "a", "b", "--idempotency-key", "once");
+
+  const { state: after } = await inspectDataDirectory(dataDir);
+  assertEquals(after?.configuration, before?.configuration);
+  assertEquals(after?.configuration.version, lastClusterVersion);
+  const [status] = JSON.parse(await store.output("status", "--json"));
+  assertEquals(status.quotaBytes, quotaBytes);
+  await using _server = await old.KvServer.start(options);
+  await using clerk = new old.Clerk([listen]);
+  assertEquals(await clerk.get("color"), "blue......");
+});
+
+for (const { name, clusterVersion } of releases) {
+  Deno.test(`--data serves a store of ${name} at a supported cluster version, and keeps its address`, async () => {
+    await using data = await StoredData.of(name);
+    const { dataDir } = await data.soleNodeIn("tokens", "t1", 4);
+    const { web } = await data.facts<{ web: string }>("tokens/facts.json");
+    const output = async (...words: string[]): Promise<string> => {
+      const { code, results, notes } = await run([...words, "--data", dataDir], { BALSA_TOKEN: web });
+      assertEquals(code, 0, notes);
+      return results;
+    };
+    const { state: before } = await inspectDataDirectory(dataDir);
+    assertEquals(before?.configuration.version, clusterVersion);
+
+    await output("append", "open", "!", "--idempotency-key", "once");
+    assertEquals(await output("get", "open"), "yes!");
 
     const { state: after } = await inspectDataDirectory(dataDir);
-    assertEquals(after?.configuration, before?.configuration);
-    assertEquals(after?.configuration.version, clusterVersion);
-    const [status] = JSON.parse(await store.output("status", "--json"));
-    if (quota.quotaBytes) assertEquals(status.quotaBytes, quota.quotaBytes);
-    await using _server = await old.KvServer.start(options);
-    await using clerk = new old.Clerk([listen]);
-    assertEquals(await clerk.get("color"), "blue......");
+    const version = Math.max(clusterVersion, minWireVersion);
+    assertEquals(after?.configuration, { ...before!.configuration, version });
   });
 }
 
