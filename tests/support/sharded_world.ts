@@ -19,6 +19,7 @@ import type { NodeEvent } from "../../raft/common/monitoring/events.ts";
 import { openSnapshot } from "../../raft/common/encoding/snapshot_header.ts";
 import { fetchView } from "../../raft/rsm/service/client/view_fetch.ts";
 import type { KillOptions, Simulation } from "../../raft/testing/mod.ts";
+import type { ReleaseModule } from "./last_release.ts";
 
 /** Options of {@link ShardedWorld}. */
 export interface ShardedWorldOptions {
@@ -42,6 +43,8 @@ export interface ShardedWorldOptions {
    * Returns the cluster version that a group's servers support; called at each start. Defaults to the current version.
    */
   readonly versionOf?: (group: GroupId) => number;
+  /** Returns the release that a group's servers run, unless it is this one; called at each start. */
+  readonly releaseOf?: (group: GroupId) => ReleaseModule | undefined;
   /** Returns the heap limit of a group's servers, in bytes; called at each start. */
   readonly heapLimitOf?: (group: GroupId) => number;
   /** See `ShardServerOptions.upgradeAfterMs`. */
@@ -161,7 +164,7 @@ export class ShardedWorld {
     }
     const peers = this.#peersOf(group);
     const { pieceBytes, versionOf, upgradeAfterMs } = this.#options;
-    ShardServer.start({
+    (this.#options.releaseOf?.(group)?.ShardServer ?? ShardServer).start({
       ...common,
       listen: this.addressOf(name),
       ...name in peers ? { peers } : { join: Object.values(peers) },

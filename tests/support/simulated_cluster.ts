@@ -6,6 +6,7 @@
 import { Clerk, type ClerkOptions, KvServer, type KvServerOptions } from "../../kv/mod.ts";
 import type { NodeOptions, Platform } from "../../raft/mod.ts";
 import type { KillOptions, Simulation } from "../../raft/testing/mod.ts";
+import type { ReleaseModule } from "./last_release.ts";
 import { until } from "./until.ts";
 
 /** The methods that a cluster needs from its servers. */
@@ -15,16 +16,17 @@ export interface Server extends AsyncDisposable {
 
 /** Describes how to start a kind of server and how to connect to it. */
 export interface ServerKind<S extends Server, Options, Client, ClientOptions> {
-  start(options: NodeOptions & { readonly platform: Platform } & Partial<Options>): Promise<S>;
+  start(options: NodeOptions & { readonly platform: Platform } & Partial<Options>, release?: ReleaseModule): Promise<S>;
   connect(addresses: readonly string[], options: Platform & Partial<ClientOptions>): Client;
 }
 
 /**
- * Overrides for the options of a server. `version` makes the server behave like the release that has that cluster
- * version. `heapLimitBytes` determines its quota.
+ * Overrides for the options of a server. `version` is the highest cluster version that it supports. One below
+ * `minWireVersion` needs the last `release`. `heapLimitBytes` determines its quota.
  */
 export type StartOptions<Options> = Partial<Options> & Partial<NodeOptions> & {
   readonly version?: number | undefined;
+  readonly release?: ReleaseModule | undefined;
   readonly heapLimitBytes?: number;
 };
 
@@ -104,7 +106,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
    * include `join`.
    */
   async start(machine: string, overrides?: StartOptions<Options> | Pick<NodeOptions, "join">): Promise<S> {
-    const { version, heapLimitBytes, ...rest } = { ...this.#defaults, ...overrides } as StartOptions<Options>;
+    const { version, release, heapLimitBytes, ...rest } = { ...this.#defaults, ...overrides } as StartOptions<Options>;
     const options = rest as StartOptions<Options>;
     const { listen = this.address(machine) } = options;
     this.#addresses.set(machine, listen);
@@ -114,7 +116,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
       ...(heapLimitBytes === undefined ? {} : { heapLimitBytes }),
     };
     const peers = options.join === undefined ? this.peers : undefined;
-    const server = await this.#kind.start({ id: machine, peers, dataDir, ...options, listen, platform });
+    const server = await this.#kind.start({ id: machine, peers, dataDir, ...options, listen, platform }, release);
     this.#servers.set(machine, server);
     return server;
   }
@@ -174,7 +176,7 @@ export class SimulatedCluster<S extends Server, Options, Client, ClientOptions> 
 export class KvCluster extends SimulatedCluster<KvServer, KvServerOptions, Clerk, ClerkOptions> {
   constructor(simulation: Simulation, options: ClusterOptions<KvServerOptions> = {}) {
     super(simulation, {
-      start: (options) => KvServer.start(options),
+      start: (options, release) => (release?.KvServer ?? KvServer).start(options),
       connect: (addresses, options) => new Clerk(addresses, options),
     }, options);
   }

@@ -34,8 +34,6 @@ export class GainingShard {
   source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
-  /** The cluster version that the copy needs, if a chunk was refused for lack of it; otherwise 0. Not replicated. */
-  neededVersion = 0;
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
@@ -77,9 +75,7 @@ export class GainingShard {
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
-      const { restoredSince } = this.#hosted;
-      this.neededVersion = restoredSince > clusterVersion ? restoredSince : 0;
-      if (this.neededVersion > 0) return this.#startOver();
+      if (this.#hosted.restoredSince > clusterVersion) return this.#startOver();
       if (!isLast) return { kind: "more" };
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };

@@ -17,7 +17,7 @@ export type NotDoneReason =
   /** "notLeader", "overloaded", "transferringLeadership": the leader did not append the command. */
   | RefusalReason
   /** Not all members support the command yet: the cluster is being upgraded. */
-  | "notUnderstood"
+  | "unsupportedVersion"
   /** Another leader's entry was committed in the command's place. */
   | "slotLost"
   /** The command is larger than `maxCommandBytes`. */
@@ -74,7 +74,7 @@ const notDoneMessages: Readonly<Record<NotDoneReason, string>> = {
   overloaded: "too many commands are waiting to be committed or applied; try again later",
   transferringLeadership: "leadership is being transferred; try again soon",
   configurationChangeInProgress: "another configuration change is in progress; try again later",
-  notUnderstood: "not all members support the command; upgrade all members to the newest version",
+  unsupportedVersion: "not all members support the command; upgrade all members to the newest version",
   slotLost: "this node lost leadership, and another entry took the command's place; submit it again",
   tooLarge: "the command is larger than maxCommandBytes",
   diskFull:

@@ -65,7 +65,7 @@ Deno.test("a node that was removed from its cluster has not caught up, regardles
     attach: () => {},
     changed: () => {},
     tick: () => {},
-    raiseVersion: () => Promise.resolve(null),
+    requireVersion: () => Promise.resolve(null),
   };
   await using node = await bench.start({ members });
   await settle();

@@ -217,7 +217,7 @@ Deno.test("a node neither sends nor receives until it has a cluster; then it boo
     waiting: "",
     attach: () => {},
     tick: () => {},
-    raiseVersion: () => Promise.resolve(null),
+    requireVersion: () => Promise.resolve(null),
     changed: (view) => views.push(view),
   };
   const { deliver } = bench;
@@ -244,7 +244,7 @@ Deno.test("the periodic tasks run once per election timeout, not at each tick", 
     waiting: "",
     attach: () => {},
     tick: () => void ticks++,
-    raiseVersion: () => Promise.resolve(null),
+    requireVersion: () => Promise.resolve(null),
     changed: () => {},
   };
   await using _node = await bench.start({ members });
@@ -259,7 +259,7 @@ Deno.test("until its clock is checked, a leader holds commands back, but a follo
     isClockChecked: false,
     attach: () => {},
     tick: () => {},
-    raiseVersion: () => Promise.resolve(null),
+    requireVersion: () => Promise.resolve(null),
     changed: () => {},
   };
   const outcomes: ProposeOutcome[] = [];

@@ -8,6 +8,7 @@ import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 
 async function inCluster(
   options: ConstructorParameters<typeof KvCluster>[1],
@@ -115,20 +116,24 @@ slow.test("readiness: a leader that cannot commit is not ready", () =>
     await untilReady(cluster);
   }));
 
-slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", () =>
-  inCluster({ size: 1, version: countMemorySince - 1, quotaBytes: 2 ** 20, upgradeAfterMs: 0 }, async (cluster) => {
-    const clerk = cluster.client();
-    // The size of this value doubles when the quota begins to count memory.
-    await clerk.put("wide", "€".padEnd(600_000, "x"));
+slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", async () => {
+  const release = await importLastRelease();
+  await inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
     await cluster.stop("n1");
-    const server = await cluster.start("n1", { version: undefined });
+    await cluster.start("n1", { release, version: countMemorySince - 1, dataDir: "/old" });
+    // The size of this value doubles when the quota begins to count memory.
+    await new release.Clerk(cluster.addresses, cluster.platform()).put("wide", "€".padEnd(600_000, "x"));
+    await cluster.stop("n1");
+    const server = await cluster.start("n1", { dataDir: "/old" });
+    const clerk = cluster.client();
     await cluster.until("the warning", () => server.status().concerns.length === 1, 20_000);
     assertEquals(reasonOf(cluster, "n1"), "");
     assertStringIncludes(server.status().degraded ?? "", "holds 1.1 MiB, above its quota of 1.0 MiB");
     await clerk.delete("wide");
     assertEquals(server.status().degraded, undefined);
     await cluster.until("the warning to end", () => server.status().concerns.length === 0, 6_000);
-  }));
+  });
+});
 
 Deno.test("readiness: a full store is ready, also with the idempotency keys of deletes", () =>
   inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {

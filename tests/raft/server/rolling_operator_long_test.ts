@@ -24,9 +24,9 @@ const layouts: Record<string, (from: number, to: number) => number> = {
 };
 
 const rollouts = [
-  { name: "restart", version: currentVersion - 1, dataDir: "data" },
-  { name: "upgrade", version: currentVersion, dataDir: "data" },
-  { name: "replacement", version: currentVersion, dataDir: "empty" },
+  { name: "restart", version: currentVersion, dataDir: "data" },
+  { name: "upgrade", version: currentVersion + 1, dataDir: "data" },
+  { name: "replacement", version: currentVersion + 1, dataDir: "empty" },
 ] as const;
 
 /** Three nodes of each kind, one at each site. */
@@ -103,7 +103,8 @@ async function operate(simulation: Simulation, kinds: readonly Kind[]): Promise<
   isDone = true;
   await Promise.all(writers);
   assertEquals((await probe.get("k")).length, acknowledged);
-  const isUpgraded = (): boolean => fleet.statuses().every(({ clusterVersion }) => clusterVersion === currentVersion);
+  const isUpgraded = (): boolean =>
+    fleet.statuses().every(({ clusterVersion }) => clusterVersion === currentVersion + 1);
   await until("the new cluster version", isUpgraded, { clock, timeoutMs: 60_000 });
 }
 

@@ -1,6 +1,6 @@
 /** Admission of connections: connection limits and hello checks, on a scripted network. */
 import { assert, assertEquals } from "@std/assert";
-import { currentVersion } from "../../../raft/core/version.ts";
+import { currentVersion, minWireVersion } from "../../../raft/core/version.ts";
 import { NodeMetrics } from "../../../raft/common/monitoring/metrics.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import type { Connection } from "../../../raft/wire/connection.ts";
@@ -234,4 +234,18 @@ Deno.test("listener: every reply has the current cluster id, and only clients re
 Deno.test("listener: a member connection is closed if the node has no handler for it", async () => {
   const { greet } = await listenScripted();
   assertEquals(greet({ role: "member" }).socket.closeReason, "this node does not serve membership requests");
+});
+
+Deno.test("listener: a client or peer that announces an older version is refused with the reason and the next step", async () => {
+  const { listener, greet } = await listenScripted();
+  const version = minWireVersion - 1;
+  for (const hello of [{}, peer]) {
+    const { errorCode, message } = greet({ ...hello, version }).reply;
+    assertEquals([errorCode, message], [
+      "version",
+      `it speaks version ${version} of Balsa's protocol, but this node requires ${minWireVersion} or later; ` +
+      "upgrade it to this node's release",
+    ]);
+  }
+  await listener[Symbol.asyncDispose]();
 });

@@ -20,7 +20,6 @@
  *
  * @module
  */
-import { jobBackoffSince, jobHistorySince } from "../../../core/version.ts";
 import { digestOf } from "../../machine/value_digest.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";
 import { describeNumber } from "../../../common/encoding/fields.ts";
@@ -74,9 +73,6 @@ const maxUnfinishedBackoffMs = 4 * 3600_000;
 /** The number of instants within such a pause at which the jobs of one function can be due. */
 const instantsPerPause = 16;
 
-/** In cluster version 8, a job is parked after this many unfinished attempts in a row. */
-const version8Limits = { timer: 3, effect: 8 } as const;
-
 /** Maximum length of a stored error, in characters. */
 const maxErrorLength = 500;
 
@@ -126,7 +122,6 @@ interface Request {
 
 /** Changes the schedule in the leader's speculative copy. */
 export class Schedule {
-  clusterVersion = 0;
   readonly #system: SystemArea;
   readonly #program: Names;
   readonly #random: Random;
@@ -139,11 +134,6 @@ export class Schedule {
     this.#system = system;
     this.#program = program;
     this.#random = random;
-  }
-
-  /** Whether the cluster version allows failed jobs, and the last four fields of a record. */
-  get hasHistory(): boolean {
-    return this.clusterVersion >= jobHistorySince;
   }
 
   /** An upper bound on the bytes that the running command's requests add to the log; 0 if there are no requests. */
@@ -226,17 +216,11 @@ export class Schedule {
     return job.slot.startsWith(this.#tableOf(job));
   }
 
-  /**
-   * Counts an attempt before it begins, and moves the job to the time of its retry. Returns the new slot, or null if
-   * cluster version 8 parks the job instead.
-   */
-  claim(job: Job, nowMs: number): string | null {
+  /** Counts an attempt before it begins, and moves the job to the time of its retry. Returns the new slot. */
+  claim(job: Job, nowMs: number): string {
     const { failures, attempts, unfinished } = job;
     const claimed = { ...job, failures: failures + 1, attempts: attempts + 1, unfinished: unfinished + 1 };
     if (unfinished === 0) return this.#backOff(claimed, nowMs);
-    if (this.clusterVersion < jobBackoffSince) {
-      return unfinished < version8Limits[job.id === "" ? "timer" : "effect"] ? this.#backOff(claimed, nowMs) : null;
-    }
     const pauseMs = Math.min(minBackoffMs * 2 ** unfinished, maxUnfinishedBackoffMs);
     const dueMs = nowMs + pauseMs * (1 - this.#random.next() / 2);
     const sinceInstantMs = (dueMs + (digestOf(job.name) >>> 0)) % (pauseMs / instantsPerPause);
@@ -267,7 +251,7 @@ export class Schedule {
       error,
     };
     if (job.slot.startsWith(tables.effects) || job.index === migrationIndex) return this.#backOff(ended, nowMs);
-    if (this.hasHistory) this.park(ended, error, nowMs);
+    this.#park(ended, error, nowMs);
     return null;
   }
 
@@ -304,7 +288,7 @@ export class Schedule {
   }
 
   /** Keeps a job as failed. If there are too many, drops the oldest timers that have thrown, but no other job. */
-  park(job: Job, error: string, nowMs: number): void {
+  #park(job: Job, error: string, nowMs: number): void {
     const system = this.#system;
     this.#move({ ...job, error }, nowMs, tables.failed);
     const dropped: Job[] = [];
@@ -329,8 +313,7 @@ export class Schedule {
   recur({ name, argument, index, periodMs, origin }: Job, afterMs: number, error = ""): void {
     if (periodMs === 0) return;
     const missed = Math.max(0, Math.floor((afterMs - timeOf(origin)) / periodMs));
-    // Before cluster version 8, a missed period starts a new phase.
-    const startMs = missed > 0 && !this.hasHistory ? afterMs : timeOf(origin) + missed * periodMs;
+    const startMs = timeOf(origin) + missed * periodMs;
     this.#put({ ...newJob(name, argument, index, periodMs), error }, startMs + periodMs);
   }
 
@@ -378,20 +361,18 @@ export class Schedule {
   /** Stores a job, and returns its slot. */
   #put(given: Job, dueMs: number, table = this.#tableOf(given)): string {
     const system = this.#system;
-    const { hasHistory } = this;
     const serial = system.number(serialCounter) + 1;
     const slot = table + sortable(Math.ceil(dueMs)) + sortable(serial);
     const job: Job = {
       ...given,
       slot,
       id: given.id || (table === tables.effects ? this.#newId() : ""),
-      origin: hasHistory && given.origin !== "" ? given.origin : slot,
-      unfinished: hasHistory ? given.unfinished : 0,
+      origin: given.origin || slot,
       error: truncate(given.error, maxErrorLength),
     };
     system.setNumber(serialCounter, serial);
     const hasPast = job.origin !== slot || job.error !== "";
-    system.write(slot, encodeJob(job, hasHistory && hasPast));
+    system.write(slot, encodeJob(job, hasPast));
     this.#link(job, slot, 1);
     return slot;
   }

@@ -55,7 +55,7 @@ export const jobTables = [tables.failed, tables.effects, tables.timers] as const
 
 type Fields = [string, Uint8Array, string, string, number, number, string?, number?, number?, string?];
 
-/** Encodes a job. Without `hasHistory`, the record has only the fields of cluster version 7. */
+/** Encodes a job. Without `hasHistory`, the record omits the four fields about earlier attempts. */
 export function encodeJob(job: Job, hasHistory: boolean): string {
   const fields: Fields = [job.name, job.argument, job.id, job.index, job.failures, job.periodMs];
   if (hasHistory) fields.push(job.origin, job.attempts, job.unfinished, job.error);

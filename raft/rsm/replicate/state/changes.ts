@@ -74,9 +74,9 @@ export interface Move {
 export interface ChangeFormat extends Pick<StateCodec, "encode"> {
   /**
    * Returns a function that describes a map as a {@link Move}. That function returns null if the map must be written
-   * whole. This property is present from `compactChangesSince` on. Its presence also enables patches of Uint8Arrays.
+   * whole.
    */
-  readonly movesOf?: (() => (map: LargeCollection) => Move | null) | undefined;
+  readonly movesOf: () => (map: LargeCollection) => Move | null;
 }
 
 /** One write. */
@@ -138,7 +138,7 @@ export function writeChanges(
   const writer = new PlainWriter(to, maps);
   const write = (change: Change): void => {
     const { container, code, keys, first, second } = change;
-    const smaller = (format.movesOf && patch(change)) ?? (code === changeCodes.set ? diff(change) : null);
+    const smaller = patch(change) ?? (code === changeCodes.set ? diff(change) : null);
     if (smaller !== null) return smaller.forEach(write);
     to.integer(code);
     if (container !== null && container === last) to.null();
@@ -169,7 +169,7 @@ export function writeChanges(
 
 /** Appends a command's new ReplicatedMaps. They must precede the writes that refer to them. */
 function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, movesOf }: ChangeFormat): void {
-  const moveOf = movesOf?.();
+  const moveOf = movesOf();
   const whole: LargeCollection[] = [];
   const flush = (): void => {
     if (whole.length === 0) return;
@@ -177,7 +177,7 @@ function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, m
     to.bytes(encode(whole.splice(0)));
   };
   for (const map of maps) {
-    const move = moveOf?.(map) ?? null;
+    const move = moveOf(map);
     if (move === null) {
       whole.push(map);
       continue;

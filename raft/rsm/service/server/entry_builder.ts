@@ -74,10 +74,10 @@ export class EntryBuilder<Command, Result> {
   }
 
   /** Calls `Running.prepare`, which runs `task`. Returns the machine's reason why no command can run, or null. */
-  prepare(task: RunTask | null, clusterVersion: number): string | null {
+  prepare(task: RunTask | null): string | null {
     const { state, timeMs } = this.#speculative;
     const { clock } = this.#context;
-    const context = { clusterTimeMs: timeMs, clusterVersion, refusal: this.#refusalOf(task, 0, 0) };
+    const context = { clusterTimeMs: timeMs, refusal: this.#refusalOf(task, 0, 0) };
     this.changes.reset();
     const startedMs = clock.monotonicMs();
     const problem = state.prepare?.(context, this.changes) ?? null;

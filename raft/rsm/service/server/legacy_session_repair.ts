@@ -1,6 +1,6 @@
 /**
- * Repairs the client sessions in a snapshot. A node of late 0.1 could execute a command twice. In the snapshots
- * that the node wrote afterwards, the sessions are damaged in one of two ways:
+ * Repairs the client sessions in the `replicate()` snapshots of late 0.1, which could execute a command twice. In the
+ * snapshots that a node wrote afterwards, the sessions are damaged in one of two ways:
  *
  * - A session lists one serial number twice, with both results.
  * - A session declares more results than it lists. The snapshot writer reads two flat arrays: one of numbers (each

@@ -1,7 +1,6 @@
 /** Waiting for locks on a simulated cluster. The scenario in `tests/simulation/locks/` adds faults. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError, Election, Lock } from "../../../../kv/mod.ts";
-import { lockQueuesSince } from "../../../../kv/version.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { addToken } from "../../../simulation/operations/administration.ts";
 import { type ClusterOptions, KvCluster } from "../../../support/simulated_cluster.ts";
@@ -75,31 +74,6 @@ Deno.test("lock queue: a read-only observer of an election sees a dead leader's 
     const leaders = new Election(observer, "e").observe();
     assertEquals((await leaders.next()).value?.value, "a");
     assertEquals((await leaders.next()).value, null);
-  }));
-
-slow.test("lock queue: before the upgrade delay ends, locks work and expire without raising the cluster version", () =>
-  inCluster({ size: 1, version: lockQueuesSince - 1, upgradeAfterMs: 20_000 }, async (cluster, simulation) => {
-    const [first, second] = [cluster.client("first"), cluster.client("second")];
-    await first.put("k", "");
-    await cluster.stop("n1");
-    const server = await cluster.start("n1", { version: lockQueuesSince });
-    await first.acquireLock("quiet", 500);
-    const held = await new Lock(first, "l").acquire();
-    const waiting = new Lock(second, "l").acquire();
-    await simulation.sleep(1_000);
-    assertEquals((await first.lockState("quiet")).token, 0);
-    await held.release();
-    const next = await waiting;
-    assertEquals(server.status().clusterVersion, lockQueuesSince - 1);
-
-    // Without lock queues, a waiting client polls. When the cluster switches to the cluster version that has queues,
-    // that client joins the lock's queue.
-    const polling = new Lock(first, "l").acquire();
-    await simulation.sleep(40_000);
-    assertEquals(server.status().clusterVersion, lockQueuesSince);
-    await next.release();
-    assertEquals(await new Lock(second, "l").tryAcquire(), null);
-    assert((await polling).isHeld);
   }));
 
 Deno.test("lock queue: a transaction writes only while the lock is held under its token", () =>

@@ -83,7 +83,6 @@ Deno.test("shards: before cluster version 8, a group refuses a shard with an ide
     two.machine.usesVersion(7);
     const results = one.chunks(2, 0, 2, 10_000).map((chunk) => two.run({ kind: "install", chunk }));
     assertEquals(results, [{ kind: "refused", reason: "damaged" }]);
-    assertEquals(two.machine.state.gaining.get(0)?.neededVersion, 8);
     two.machine.usesVersion(8);
     transfer(one, two, 0, 2);
     assertEquals(two.value(0), "v");

@@ -1,8 +1,6 @@
 /** Locks and their queues in a sharded store. */
 import { assert, assertEquals } from "@std/assert";
 import { Lock } from "../../../../kv/mod.ts";
-import { lockQueuesSince } from "../../../../kv/version.ts";
-import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -31,21 +29,6 @@ slow.test("shards: waiters keep their order when the lock moves, and get the loc
     assertEquals(turns, [0, 1, 2, 3]);
     assert(simulation.nowMs - startMs < 10_000, "the waiters were woken, and did not wait for a renewal");
   }));
-
-slow.test("shards: when a lock moves to a group without queues, its holder keeps it and its waiters poll", () => {
-  const versionOf = (group: number): number => group === 2 ? lockQueuesSince - 1 : currentVersion;
-  return inWorld({ groups: [1, 2], servers: 1, shardCount: 1, versionOf }, async (world, simulation) => {
-    const [controller, clerk] = [world.controller(), world.clerk()];
-    await controller.join(world.groups(1, 2));
-    const held = await new Lock(clerk, "l").acquire();
-    const waiting = new Lock(clerk, "l").acquire();
-    await simulation.sleep(200);
-    await controller.settled(numberOf(await controller.move(0, 2)));
-    assertEquals(await held.release(), true);
-    assertEquals((await clerk.lockState("l")).token, 0, "an older release would not have granted the lock");
-    assert((await waiting).token > held.token);
-  });
-});
 
 Deno.test("shards: lock() and election() exclude other clients", () =>
   inWorld({ groups: [1, 2], servers: 1, shardCount: 4 }, async (world) => {

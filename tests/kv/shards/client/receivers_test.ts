@@ -1,8 +1,6 @@
 /** `join`, `leave`, `move` and `rebalance` ask the groups that would receive shards. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals } from "@std/assert";
 import { shardOf } from "../../../../kv/shards/config.ts";
-import { currentVersion } from "../../../../raft/core/version.ts";
-import { MembersClient } from "../../../../raft/members/client.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -60,32 +58,6 @@ slow.test("a join that would exceed the new group's quota is refused unless forc
     for (const key of keys) await world.clerk().put(key, "x".repeat(400_000));
     assertEquals((await controller.join(world.groups(2))).kind, "fullReceiver");
     assertEquals(numberOf(await controller.join(world.groups(2), { force: true })), 2);
-  });
-});
-
-slow.test("no change of shards switches the version of a group whose upgrade is manual", async () => {
-  let version = 7;
-  const versionOf = (group: number): number => group === 2 ? version : currentVersion;
-  const options = { groups: [1, 2], servers: 1, shardCount: 2, versionOf, upgradeAfterMs: Infinity };
-  await inWorld(options, async (world, simulation) => {
-    const [controller, clerk] = [world.controller(), world.clerk()];
-    await world.settled(numberOf(await controller.join(world.groups(1, 2))), [1, 2]);
-    version = currentVersion;
-    world.turnOff(2);
-    world.turnOn(2);
-    await clerk.put("a", "value", { idempotencyKey: "once" });
-    const refusal = { kind: "outdatedReceiver", group: 2, version: 8 } as const;
-    assertEquals([await controller.move(0, 2), await controller.leave([1])], [refusal, refusal]);
-    await world.settled(numberOf(await controller.leave([2])), [1, 2]);
-    assertEquals(await controller.join(world.groups(2)), refusal);
-
-    await controller.join(world.groups(2), { force: true });
-    await controller.leave([1], { force: true });
-    await assertRejects(() => controller.settled(0, { timeoutMs: 2_000 }), Error, "finish the upgrade");
-    assertEquals(world.server("g2-1")?.status().clusterVersion, 7);
-    const { network, clock } = simulation.process("operator").start();
-    await new MembersClient(world.groups(2)[2] ?? [], { network, clock }).finishUpgrade();
-    assertEquals(await clerk.get("a"), "value");
   });
 });
 

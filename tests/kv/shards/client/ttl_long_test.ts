@@ -1,5 +1,5 @@
 /** Keys with a TTL in a sharded store, in virtual time. */
-import { assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
+import { assertAlmostEquals, assertEquals } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
 import { inWorld, numberOf } from "../in_world.ts";
@@ -54,29 +54,9 @@ Deno.test("shards: before cluster version 7, a group refuses a shard with a TTL,
   two.machine.usesVersion(6);
   const results = one.chunks(2, 0, 2, 10_000).map((chunk) => two.run({ kind: "install", chunk }));
   assertEquals(results, [{ kind: "refused", reason: "damaged" }]);
-  assertEquals(two.machine.state.gaining.get(0)?.neededVersion, 7);
   two.machine.usesVersion(7);
   transfer(one, two, 0, 2);
   assertEquals(two.value(0), "v");
-});
-
-Deno.test("shards: a shard with a TTL waits for a group that runs an older release, and says why", () => {
-  let version = 6;
-  const versionOf = (group: number): number => group === 2 ? version : 7;
-  const options = { groups: [1, 2], servers: 1, shardCount: 1, versionOf, upgradeAfterMs: 3_600_000 };
-  return inWorld(options, async (world, simulation) => {
-    const [controller, clerk] = [world.controller(), world.clerk()];
-    await controller.join(world.groups(1, 2));
-    await clerk.put("k", "v", { ttlMs: 60_000 });
-    const number = numberOf(await controller.move(0, 2));
-    await simulation.sleep(5_000);
-    assertStringIncludes(world.server(world.leaderOf(2) ?? "")?.groupStatus().problem ?? "", "keys with a TTL");
-    version = 7;
-    world.turnOff(2);
-    world.turnOn(2);
-    await world.settled(number, [1, 2]);
-    assertEquals([await clerk.get("k"), Math.ceil((await clerk.ttl("k") ?? 0) / 10_000)], ["v", 6]);
-  });
 });
 
 Deno.test("shards: ttl(), exports and backups give the true remainder for an idle shard, and after its move", async () => {

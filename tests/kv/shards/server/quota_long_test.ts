@@ -1,7 +1,5 @@
 /** Tests the memory quota of shard groups on simulated servers. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
-import { countMemorySince } from "../../../../kv/version.ts";
-import { ClerkError } from "../../../../mod.ts";
+import { assert, assertEquals } from "@std/assert";
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
@@ -9,24 +7,6 @@ import { inWorld, numberOf } from "../in_world.ts";
 const heapLimitOf = (): number => 1;
 /** 300 kB of UTF-8, and 600 kB of memory. */
 const wide = "€".padEnd(300_000, "x");
-
-Deno.test("shards: an upgraded group counts memory after upgradeAfterMs", () => {
-  let version = countMemorySince - 1;
-  const options = { groups: [1], servers: 1, shardCount: 1, heapLimitOf, upgradeAfterMs: 10_000 };
-  return inWorld({ ...options, versionOf: () => version }, async (world, simulation) => {
-    const clerk = world.clerk();
-    await world.controller().join(world.groups(1));
-    await clerk.put("a", wide);
-    version = currentVersion;
-    world.turnOff(1);
-    world.turnOn(1);
-    await clerk.put("b", wide);
-    await simulation.sleep(20_000);
-    assertEquals((await assertRejects(() => clerk.put("c", ""), ClerkError)).code, "storeFull");
-    assertEquals([await clerk.get("b") === wide, await clerk.delete("a")], [true, true]);
-    await clerk.put("c", "");
-  });
-});
 
 Deno.test("shards: a move into a full group waits until the group has space", () =>
   inWorld(
@@ -73,7 +53,7 @@ Deno.test("shards: if a full group cannot take the shards of a group that has le
   ));
 
 Deno.test("shards: a group's quota drops only after the switch, and not below what is stored", () => {
-  let [version, heapBytes] = [currentVersion - 1, 78 * 2 ** 20];
+  let [version, heapBytes] = [currentVersion, 78 * 2 ** 20];
   const options = { groups: [1], servers: 1, shardCount: 1, upgradeAfterMs: 10_000 };
   return inWorld({ ...options, heapLimitOf: () => heapBytes, versionOf: () => version }, async (world, simulation) => {
     const clerk = world.clerk();
@@ -81,7 +61,7 @@ Deno.test("shards: a group's quota drops only after the switch, and not below wh
     await world.controller().join(world.groups(1));
     for (const key of ["a", "b", "c"]) await clerk.put(key, wide);
     const before = quota();
-    [version, heapBytes] = [currentVersion, 1];
+    [version, heapBytes] = [currentVersion + 1, 1];
     world.turnOff(1);
     world.turnOn(1);
     await clerk.put("d", "");

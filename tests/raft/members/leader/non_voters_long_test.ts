@@ -3,7 +3,7 @@ import { assert, assertEquals, assertGreater, assertLess, assertRejects, assertS
 import { ClerkError, MembersError } from "../../../../mod.ts";
 import { restoreBackup } from "../../../../raft/rsm/admin/backup.ts";
 import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/rsm/admin/disk.ts";
-import { currentVersion, nonVotersSince } from "../../../../raft/core/version.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 import { openSnapshot } from "../../../../raft/common/encoding/snapshot_header.ts";
 import { fetchView } from "../../../../raft/rsm/service/client/view_fetch.ts";
 import { syncMarkerName } from "../../../../raft/storage/sync_marker.ts";
@@ -189,34 +189,6 @@ async function upgrade(world: NonVoterWorld, options = {}): Promise<void> {
     await world.start(id, { version: currentVersion, ...options });
     await world.untilReady(id);
   }
-}
-
-const before = { version: nonVotersSince - 1 };
-
-test("adding one switches the cluster version, unless the request is refused", before, async (world) => {
-  await upgrade(world);
-  const members = world.members();
-  await world.join("r1");
-  const add = () => members.add("r1", world.address("r1"), { voter: false });
-  assertStringIncludes(await refusalOf(add()), "r1 runs version 9, and a non-voter needs version 10");
-  assertEquals((await members.upgradeStatus()).clusterVersion, before.version);
-  world.kill("r1");
-  await world.join("r1", { version: currentVersion });
-  await add();
-  assertEquals((await members.upgradeStatus()).clusterVersion, nonVotersSince);
-  assertEquals(await world.lastingRoles(), "n1 n2 n3 r1!");
-});
-
-for (const upgradeAfterMs of [3_600_000, Infinity]) {
-  test(`none is added during an upgrade delay of ${upgradeAfterMs} ms`, before, async (world) => {
-    await upgrade(world, { upgradeAfterMs });
-    await world.join("r1", { version: currentVersion });
-    const add = () => world.members().add("r1", world.address("r1"), { voter: false });
-    assertStringIncludes(await refusalOf(add()), "run: balsa upgrade finish");
-    assertEquals(await world.roles(), "n1 n2 n3");
-    await world.members().finishUpgrade();
-    await add();
-  });
 }
 
 test("a dead one that blocks an upgrade is named", {}, async (world) => {

@@ -37,8 +37,8 @@ export class AppCluster<State extends object, Commands> extends SimulatedCluster
       & ProgramOptions<State>,
   ) {
     super(simulation, {
-      start: ({ program, ...options }) =>
-        replicate({ ...options, version: undefined, ...program } as never) as Promise<
+      start: ({ program, ...options }, release) =>
+        (release?.replicate ?? replicate)({ ...options, version: undefined, ...program } as never) as Promise<
           Replicated<State, Commands>
         >,
       connect: (addresses, options) => connect(addresses, options),

@@ -5,6 +5,7 @@ import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { commands, type ShopCluster, state, withShop } from "./shop.ts";
 import { slow } from "../../../support/slow.ts";
+import { currentVersion } from "../../../../raft/core/version.ts";
 
 function lastApplied(shop: ShopCluster): number {
   return Math.max(...[...shop.servers.values()].map((node) => node.status().lastApplied));
@@ -53,11 +54,11 @@ slow.test("connect: a large state is loaded in chunks; after that, only changes 
   });
 });
 
-slow.test("connect: works before cluster version 4, when there is no change feed, and follow() fails when no node answers", async () => {
+slow.test("connect: works through a version switch, and follow() fails when no node answers", async () => {
   using simulation = new Simulation({ seed: 4 });
   await simulation.run(async () => {
     const shop = new AppCluster(simulation, { state, commands, upgradeAfterMs: 0 });
-    await shop.startAll({ version: 3 });
+    await shop.startAll();
     await using web = shop.client("web");
     assertEquals(await web.call.pay("ann"), 9);
     assertEquals(await web.read(({ accounts }) => accounts.ann), 9);
@@ -68,7 +69,7 @@ slow.test("connect: works before cluster version 4, when there is no change feed
     assertEquals((await next).value, 8);
     for (const id of shop.ids) {
       shop.kill(id);
-      await shop.start(id, { version: 4 });
+      await shop.start(id, { version: currentVersion + 1 });
     }
     assertEquals(await web.call.pay("ann"), 7);
     assertEquals((await money.next()).value, 7);

@@ -16,7 +16,7 @@ type Row = readonly [code: number, key: string, first: unknown, second?: unknown
 function encodeChanges(...rows: readonly Row[]): Uint8Array {
   const to = new CborWriter();
   const changes = rows.map(([code, key, first, second]) => ({ container: null, code, keys: [key], first, second }));
-  writeChanges({ to, last: null }, changes, Infinity, { encode: () => new Uint8Array() });
+  writeChanges({ to, last: null }, changes, Infinity, { encode: () => new Uint8Array(), movesOf: () => () => null });
   return to.finish();
 }
 

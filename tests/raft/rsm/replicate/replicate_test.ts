@@ -4,6 +4,7 @@ import { CommandError, replicate, ReplicatedMap, StateError } from "../../../../
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { slow } from "../../../support/slow.ts";
+import { importLastRelease } from "../../../support/last_release.ts";
 
 interface Transfer {
   readonly from: string;
@@ -113,6 +114,7 @@ Deno.test("replicate: an aborted first read does not fail other calls", async ()
 });
 
 slow.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
+  const release = await importLastRelease();
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];
@@ -123,16 +125,18 @@ slow.test("replicate: replicas do not diverge if a command throws a different er
     });
     const cluster = new AppCluster(simulation, {
       state: () => ({}),
-      // In cluster version 3, every replica runs the command. From version 4 on, only the leader runs it.
-      version: 3,
       commands: commandsOf(""),
       onStopped: (error) => error !== null && stops.push(error),
     });
-    const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: commandsOf(id) })));
+    // In cluster version 3, every replica runs the command. From version 4 on, only the leader runs it.
+    const [old] = await cluster.startAll({ release, version: 3 });
     // Make enough calls to pass two checkpoints, at which the nodes compare their states.
     for (let call = 0; call < 600; call++) {
-      await assertRejects(() => nodes[0]?.call.fail() ?? Promise.resolve(), CommandError);
+      await assertRejects(() => old?.call.fail() ?? Promise.resolve(), release.CommandError);
     }
+    for (const id of cluster.ids) cluster.kill(id);
+    const nodes = await Promise.all(cluster.ids.map((id) => cluster.start(id, { commands: commandsOf(id) })));
+    await assertRejects(() => cluster.server("n1").call.fail(), CommandError);
     for (const node of nodes) await node.read(() => null);
     assertEquals(stops, []);
     for (const node of nodes) await node[Symbol.asyncDispose]();

@@ -81,22 +81,20 @@ Deno.test("sessions: from version 8 on, idle sessions expire a limited number at
   assertEquals(sizes, [[1, 2], [2_000 - 1_024 + 1, 2]]);
 });
 
-slow.test("sessions: closing a Clerk does not raise the cluster's version, nor cancel a write in flight", async () => {
-  for (const [version, sessions] of [[sessionLimitsSince - 1, 2], [sessionLimitsSince, 1]] as const) {
-    using simulation = new Simulation({ seed: 1 });
-    const cluster = new KvCluster(simulation, { version, size: 1 });
-    await simulation.run(async () => {
-      const server = await cluster.start("n1");
-      const [finished, hasty] = [cluster.client(), cluster.client()];
-      await Promise.all([finished.put("a", ""), hasty.put("b", "")]);
-      const unawaited = hasty.put("c", "").catch(() => {});
-      await simulation.sleep(0);
-      await Promise.all([finished.close(), hasty.close(), unawaited]);
-      await simulation.sleep(500);
-      const status = server.status();
-      assertEquals([status.sessions, status.keys, server.service.node.clusterVersion], [sessions, 3, version]);
-    });
-  }
+slow.test("sessions: closing a Clerk ends its session, and does not cancel a write in flight", async () => {
+  using simulation = new Simulation({ seed: 1 });
+  const cluster = new KvCluster(simulation, { size: 1 });
+  await simulation.run(async () => {
+    const server = await cluster.start("n1");
+    const [finished, hasty] = [cluster.client(), cluster.client()];
+    await Promise.all([finished.put("a", ""), hasty.put("b", "")]);
+    const unawaited = hasty.put("c", "").catch(() => {});
+    await simulation.sleep(0);
+    await Promise.all([finished.close(), hasty.close(), unawaited]);
+    await simulation.sleep(500);
+    const status = server.status();
+    assertEquals([status.sessions, status.keys], [1, 3]);
+  });
 });
 
 Deno.test("sessions: from version 9 on, busy sessions keep their results up to four times the limit, for 30 s", () => {

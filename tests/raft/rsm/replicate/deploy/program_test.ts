@@ -16,7 +16,7 @@ import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { MembersClient } from "../../../../../raft/members/client.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
-import { currentVersion, jobHistorySince } from "../../../../../raft/core/version.ts";
+import { currentVersion } from "../../../../../raft/core/version.ts";
 import { slow } from "../../../../support/slow.ts";
 
 type Shop = Record<string, unknown>;
@@ -86,21 +86,6 @@ test("new fields are filled in, and deleted ones stay deleted", async (shops) =>
   assertEquals(await client.read(({ orders }) => (orders as ReplicatedMap<number, string>).get(1)), "tea");
 });
 
-test("a field that was deleted before cluster version 7 stays deleted", async (shops) => {
-  await shops.deploy(first, shops.ids, 6);
-  await shops.server("n1").call.drop("coupon");
-  await shops.deploy(first);
-  while (shops.server("n1").status().clusterVersion < 7) {
-    await shops.server("n1").call.sell();
-    assertEquals(Object.keys(await shops.state()), ["price"]);
-    await shops.simulation.sleep(500);
-  }
-  await shops.simulation.sleep(1500);
-  await shops.deploy(first);
-  await shops.server("n1").call.sell();
-  assertEquals([Object.keys(await shops.state()), shops.hasEvent("fieldMissing")], [["price"], true]);
-});
-
 test("a leader that stops passes over a node whose program is too old for the state", async (shops) => {
   await shops.deploy(second);
   await shops.server("n1").call.sell();
@@ -112,47 +97,21 @@ test("a leader that stops passes over a node whose program is too old for the st
   assertEquals([shops.leader(), shops.term], [able, term + 1]);
 });
 
-test("a program switches to the highest cluster version that all members support", async (shops) => {
+test("a program switches to the next cluster version once all members support it", async (shops) => {
   const reach = (version: number): Promise<void> =>
     shops.until(`version ${version}`, async () => {
       await shops.simulation.sleep(500);
       await shops.server("n1").call.sell();
       return shops.server("n1").status().clusterVersion === version;
     });
-  await shops.deploy(first, shops.ids, currentVersion - 1);
-  await reach(currentVersion - 1);
+  await shops.deploy(first);
+  await reach(currentVersion);
   await shops.deploy(first, ["n1", "n2"], currentVersion + 1);
-  await shops.deploy(first, ["n3"], currentVersion);
   await new MembersClient(shops.addresses, shops.platform()).lead("n1");
+  await shops.simulation.sleep(5000);
   await reach(currentVersion);
   await shops.deploy(first, ["n3"], currentVersion + 1);
   await reach(currentVersion + 1);
-});
-
-// The option `every` runs a command periodically. Here, only those commands run while the cluster is upgraded.
-test("a field that was deleted before cluster version 7 stays deleted if `every` causes the switch", async (shops) => {
-  await shops.deploy(first, shops.ids, 6);
-  await shops.server("n1").call.drop("coupon");
-  const leader = shops.leader();
-  for (const id of shops.ids.toSorted((one, other) => Number(one === leader) - Number(other === leader))) {
-    await shops.deploy({ ...first, every: { sell: 1000 } }, [id]);
-    await shops.simulation.sleep(1000);
-  }
-  await shops.simulation.sleep(5000);
-  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [
-    ["price"],
-    jobHistorySince,
-  ]);
-});
-
-test("a field that is deleted just before the switch to cluster version 7 stays deleted", async (shops) => {
-  await shops.deploy(first, shops.ids, 6);
-  await shops.server("n1").call.sell();
-  await shops.deploy(first);
-  const { call } = shops.server("n1");
-  await call.drop("coupon");
-  await call.sell(undefined, { idempotencyKey: "switches at once" });
-  assertEquals([Object.keys(await shops.state()), shops.server("n1").status().clusterVersion], [["price"], 7]);
 });
 
 test("a migration takes effect once, before the first read, and not in a new cluster", async (shops) => {
@@ -245,20 +204,6 @@ test("half of the voters do not migrate", async (shops) => {
   await shops.deploy(first, ["n4"]);
   assertEquals([await shops.server("n1").call.sell(), shops.leader()], [4, "n4"]);
 }, 4);
-
-test("`migrations` need cluster version 8 only if there is something to migrate", async (shops) => {
-  await shops.deploy({ ...first, version: 1 }, shops.ids, 7);
-  await shops.state();
-  await shops.stopAll();
-  await shops.deploy({ ...first, version: 1, migrations: { 1() {} } }, ["n1", "n2"]);
-  assertEquals(await shops.server("n1").call.sell(), 2);
-  // Neither node can migrate while n3 is down, so they do not pass the leadership back and forth.
-  await shops.deploy({ ...first, version: 2, migrations: { 2() {} } }, ["n1", "n2"]);
-  await assertRejects(() => shops.server("n1").call.sell(undefined, { timeoutMs: 3000 }), CallError, "version 8");
-  const { term } = shops.server("n1").status();
-  await shops.simulation.sleep(10_000);
-  assertEquals(shops.server("n1").status().term, term);
-});
 
 /** Version 1 converts five prices, one in each batch. Version 2 adds them up. */
 function converting(version: 1 | 2, toCents: (price: number) => number): Program {
@@ -379,27 +324,11 @@ test("a new field whose initial value is no constant causes a warning", async (s
   assertEquals([shops.hasEvent('"secret" differs between calls'), shops.hasEvent('"zero"')], [true, false]);
 });
 
-// The new program version needs cluster version 7. One member still runs an earlier Balsa release, so that member leads
-// and serves with the old program until it is upgraded.
-test("a version waits for the last member of an earlier release, which serves until then", async (shops) => {
-  await shops.deploy(first, shops.ids, 6);
-  await shops.server("n1").call.sell();
-  const leader = shops.leader() ?? "";
-  const last = shops.ids.find((id) => id !== leader) ?? "";
-  await shops.deploy(second, shops.ids.filter((id) => id !== last));
-  assertEquals([await shops.server(leader).call.sell(), shops.leader()], [3, last]);
-  await shops.deploy(second, [last]);
-  assertEquals(await shops.server(leader).call.sell(), 400);
-});
-
 Deno.test("program: a leader initializes the state with its own fields and version, and ignores the initial state that another node sends", () => {
   const foreign = { kind: "initialize", state: new PlainState({ other: 1 }).encode() } as const;
   for (const program of [first, second]) {
     const machine = new ObjectMachine(program.state(), {}, undefined, undefined, program);
-    const [copy, changes, context] = [machine.running(false), new CborWriter(), {
-      clusterTimeMs: 1,
-      clusterVersion: 7,
-    }];
+    const [copy, changes, context] = [machine.running(false), new CborWriter(), { clusterTimeMs: 1 }];
     copy.prepare(context, changes);
     copy.run(foreign, context, changes);
     assert(machine.repeat(changes.finish(), { sequence: 1, id: 1 }));

@@ -1,15 +1,16 @@
 /**
- * Tests the upgrade to cluster version 4. Before the upgrade, log entries contain the commands themselves; the tests
+ * Tests the upgrade from cluster version 3. Before the upgrade, log entries contain the commands themselves; the tests
  * call these "old entries". Afterwards, entries contain the changes that commands make. Acknowledged calls must
  * survive, even when the program is edited.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { StateError } from "../../../../../raft/rsm/replicate/replicate.ts";
-import { jobHistorySince } from "../../../../../raft/core/version.ts";
+import { currentVersion } from "../../../../../raft/core/version.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { slow } from "../../../../support/slow.ts";
+import { importLastRelease } from "../../../../support/last_release.ts";
 
+const release = await importLastRelease();
 const ids = ["n1", "n2", "n3"];
 
 interface Shop {
@@ -34,6 +35,7 @@ const edited = {
 class Shops extends AppCluster<Shop, typeof first> {
   readonly stops = new Map<string, string>();
   readonly messages: string[] = [];
+  readonly onEvent = ({ message }: { message: string }): void => void this.messages.push(message);
   /** See `MachineOptions.maxRaftState`. */
   maxRaftState: number | undefined;
 
@@ -45,8 +47,22 @@ class Shops extends AppCluster<Shop, typeof first> {
   async deploy(id: string, version: number, commands: typeof first, upgradeAfterMs = 0): Promise<void> {
     await this.stop(id);
     const onStopped = (error: Error | null) => error !== null && this.stops.set(id, error.message);
-    const onEvent = ({ message }: { message: string }) => void this.messages.push(message);
-    await this.start(id, { version, commands, upgradeAfterMs, maxRaftState: this.maxRaftState, onStopped, onEvent });
+    const { onEvent } = this;
+    await this.start(id, {
+      version,
+      release: version < currentVersion ? release : undefined,
+      commands,
+      upgradeAfterMs,
+      maxRaftState: this.maxRaftState,
+      onStopped,
+      onEvent,
+    });
+  }
+
+  /** Restarts all nodes with this release, which cannot connect to a node of version 3. */
+  async upgrade(): Promise<void> {
+    await this.stopAll();
+    for (const id of ids) await this.deploy(id, currentVersion, first);
   }
 
   async stocks(): Promise<number[]> {
@@ -64,14 +80,12 @@ slow.test("upgrade: calls from before and after the upgrade survive, even with a
     const shops = new Shops(simulation);
     for (const id of ids) await shops.deploy(id, 3, first);
     for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
-    for (const id of ids) {
-      await shops.deploy(id, 4, first);
-      await shops.server(id).call.sell(50);
-    }
+    await shops.upgrade();
+    for (const id of ids) await shops.server(id).call.sell(50);
     assertEquals(await shops.stocks(), [600, 600, 600]);
     // After the first entry that contains changes, each node takes a snapshot that covers the old entries.
     await simulation.sleep(1000);
-    for (const id of ids) await shops.deploy(id, 4, edited);
+    for (const id of ids) await shops.deploy(id, currentVersion, edited);
     assertEquals(await shops.stocks(), [600, 600, 600]);
     await assertRejects(() => shops.server("n2").call.sell(50), Error, "at most 40 each");
     assertEquals(await shops.server("n2").call.sell(40), 9);
@@ -85,11 +99,13 @@ slow.test("upgrade: if the leader ran old entries with a different program, it s
     const shops = new Shops(simulation);
     for (const id of ids) await shops.deploy(id, 3, first);
     for (let sale = 0; sale < 5; sale++) await shops.server("n1").call.sell(50);
-    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
-    await shops.deploy("n3", 4, edited);
-    // With this seed, n3 wins the election after the other nodes have restarted.
+    await shops.stopAll();
+    // The shorter election timeout makes n3 the leader.
+    const timing = { electionTimeoutTicks: 100 };
+    for (const id of ["n1", "n2"]) await shops.start(id, { timing, onEvent: shops.onEvent });
     shops.messages.length = 0;
-    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
+    await shops.deploy("n3", currentVersion, edited);
+    void shops.server("n3").call.sell(0).catch(() => {});
     await shops.until("n3 to stop", () => shops.stops.has("n3"));
     assertStringIncludes(shops.messages.join("\n"), "follows n3");
     assertEquals(await shops.server("n1").call.sell(50), 6);
@@ -103,41 +119,17 @@ slow.test("upgrade: a member can be rolled back until all members have run the n
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
+    for (const id of ids) await shops.deploy(id, currentVersion, first);
     await shops.server("n1").call.sell(1);
-    for (const id of ids) await shops.deploy(id, 4, first, 60_000);
+    for (const id of ids) await shops.deploy(id, currentVersion + 1, first, 60_000);
     for (let sale = 0; sale < 20; sale++, await simulation.sleep(1000)) await shops.server("n1").call.sell(1);
-    assertEquals(shops.version("n1"), 3);
-    await shops.deploy("n2", 3, first);
+    assertEquals(shops.version("n1"), currentVersion);
+    await shops.deploy("n2", currentVersion, first);
     assertEquals(await shops.server("n2").call.sell(1), 22);
-    await shops.deploy("n2", 4, first, 60_000);
+    await shops.deploy("n2", currentVersion + 1, first, 60_000);
     for (let sale = 0; sale < 100; sale++, await simulation.sleep(1000)) await shops.server("n1").call.sell(1);
-    assertEquals(shops.version("n1"), 4);
+    assertEquals(shops.version("n1"), currentVersion + 1);
     assertEquals(await shops.stocks(), [878, 878, 878]);
-    assertEquals(Object.fromEntries(shops.stops), {});
-  });
-});
-
-slow.test("upgrade: a command that an older member lacks is rejected, and no node stops", async () => {
-  using simulation = new Simulation({ seed: 4 });
-  await simulation.run(async () => {
-    const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, 3, first);
-    await shops.server("n1").call.sell(1);
-    const refund = { ...first, refund: (shop: Shop, quantity: number) => shop.stock += quantity };
-    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, refund);
-    const call = (id: string, name: string): Promise<unknown> =>
-      Reflect.get(shops.server(id).call, name)(5) as Promise<unknown>;
-    for (const id of ["n1", "n2"]) {
-      const error = await assertRejects(() => call(id, "refund"), Error);
-      assertStringIncludes(error.message, "it is missing on n3");
-    }
-    for (const id of ids) {
-      assertStringIncludes((await assertRejects(() => call(id, "refnud"), StateError)).message, 'no command "refnud"');
-    }
-    assertEquals(await shops.server("n3").call.sell(1), 2);
-    await shops.deploy("n3", 4, refund);
-    assertEquals(await call("n3", "refund"), 1003);
     assertEquals(Object.fromEntries(shops.stops), {});
   });
 });
@@ -148,8 +140,8 @@ slow.test("upgrade: calls do not wait for a member that is stopped", async () =>
     const shops = new Shops(simulation);
     for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
-    for (const id of ["n1", "n2"]) await shops.deploy(id, 4, first);
-    await shops.stop("n3");
+    await shops.stopAll();
+    for (const id of ["n1", "n2"]) await shops.deploy(id, currentVersion, first);
     await shops.server("n1").call.sell(1);
     const startedMs = simulation.nowMs;
     for (let sale = 0; sale < 100; sale++) await shops.server("n1").call.sell(1);
@@ -165,10 +157,10 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
     shops.maxRaftState = -1;
     for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
-    for (const id of ids) await shops.deploy(id, 4, first);
+    await shops.upgrade();
     await shops.server("n1").call.sell(1);
     // The other nodes sent their digests before this restart.
-    await shops.deploy("n1", 4, first);
+    await shops.deploy("n1", currentVersion, first);
     await shops.server("n1").read(({ stock }) => stock);
     while (shops.server("n1").status().role !== "leader") {
       const leader = ids.find((id) => shops.server(id).status().role === "leader") ?? "n2";
@@ -178,7 +170,7 @@ Deno.test("upgrade: a leader that replays old entries requests the other replica
       await simulation.sleep(500);
     }
     assertEquals(await shops.server("n1").call.sell(1), 3);
-    assertEquals(shops.version("n1"), 4);
+    assertEquals(shops.version("n1"), currentVersion);
   });
 });
 
@@ -188,16 +180,17 @@ slow.test("upgrade: a leader makes progress even if it is the only node that rep
     const shops = new Shops(simulation);
     for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
+    await shops.stopAll();
     shops.maxRaftState = -1;
-    await shops.deploy("n1", 4, first);
+    await shops.deploy("n1", currentVersion, first);
     shops.maxRaftState = undefined;
-    for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
+    for (const id of ["n2", "n3"]) await shops.deploy(id, currentVersion, first);
     await shops.server("n1").call.sell(1);
     await simulation.sleep(1000);
     // These two nodes start from a snapshot, so they have no digests of earlier states.
-    for (const id of ["n2", "n3"]) await shops.deploy(id, 4, first);
+    for (const id of ["n2", "n3"]) await shops.deploy(id, currentVersion, first);
     shops.maxRaftState = -1;
-    await shops.deploy("n1", 4, first);
+    await shops.deploy("n1", currentVersion, first);
     while (shops.server("n1").status().role !== "leader") {
       const leader = ids.find((id) => shops.server(id).status().role === "leader") ?? "n2";
       simulation.network.partition([[leader], ids.filter((id) => id !== leader)]);
@@ -209,22 +202,17 @@ slow.test("upgrade: a leader makes progress even if it is the only node that rep
   });
 });
 
-slow.test("upgrade: with a delay, a program keeps version 7 until it ends, and refuses a call that needs more", async () => {
-  using simulation = new Simulation({ seed: 1 });
+slow.test("upgrade: a follower lists its commands, so that the last release still calls them at version 3", async () => {
+  using simulation = new Simulation({ seed: 8 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);
-    for (const id of ids) await shops.deploy(id, jobHistorySince - 1, first);
+    for (const id of ids) await shops.deploy(id, 3, first);
     await shops.server("n1").call.sell(1);
-    for (const id of ids) await shops.deploy(id, jobHistorySince, first, 20_000);
-    const shop = shops.server("n1");
-    const sellFor = async (seconds: number): Promise<void> => {
-      for (let second = 0; second < seconds; second++) await Promise.all([shop.call.sell(1), simulation.sleep(1_000)]);
-    };
-    await sellFor(15);
-    await assertRejects(() => shop.jobs.cancel("none"), Error, "balsa upgrade finish");
-    assertEquals(shops.version("n1"), jobHistorySince - 1);
-    await sellFor(15);
-    assertEquals(shops.version("n1"), jobHistorySince);
-    await shop.jobs.cancel("none");
+    await shops.stopAll();
+    for (const id of ["n1", "n2"]) await shops.start(id, { release, upgradeAfterMs: Infinity });
+    await shops.until("a leader", () => shops.leader() !== null);
+    await shops.deploy("n3", currentVersion, first);
+    assertEquals(await shops.server("n3").call.sell(1), 2);
+    assertEquals([await shops.server("n1").call.sell(1), shops.version("n3")], [3, 3]);
   });
 });

@@ -3,6 +3,9 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { EffectContext, ReplicatedContext } from "../../../../../raft/rsm/replicate/replicate.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
+import { importLastRelease } from "../../../../support/last_release.ts";
+
+const release = await importLastRelease();
 
 /** Starts all nodes. `program` gets a function that kills its node, which is then restarted. */
 function supervise(
@@ -13,7 +16,7 @@ function supervise(
 ): Promise<unknown> {
   const start = (id: string): Promise<unknown> =>
     cluster.start(id, {
-      version,
+      ...version !== undefined && { release, version },
       program: program(() => {
         cluster.kill(id);
         cluster.simulation.clock.after(restartMs, () => void start(id));
@@ -22,7 +25,7 @@ function supervise(
   return Promise.all(cluster.ids.map(start));
 }
 
-test("a timer that crashes its node is named and parked in version 8, and survives an upgrade", {}, async (cluster) => {
+test("a timer that version 8 has parked for crashing its node survives an upgrade", {}, async (cluster) => {
   const crashesMs: number[] = [];
   await supervise(
     cluster,
@@ -40,11 +43,8 @@ test("a timer that crashes its node is named and parked in version 8, and surviv
   const named = cluster.events.filter((event) => event.includes("bomb")).map((event) => event.split(":")[0]);
   assertEquals(named, ["timersOverdue", "jobInterrupted", "jobInterrupted", "timerFailed"]);
   const roll = async (program: object): Promise<void> => {
-    for (const id of cluster.ids) {
-      await cluster.stop(id);
-      await cluster.start(id, { program, upgradeAfterMs: 2000 });
-      await cluster.notes(id);
-    }
+    await cluster.stopAll();
+    await cluster.startAll({ program });
   };
   await roll({ version: 1 });
   await cluster.until("version 9", async () => {

@@ -4,7 +4,6 @@
  */
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
-import { currentVersion } from "../../../../../raft/core/version.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
 import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
@@ -140,7 +139,6 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
     const random = new SeededRandom(`changes ${seed}`);
     let model = copyPlain(randomState(random), "model");
     const [leader, follower] = [new PlainState(model), new PlainState(model)];
-    const clusterVersion = seed % 5 === 0 ? 6 : currentVersion;
     let { size } = leader;
     const admit = (growth: Growth): void => void (size = checkGrowth(size, growth));
     /** Records the changes of one or several commands. */
@@ -148,7 +146,6 @@ Deno.test("changes: random commands have the same effect on the leader, on a fol
       to: new CborWriter(),
       last: null as object | null,
       maxBytes: () => Infinity,
-      clusterVersion,
       admit,
     };
     for (let command = 0; command < 12; command++) {

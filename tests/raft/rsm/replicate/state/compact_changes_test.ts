@@ -1,9 +1,8 @@
 /**
- * From cluster version 7 on, changes are logged compactly. For a Uint8Array, only the changed bytes are logged. For a
+ * Changes are logged compactly. For a Uint8Array, only the changed bytes are logged. For a
  * ReplicatedMap that moves within the state, only a reference is logged.
  */
 import { assert, assertEquals } from "@std/assert";
-import { compactChangesSince } from "../../../../../raft/core/version.ts";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
 import { applyPatch } from "../../../../../raft/rsm/replicate/state/byte_patch.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
@@ -28,9 +27,9 @@ const initial = (): Shop => ({
  * Runs a command on a leader, and returns the recorded changes. Also checks that a follower reaches the leader's state
  * by replaying them.
  */
-function changesOf(command: (state: Shop) => unknown, clusterVersion: number, state = initial()): Uint8Array {
+function changesOf(command: (state: Shop) => unknown, state = initial()): Uint8Array {
   const [leader, follower, to] = [new PlainState(state), new PlainState(state), new CborWriter()];
-  leader.run((state) => void command(state), { to, last: null, maxBytes: () => Infinity, clusterVersion });
+  leader.run((state) => void command(state), { to, last: null, maxBytes: () => Infinity });
   assert(follower.repeat(to.view()));
   assertEquals(follower.encode(), leader.encode());
   return to.finish();
@@ -54,12 +53,10 @@ const commands: Readonly<Record<string, (state: Shop) => unknown>> = {
   },
 };
 
-Deno.test("changes: a moved map and a changed byte take a few bytes, but only from cluster version 7 on", () => {
+Deno.test("changes: a moved map and a changed byte take a few bytes", () => {
   for (const [name, command] of Object.entries(commands)) {
-    const [compact, whole] = [compactChangesSince, compactChangesSince - 1].map((version) =>
-      changesOf(command, version).length
-    );
-    assert(compact! < 150 && whole! > 10_000, `${name}: ${compact} and ${whole} bytes`);
+    const { length } = changesOf(command);
+    assert(length < 150, `${name}: ${length} bytes`);
   }
 });
 
@@ -73,7 +70,7 @@ slow.test("changes: a map is logged whole if another map in the state has the sa
     byDigest.set(map.digest, map);
     if (twin === undefined) continue;
     const state = { spare: twin.set(-1, padding), ...initial(), shop: { title: "a", orders: map.set(-1, padding) } };
-    assert(changesOf(commands.spread!, compactChangesSince, state).length > padding.length);
+    assert(changesOf(commands.spread!, state).length > padding.length);
     return;
   }
 });
@@ -82,7 +79,7 @@ Deno.test("changes: a patch or a move that does not match the state changes noth
   for (const command of [commands.corners!, commands.spread!]) {
     const other = new PlainState({ shop: { title: "a", orders: ordersOf("y") }, canvas: new Uint8Array(9000) });
     const before = other.encode();
-    assertEquals([other.repeat(changesOf(command, compactChangesSince)), other.encode()], [false, before]);
+    assertEquals([other.repeat(changesOf(command)), other.encode()], [false, before]);
   }
 });
 
@@ -99,7 +96,7 @@ Deno.test("changes: a patch with a negative or fractional offset changes nothing
 Deno.test("changes: a follower repeats the reordering of an array, and distinguishes 0 from -0", () => {
   for (const list of [[1, 2, 3], [0, -0]]) {
     const [leader, follower, to] = [new PlainState(list), new PlainState(list), new CborWriter()];
-    const recorder = { to, last: null, maxBytes: () => Infinity, clusterVersion: compactChangesSince };
+    const recorder = { to, last: null, maxBytes: () => Infinity };
     leader.run((state) => void state.reverse(), recorder);
     assert(follower.repeat(to.view()));
     assertEquals(follower.encode(), new PlainState(list.toReversed()).encode());

@@ -2,7 +2,6 @@
 import { assert, assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
 import { isDeepStrictEqual } from "node:util";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
-import { currentVersion } from "../../../../../raft/core/version.ts";
 import {
   decodeKey,
   encodeKey,
@@ -156,7 +155,7 @@ Deno.test("replicated map: values are copied, and mutating a returned value thro
 
 Deno.test("replicated map: bytes that are changed after their command has ended do not change the map", () => {
   const state = new PlainState({ files: new ReplicatedMap<string, Uint8Array>([["a", Uint8Array.of(1)]]) });
-  const recorder = { to: new CborWriter(), last: null, maxBytes: () => Infinity, clusterVersion: currentVersion };
+  const recorder = { to: new CborWriter(), last: null, maxBytes: () => Infinity };
   let kept!: { files: ReplicatedMap<string, Uint8Array>; bytes: Uint8Array };
   state.run(({ files }) => void (kept = { files, bytes: files.get("a")!.fill(2) }), recorder);
   kept.bytes.fill(3);

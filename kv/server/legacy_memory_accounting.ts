@@ -1,14 +1,14 @@
 /**
- * The leader's steps that only a cluster that began with release 0.1 needs.
+ * Migrates the stores and shard groups that release 0.1 wrote (cluster versions 3 to 6), whose quota counts encoded
+ * bytes.
  *
  * @module
  */
 import type { Clock } from "../../raft/common/ports/clock.ts";
-import { countMemorySince } from "../version.ts";
 import { RepeatedProposal } from "./quota.ts";
 
 interface MemoryAccountingOptions {
-  readonly replica: { readonly node: { readonly clusterVersion: number }; readonly clusterTimeMs: number };
+  readonly replica: { readonly clusterTimeMs: number };
   /** Whether this node leads, and the quota does not count memory yet. */
   readonly isDue: () => boolean;
   /** Proposes the command `countMemory`. */
@@ -24,7 +24,7 @@ export function memoryAccountingTask({ replica, isDue, propose, clock }: MemoryA
     propose: () => {
       // A new cluster needs no proposal: it switches when it applies its first entry. Until then, its cluster time is 0.
       const isNew = replica.clusterTimeMs === 0;
-      if (!isNew && replica.node.clusterVersion >= countMemorySince) propose();
+      if (!isNew) propose();
     },
   });
 }

@@ -1,0 +1,26 @@
+/**
+ * The last release, which can run in a simulation. Only it can still write the data of an old cluster version.
+ *
+ * @module
+ */
+import { unpackBundle } from "../releases/bundle.ts";
+import { lastRelease } from "../releases/releases.ts";
+
+/** The exports of a release. */
+export type ReleaseModule = typeof import("../../mod.ts");
+
+let loading: Promise<ReleaseModule> | undefined;
+
+/** Call it before the simulation runs, because it reads real files. */
+export function importLastRelease(): Promise<ReleaseModule> {
+  return loading ??= load();
+}
+
+async function load(): Promise<ReleaseModule> {
+  const directory = await Deno.makeTempDir();
+  try {
+    return await import(await unpackBundle(lastRelease, directory));
+  } finally {
+    await Deno.remove(directory, { recursive: true });
+  }
+}
