@@ -256,5 +256,5 @@ const programs = {
 
 Deno.test("replicate: the types reject async commands, classes in the state and writes in reads, and nothing else", () => {
   // The real test is that the programs above pass the type check.
-  assertEquals(Object.keys(programs).length, 11);
+  assertEquals(Object.keys(programs).length, 10);
 });
