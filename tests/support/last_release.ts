@@ -4,7 +4,6 @@
  * @module
  */
 import { unpackBundle } from "../releases/bundle.ts";
-import { lastRelease } from "../releases/releases.ts";
 
 /** The exports of a release. */
 export type ReleaseModule = typeof import("../../mod.ts");
@@ -19,7 +18,7 @@ export function importLastRelease(): Promise<ReleaseModule> {
 async function load(): Promise<ReleaseModule> {
   const directory = await Deno.makeTempDir();
   try {
-    return await import(await unpackBundle(lastRelease, directory));
+    return await import(await unpackBundle(directory));
   } finally {
     await Deno.remove(directory, { recursive: true });
   }
