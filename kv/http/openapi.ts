@@ -67,7 +67,7 @@ const schemas = {
   Transaction: object({}, { compare: listOf("Comparison"), then: listOf("Step"), else: listOf("Step") }),
   TransactionResult: object({
     succeeded: boolean,
-    results: { ...listOf("StepResult"), description: "One for each executed step; none below cluster version 8" },
+    results: { ...listOf("StepResult"), description: "One for each executed step" },
   }),
   StepResult: object({ kind: stepKind }, {
     ...valueFields,
@@ -138,7 +138,6 @@ function operationOf(route: Route): object {
       ...(hasEtag && { ETag: { description: "The key's version", schema: string } }),
       ...(method !== "GET" && {
         "Idempotent-Replayed": { description: "Set in the response to a repeat", schema: boolean },
-        "Idempotency-Key-Ignored": { description: "Set below cluster version 8", schema: boolean },
       }),
     },
   };
