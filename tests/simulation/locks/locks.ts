@@ -12,8 +12,8 @@
  * @module
  */
 import { KvServer } from "../../../kv/mod.ts";
-import { lockQueuesSince } from "../../../kv/version.ts";
-import { currentVersion } from "../../../raft/core/version.ts";
+import { keepVersionsSince, lockQueuesSince } from "../../../kv/version.ts";
+import { currentVersion, firstVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
@@ -30,8 +30,8 @@ const programs = ["p1", "p2", "p3", "p4", "poller"];
 
 const faultCount = 10;
 
-/** The cluster version at which an upgrade begins. */
-const oldVersion = lockQueuesSince - 1;
+/** The cluster versions at which an upgrade begins. They need different migrations. */
+const oldVersions = [firstVersion, keepVersionsSince - 1, lockQueuesSince - 1];
 
 /**
  * How long it may take on a healthy cluster until the next waiter has the lock, in milliseconds. A waiter with a long
@@ -107,6 +107,7 @@ class Locks implements Scenario, Contest {
   /** Leaves the nodes running `release`, with directories of an old cluster version in which the lock was taken. */
   async #startOldCluster(release: Release): Promise<void> {
     const machines = this.#machines;
+    const oldVersion = this.#random.pick(oldVersions);
     machines.startServer = (options) =>
       release.KvServer.start({ ...options, platform: { ...options.platform, version: oldVersion } });
     await this.#startAll();

@@ -126,7 +126,8 @@ class DeploysScenario implements Scenario {
     await Promise.all(cluster.ids.map(start));
     await using client = cluster.client();
     const working = this.#work(client);
-    if (!isUpgrade) this.#spawn(client.call.drop(undefined, { timeoutMs: patientMs }));
+    if (isUpgrade) await this.#migrate(client);
+    else this.#spawn(client.call.drop(undefined, { timeoutMs: patientMs }));
     // A deploy to all nodes at once needs a migration that the rolling deploys have left for it.
     const isAtOnce = random.chance(0.5);
     for (; this.#edition < (isAtOnce ? lastEdition - 1 : lastEdition); this.#edition += random.pick([1, 1, 2])) {
@@ -146,8 +147,7 @@ class DeploysScenario implements Scenario {
     for (const id of cluster.ids) await this.#deploy(id, id === "n3" ? random.integer(lastEdition + 1) : lastEdition);
     // Pause the deploys, so that one leader stays long enough to retry effects and to remove idempotency keys.
     await this.simulation.sleep(3_000);
-    const last = { name: "last", delayMs: 0, key: null, ending: "return" } as const;
-    await client.call.order(last, { timeoutMs: patientMs }).catch((error) => this.#fail("liveness", String(error)));
+    await this.#placeOrder(client, "last");
     for (const id of cluster.ids.slice(2)) await this.#deploy(id, lastEdition);
     const misdeed = random.pick(misdeeds);
     await this.#misbehave(client, misdeed);
@@ -164,7 +164,19 @@ class DeploysScenario implements Scenario {
     await Promise.all(cluster.ids.map((id) => this.#start(id, 0, { release: this.#release })));
     await cluster.server("n1").call.drop(undefined, { timeoutMs: patientMs });
     for (const id of cluster.ids) cluster.kill(id, "process");
+  }
+
+  /** Edition 0 stays until it has run a command, because a program with a `version` would fill in the deleted field. */
+  async #migrate(client: Connected<App>): Promise<void> {
+    const placing = this.#placeOrder(client, "first");
+    await this.simulation.sleep(this.#random.between(0, 1_000));
+    await Promise.all([placing, this.#fault()]);
     this.counters.add("old cluster migrated");
+  }
+
+  async #placeOrder(client: Connected<App>, name: string): Promise<void> {
+    const order = { name, delayMs: 0, key: null, ending: "return" } as const;
+    await client.call.order(order, { timeoutMs: patientMs }).catch((error) => this.#fail("liveness", String(error)));
   }
 
   #fail(check: EndCheckName, message: string): void {
@@ -208,7 +220,6 @@ class DeploysScenario implements Scenario {
         if (count < this.names.length / 2) this.#fail("members", `only ${id} has run version ${version}, and migrates`);
       },
       brokenBatch,
-      isUpgrade: this.#release !== null,
       newMap: () => new (release?.ReplicatedMap ?? ReplicatedMap)(),
       maxKeyBytes: this.#maxKeyBytes,
     });

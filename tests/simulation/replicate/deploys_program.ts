@@ -111,11 +111,6 @@ export interface Variation {
   readonly brokenBatch: number | null;
   /** Memory for idempotency keys, in bytes. */
   readonly maxKeyBytes: number | undefined;
-  /**
-   * Whether the cluster started below cluster version 7. Below that version, an edition's new fields are not added to
-   * the existing state unless the program declares a `version`.
-   */
-  readonly isUpgrade: boolean;
   /** Returns an empty map of the release that runs the program. */
   readonly newMap: () => State["orders"];
 }
@@ -135,11 +130,10 @@ function update({ orders }: State, position: number, change: (execution: Executi
   if (execution !== undefined) orders.set(position, { ...execution, ...change(execution) });
 }
 
-function commandsOf(edition: number, { unique, isUpgrade, onBadTimer }: Variation): Commands {
-  const needsField = !isUpgrade || versionOf(edition) > 0;
+function commandsOf(edition: number, { unique, onBadTimer }: Variation): Commands {
   const check = (state: State): void => {
     if (formOf(state) !== versionOf(edition)) state.problems.push(`edition ${edition} ran on form ${formOf(state)}`);
-    if (needsField && state[`since${edition}`] !== edition) {
+    if (state[`since${edition}`] !== edition) {
       state.problems.push(`edition ${edition} ran without its field`);
     }
     if (state.isDropped && state.doomed) state.problems.push("a deleted field has come back");
