@@ -4,7 +4,7 @@ import { reachSituations } from "../../reach_situations.ts";
 import { stopSituations, voterSituations } from "./situations.ts";
 import { runStops } from "./stops.ts";
 
-const search = { focus: "stops", run: runStops, maxSeed: 12 };
+const search = { focus: "stops", run: runStops, maxSeed: 36 };
 
 slow.test("instances with embedded voters stop, and lose no attempt while a majority is up", () =>
   reachSituations(search, false, [...stopSituations, ...voterSituations]));
