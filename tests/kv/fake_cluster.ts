@@ -86,7 +86,6 @@ export class FakeCluster implements AsyncDisposable {
   /** Decides how a server reacts to each request. By default, every request is executed. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
   /** The cluster version in use. */
-  clusterVersion: number = currentVersion;
   /** The member addresses that each server sends to a client when the client connects. */
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();
@@ -232,7 +231,7 @@ export class FakeCluster implements AsyncDisposable {
   get #served(): Served<Operation, Outcome, KvQuery, KvAnswer> {
     const { machine, clock } = this;
     return {
-      node: { id: "", leader: "", isOutdated: false, clusterVersion: this.clusterVersion },
+      node: { id: "", leader: "", isOutdated: false },
       machine: machine.inner,
       submit: (command, _entry, callback) =>
         callback({ kind: "done", result: machine.apply(command, { clusterTimeMs: clock.wallMs() }) }),

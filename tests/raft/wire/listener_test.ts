@@ -247,5 +247,5 @@ Deno.test("listener: a client or peer that announces an older version is refused
       "upgrade it to this node's release",
     ]);
   }
-  await listener[Symbol.asyncDispose]();
+  listener.close();
 });
