@@ -11,7 +11,7 @@ import manifest from "../../../package.json" with { type: "json" };
 import { rootPath } from "../../../tools/targets.ts";
 import { consecutivePorts, freePorts } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
-import { assertHintsForBundlers } from "./bundler_hints.ts";
+import { assertNoComputedImport } from "./computed_imports.ts";
 import { recipes } from "./install_recipes.ts";
 
 /** Runs a shell command that must succeed, and returns its standard output. */
@@ -99,7 +99,7 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     assertEquals(copies(), 1);
   });
 
-  await test.step("the modules tell a bundler to leave a computed import alone", () => {
-    for (const folder of ["", "cjs"]) assertHintsForBundlers(join(app, "node_modules/@balsa/balsa", folder));
+  await test.step("no module has an import that a bundler warns of", () => {
+    for (const folder of ["", "cjs"]) assertNoComputedImport(join(app, "node_modules/@balsa/balsa", folder));
   });
 });

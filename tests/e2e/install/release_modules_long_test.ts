@@ -13,7 +13,7 @@ import { buildReleaseTypes } from "../../../tools/release_types.ts";
 import { root } from "../../../tools/targets.ts";
 import { freeAddress } from "../../support/free_ports.ts";
 import { Subprocess } from "../../support/subprocess.ts";
-import { assertHintsForBundlers } from "./bundler_hints.ts";
+import { assertNoComputedImport } from "./computed_imports.ts";
 import { recipes, servedFrom } from "./install_recipes.ts";
 
 /** Uses every module of a set together, and prints the results that depend on shared classes. */
@@ -97,7 +97,7 @@ Deno.test("the modules of a release work from a URL", async (test) => {
     assertMatch(await run(servedFrom(host, recipes.runWithPermissions), program), /^green$/m);
   });
 
-  await test.step("the modules tell a bundler to leave a computed import alone", () => assertHintsForBundlers(release));
+  await test.step("no module has an import that a bundler warns of", () => assertNoComputedImport(release));
 
   await test.step("mod.js is one file", async () => {
     const program = `import { KvServer } from "${host}/mod.js"; console.log(typeof KvServer.start);`;
