@@ -85,7 +85,6 @@ export class FakeCluster implements AsyncDisposable {
   machine: Machine = this.newMachine();
   /** Decides how a server reacts to each request. By default, every request is executed. */
   script: (seen: Seen) => Action = () => ({ kind: "serve" });
-  /** The cluster version in use. */
   /** The member addresses that each server sends to a client when the client connects. */
   named: readonly string[] = [];
   readonly #listeners = new Map<string, WireListener>();

@@ -1,5 +1,6 @@
 /**
- * The last release, which can run in a simulation. Only it can still write the data of an old cluster version.
+ * The last release, which can run in a simulation. Unlike this code, 0.15.0 can still write the data of cluster
+ * versions 3 to 9. The tests that need such data must keep its bundle when a later release is recorded.
  *
  * @module
  */

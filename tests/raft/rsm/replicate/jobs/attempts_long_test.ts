@@ -92,9 +92,13 @@ test("a parked recurring job outlasts any number of failed timers, and so does a
   every: { beat: 1000 },
 }, async (cluster) => {
   using _tiny = setThresholds({ "schedule.maxFailedBytes": 2048 });
-  await supervise(cluster, (crash) => ({ commands: { ...commands, beat: crash }, effects: { bomb: crash } }), 100, 8);
+  const crashing = (crash: () => void) => ({ commands: { ...commands, beat: crash }, effects: { bomb: crash } });
+  // Only cluster version 8 parks such jobs.
+  await supervise(cluster, crashing, 100, 8);
   await cluster.run(({ after }) => after(500, "bomb"));
   await cluster.simulation.sleep(270_000);
+  await cluster.stopAll();
+  await supervise(cluster, crashing);
   await cluster.run(({ after }) => Array.from({ length: 40 }, () => after(0, "fail")));
   await cluster.simulation.sleep(500);
   const jobs = (await cluster.jobs()).map(({ name, state }) => `${name} ${state}`);
@@ -103,8 +107,6 @@ test("a parked recurring job outlasts any number of failed timers, and so does a
   await supervise(
     cluster,
     () => ({ version: 1, commands: { ...commands, beat() {} }, effects: { bomb() {} } }),
-    100,
-    8,
   );
   await cluster.until(
     "the correction",
