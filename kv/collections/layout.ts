@@ -57,13 +57,13 @@ export const maxEntries = 116;
 
 /** Returns why a string is no name or id, or null. With this limit, the keys of 1,000 records fit into a `getMany`. */
 export function nameProblem(name: "the name" | "the id", text: string): string | null {
-  const problem = textProblem(text, { name, least: 1, most: 512 });
+  const problem = textProblem(text, { name, min: 1, max: 512 });
   if (problem !== null) return problem;
   if (name === "the id") return text.includes("/") ? 'the id has a "/"; encode it, as encodeURIComponent does' : null;
   return /@|\/$/.test(text) ? 'the name has an "@" or a final "/"; remove it' : null;
 }
 
-export const isTooLong = (key: string): boolean => textProblem(key, { name: "", least: 0, most: maxKeyBytes }) !== null;
+export const isTooLong = (key: string): boolean => textProblem(key, { name: "", min: 0, max: maxKeyBytes }) !== null;
 
 /** The steps of a transaction that entries need. A unique one is also compared. */
 const costOf = (entries: readonly Entry[]): number => entries.length + entries.filter((one) => one.isUnique).length;

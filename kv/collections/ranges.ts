@@ -64,7 +64,7 @@ export function pageOf(range: Range, { limit = 100, reverse = false, cursor: giv
   const cursor = given ? range.prefix + Buffer.from(given, "base64url").toString() : null;
   const isMalformed = cursor !== null && (isTooLong(cursor) || encodeCursor(range, cursor) !== given);
   if (isMalformed) throw refuse("the cursor is malformed; give that of the last page");
-  const problem = integerProblem(limit, { name: "limit", least: 1, most: maxPageKeys });
+  const problem = integerProblem(limit, { name: "limit", min: 1, max: maxPageKeys });
   if (problem !== null) throw refuse(problem);
   return { ...range, limit, reverse, cursor };
 }

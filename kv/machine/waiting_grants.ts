@@ -39,8 +39,8 @@ export class WaitingGrants implements Waiting<KvQuery, KvAnswer> {
    * See {@link Waiting}. A replica applies only committed grants, so it is safe even for a lagging replica to report a
    * grant.
    */
-  look(query: KvQuery): KvAnswer | null {
-    if (query.kind !== "lockGrant") return this.#others.look(query);
+  check(query: KvQuery): KvAnswer | null {
+    if (query.kind !== "lockGrant") return this.#others.check(query);
     const answer = answerOf(this.#state, query);
     return "token" in answer && answer.token !== 0 ? answer : null;
   }

@@ -19,7 +19,7 @@ export class WaitingWatches implements Waiting<KvQuery, KvAnswer> {
     this.#registry = registry;
   }
 
-  look(query: KvQuery): KvAnswer | null {
+  check(query: KvQuery): KvAnswer | null {
     // Index 0 requests the current position and never waits.
     if (!isWatchQuery(query) || query.index === 0) return null;
     const found = this.#history.read(query, query, query.maxBytes);

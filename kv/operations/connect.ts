@@ -21,9 +21,9 @@ import type { OperationDefinition } from "./operation.ts";
 import { type Definition, type ListLimits, record } from "../../raft/common/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/common/encoding/fields.ts";
 
-const number = (name: string, least = 0, most = Number.MAX_SAFE_INTEGER): IntegerLimits => ({ name, least, most });
-const bytes = (name: string, most: number): TextLimits => ({ name, least: 0, most });
-const list = (item: string, most: number): ListLimits => ({ name: `${item}s`, item, most });
+const number = (name: string, min = 0, max = Number.MAX_SAFE_INTEGER): IntegerLimits => ({ name, min, max });
+const bytes = (name: string, max: number): TextLimits => ({ name, min: 0, max });
+const list = (item: string, max: number): ListLimits => ({ name: `${item}s`, item, max });
 
 /** A key has at most 2,048 bytes. The exclusive end of a range may need one more byte. */
 const key = bytes("the key", 2_049);
@@ -81,7 +81,7 @@ export const connectWrite: OperationDefinition<ConnectWrite> = {
 const readRange = record<ReadRange>((io, it) => ({
   start: io.binary(it.start, key),
   end: io.binary(it.end, key),
-  limit: io.integer(it.limit, number("limit", 1, entries.most)),
+  limit: io.integer(it.limit, number("limit", 1, entries.max)),
   reverse: io.boolean(it.reverse, "reverse"),
 }));
 
@@ -106,7 +106,7 @@ export const connectQuery: Definition<ConnectQuery> = {
 };
 
 /** A stored key can be longer than a key in a request, because a write may append a versionstamp to it. */
-const storedKey = bytes("the key", key.most + keySuffixBytes);
+const storedKey = bytes("the key", key.max + keySuffixBytes);
 
 const entry = record<KvEntry>((io, it) => ({
   key: io.binary(it.key, storedKey),

@@ -36,13 +36,13 @@ export interface Idempotent<Inner> {
   readonly operations: readonly Inner[];
 }
 
-const owner: TextLimits = { name: "the owner", least: 0, most: 64 };
-const hash = (name: string): TextLimits => ({ name, least: 0, most: fingerprintBytes });
+const owner: TextLimits = { name: "the owner", min: 0, max: 64 };
+const hash = (name: string): TextLimits => ({ name, min: 0, max: fingerprintBytes });
 const id = hash("the id");
 const request = hash("the fingerprint");
 /** The limits of the time for which an idempotency key is stored. */
-export const retentionMs: IntegerLimits = { name: "idempotency.retentionMs", least: 1, most: maxRetentionMs };
-const single: ListLimits = { name: "operations", item: "operation", most: 1 };
+export const retentionMs: IntegerLimits = { name: "idempotency.retentionMs", min: 1, max: maxRetentionMs };
+const single: ListLimits = { name: "operations", item: "operation", max: 1 };
 
 /**
  * The size that is set aside for a record before its operation runs, in bytes. The results of a transaction can be
@@ -152,7 +152,7 @@ interface ExpireIdempotencyKeys {
   readonly limit: number;
 }
 
-const limit: IntegerLimits = { name: "limit", least: 1, most: maxDeletedKeys };
+const limit: IntegerLimits = { name: "limit", min: 1, max: maxDeletedKeys };
 
 /** See {@link ExpireIdempotencyKeys}. */
 export const expireIdempotencyKeys: OperationDefinition<ExpireIdempotencyKeys> = {

@@ -9,7 +9,7 @@ import { countMemorySince, keepVersionsSince } from "../version.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type IntegerLimits, maxCounter } from "../../raft/common/encoding/fields.ts";
 
-const bytes: IntegerLimits = { name: "bytes", least: 1, most: maxStoreBytes };
+const bytes: IntegerLimits = { name: "bytes", min: 1, max: maxStoreBytes };
 
 /** Sets the store's quota. Returns 0. */
 interface SetQuota {
@@ -56,7 +56,7 @@ export const countMemory: OperationDefinition<CountMemory> = {
   },
 };
 
-const above: IntegerLimits = { name: "above", least: 0, most: maxCounter };
+const above: IntegerLimits = { name: "above", min: 0, max: maxCounter };
 
 /**
  * Enables monotonic key versions: a key that is deleted and created again never repeats a version. See

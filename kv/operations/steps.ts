@@ -91,7 +91,7 @@ const rangePrefix: TextLimits = { ...prefix, isKey: true };
 const from = { ...prefix, name: "from" };
 const to = { ...prefix, name: "to" };
 const cursor = { ...prefix, name: "the cursor" };
-const limit: IntegerLimits = { name: "limit", least: 1, most: maxResultEntries };
+const limit: IntegerLimits = { name: "limit", min: 1, max: maxResultEntries };
 
 const get: Definition<GetStep> = {
   kind: "get",

@@ -12,8 +12,8 @@ import { type Outcome, writeFailures } from "./store.ts";
 type TaggedOutcome = Exclude<Outcome, number>;
 type Of<Kind extends TaggedOutcome["kind"]> = Definition<Extract<TaggedOutcome, { readonly kind: Kind }>>;
 
-const positive = (name: string): IntegerLimits => ({ name, least: 1, most: maxCounter });
-const position: IntegerLimits = { name: "position", least: 0, most: maxTransactionOperations };
+const positive = (name: string): IntegerLimits => ({ name, min: 1, max: maxCounter });
+const position: IntegerLimits = { name: "position", min: 0, max: maxTransactionOperations };
 
 const failed: Of<"failed"> = {
   kind: "failed",
@@ -48,7 +48,7 @@ const refused: Of<"refused"> = {
   code: 8,
   fields: (io, it) => ({
     kind: "refused",
-    message: io.text(it.message, { name: "the message", least: 1, most: 1_000 }),
+    message: io.text(it.message, { name: "the message", min: 1, max: 1_000 }),
   }),
 };
 

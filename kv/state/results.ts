@@ -56,15 +56,15 @@ export type CallOutcome =
   /** The idempotency key was used for a different request. */
   | { readonly kind: "idempotencyKeyReused" };
 
-const version: IntegerLimits = { name: "version", least: 0, most: maxCounter };
-const sum: IntegerLimits = { name: "the sum", least: -largestNumber, most: largestNumber };
-const position: IntegerLimits = { name: "position", least: 0, most: maxTransactionOperations };
-const key: TextLimits = { name: "the key", least: 0, most: maxKeyBytes };
-const value: TextLimits = { name: "the value", least: 0, most: maxValueBytes };
+const version: IntegerLimits = { name: "version", min: 0, max: maxCounter };
+const sum: IntegerLimits = { name: "the sum", min: -largestNumber, max: largestNumber };
+const position: IntegerLimits = { name: "position", min: 0, max: maxTransactionOperations };
+const key: TextLimits = { name: "the key", min: 0, max: maxKeyBytes };
+const value: TextLimits = { name: "the value", min: 0, max: maxValueBytes };
 /** Leaves space for the cursors and numbers that accompany the keys and values of a result. */
-const storedRecord: TextLimits = { name: "the record", least: 0, most: 2 * maxResultBytes };
-const entries: ListLimits = { name: "entries", item: "entry", most: maxResultEntries };
-const steps: ListLimits = { name: "results", item: "result", most: maxTransactionOperations };
+const storedRecord: TextLimits = { name: "the record", min: 0, max: 2 * maxResultBytes };
+const entries: ListLimits = { name: "entries", item: "entry", max: maxResultEntries };
+const steps: ListLimits = { name: "results", item: "result", max: maxTransactionOperations };
 
 type Definitions<Item extends { readonly kind: string }> = {
   readonly [Kind in Item["kind"]]: Omit<Definition<Extract<Item, { readonly kind: Kind }>>, "kind">;

@@ -55,7 +55,7 @@ export class ReplicaBackups {
   start(server: BackedUpServer): void {
     this.#server = server;
     if (!this.#schedule) return;
-    const { id, clock, random, tell: emit, metrics, members } = server.opened;
+    const { id, clock, random, emit, metrics, members } = server.opened;
     this.#scheduler = new Scheduler(this.#schedule, {
       name: nameOf(id),
       clock,
@@ -71,7 +71,7 @@ export class ReplicaBackups {
   async answer(view: number, client: Client): Promise<ViewChunk | Refusal> {
     const server = this.#server;
     if (server !== null && view === 0) {
-      const { tell: emit, members } = server.opened;
+      const { emit, members } = server.opened;
       const index = (members.node?.status().lastApplied ?? 0) + 1;
       emit?.("audit", `no token from ${client.remoteAddress} at index ${index}: save a backup: authorized`);
       const isCurrent = await server.readBarrier(barrierTimeoutMs).then(() => true, () => false);

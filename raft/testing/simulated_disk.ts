@@ -270,11 +270,11 @@ export class SimulatedDisk {
   }
 
   /** Returns whether the disk has space for `bytes` more bytes. Counts a refusal if not. */
-  hasRoomFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     const { capacityBytes } = this.profile;
-    const hasRoom = capacityBytes === Infinity || this.usedBytes + bytes <= capacityBytes;
-    if (!hasRoom) this.refusals++;
-    return hasRoom;
+    const hasSpace = capacityBytes === Infinity || this.usedBytes + bytes <= capacityBytes;
+    if (!hasSpace) this.refusals++;
+    return hasSpace;
   }
 
   /** Total size of all files, in bytes. */

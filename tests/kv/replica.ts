@@ -34,7 +34,7 @@ export class Replica {
 
   /** The size that counts against the quota. */
   get bytes(): number {
-    return this.machine.figures().storeBytes;
+    return this.machine.statistics().storeBytes;
   }
 
   run(operation: Operation): Outcome {

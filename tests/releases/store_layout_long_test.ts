@@ -132,7 +132,7 @@ function run(releases: readonly Release[], seed: number): string[] {
     const context = { sequence, clusterTimeMs: 1_790_000_000_000 + 3 * sequence };
     const outcome = alike(machines, (machine) => machine.apply(operation, context));
     if (typeof outcome !== "number") outcomes.add("reason" in outcome ? `${outcome.kind} ${outcome.reason}` : "");
-    alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.figures()]);
+    alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.statistics()]);
     const position = { index: Math.max(1, sequence - random.integer(10)), offset: 0 };
     alike(machines, ({ history }) => history.read({ key: "", isPrefix: true }, position, Infinity));
     const range = commands.range();

@@ -75,7 +75,7 @@ function run(releases: readonly Release[], seed: number, smallKeys: number): Set
     outcomes.add(typeof outcome === "number" ? "done" : outcome.kind);
     // The write must not have changed the earlier answer.
     alike(answers, (answer) => answer);
-    alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.figures()]);
+    alike(machines, (machine) => [machine.digest(), machine.newerDigest(), machine.statistics()]);
     alike(machines, ({ state: { table } }) => [table.memoryBytes, table.nextExpiryMs, table.countExpired(nowMs + 9.5)]);
 
     if (random.chance(0.005)) views.push(machines.map((machine) => Iterator.from(machine.snapshot())));

@@ -25,7 +25,7 @@ needingHistory("0.14.0").test("releases: text in many scripts gives the snapshot
     const put = { kind: "put", key: `k${at % values.length}`, value } as const;
     const context = { sequence: 1 + at, clusterTimeMs: 1 };
     assertEquals(machines[0].apply(received(put).decoded, context), machines[1].apply(put, context));
-    alike(machines, (machine) => [machine.digest(), machine.figures()]);
+    alike(machines, (machine) => [machine.digest(), machine.statistics()]);
   }
   alike(machines, (machine) => Array.from(machine.snapshot(), (slice) => slice.slice()));
 });

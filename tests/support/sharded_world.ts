@@ -36,7 +36,7 @@ export interface ShardedWorldOptions {
   /** Log size that triggers a snapshot, in bytes. Defaults to 4,000; null leaves the servers' option unset. */
   readonly maxRaftState?: number | null;
   /** Size of the chunks in which a shard moves, in bytes. */
-  readonly pieceBytes?: number;
+  readonly chunkBytes?: number;
   /** Distinguishes the machines and ports of several worlds in one simulation. Defaults to 0. */
   readonly site?: number;
   /**
@@ -163,7 +163,7 @@ export class ShardedWorld {
       return;
     }
     const peers = this.#peersOf(group);
-    const { pieceBytes, versionOf, upgradeAfterMs } = this.#options;
+    const { chunkBytes, versionOf, upgradeAfterMs } = this.#options;
     (this.#options.releaseOf?.(group)?.ShardServer ?? ShardServer).start({
       ...common,
       listen: this.addressOf(name),
@@ -171,7 +171,7 @@ export class ShardedWorld {
       group,
       controllers: this.controllers,
       askTimeoutMs: 500,
-      ...(pieceBytes === undefined ? {} : { pieceBytes }),
+      ...(chunkBytes === undefined ? {} : { chunkBytes }),
       platform: {
         ...platform,
         ...versionOf && { version: versionOf(group) },

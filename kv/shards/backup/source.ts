@@ -41,7 +41,7 @@ export class BackupSource {
   number: number;
   readonly #backup: ShardsBackup;
   readonly #store: string;
-  readonly #readers = new CopyReaders(copyThresholds.pieceBytes);
+  readonly #readers = new CopyReaders(copyThresholds.chunkBytes);
   /** Cached shards by `copyKey`, least recently used first. */
   readonly #copies = new Map<string, Promise<FrozenCopy>>();
 

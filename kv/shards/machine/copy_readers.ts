@@ -9,9 +9,9 @@ import type { FrozenCopy } from "./state.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 /** Limits for reading copies. */
-export const copyThresholds: Readonly<Record<"pieceBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
+export const copyThresholds: Readonly<Record<"chunkBytes" | "maxReaders", number>> = defineThresholds("shardCopies", {
   /** Default size of a chunk in bytes. It is far below the maximum size of a command. */
-  pieceBytes: { normal: 512 * 1024, tiny: 64 },
+  chunkBytes: { normal: 512 * 1024, tiny: 64 },
   /** Maximum number of open readers. Above this limit, the least recently used reader is evicted. */
   maxReaders: { normal: 32, tiny: 1 },
 });

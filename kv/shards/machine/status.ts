@@ -17,7 +17,7 @@ export function groupStatusOf(
   const { group, number, state } = machine;
   const shards: ShardStatus[] = [
     ...[...state.serving].map(([shard, hosted]): ShardStatus => {
-      const { keys } = hosted.store.figures();
+      const { keys } = hosted.store.statistics();
       const { to: peer = noGroup, frozenAt = 0 } = state.leaving.get(shard) ?? {};
       return { shard, state: frozenAt === 0 ? "serving" : "lost", keys, bytes: hosted.bytesIn(state), peer, frozenAt };
     }),
@@ -25,7 +25,7 @@ export function groupStatusOf(
       { shard, state: "gaining", keys: 0, bytes: copy.bytes, peer: copy.source.group, frozenAt: copy.source.frozenAt }
     )),
     ...[...state.frozen.values()].map(({ shard, hosted, to, frozenAt }): ShardStatus => {
-      const { keys } = hosted.store.figures();
+      const { keys } = hosted.store.statistics();
       return { shard, state: "lost", keys, bytes: hosted.bytesIn(state), peer: to, frozenAt };
     }),
   ];

@@ -18,7 +18,7 @@ interface TimeWatchOptions {
   readonly machine: ShardGroupMachine;
   readonly replica: GroupReplica;
   readonly leader: GroupLeader;
-  readonly opened: Pick<OpenedRaft, "clock" | "members" | "tell">;
+  readonly opened: Pick<OpenedRaft, "clock" | "members" | "emit">;
 }
 
 /** Watches the times on one server. Only the leader warns. */
@@ -60,7 +60,7 @@ export class TimeWatch {
       this.#timer = null;
       this.check();
     });
-    opened.tell?.("shardTimeAhead", stallText(stall));
+    opened.emit?.("shardTimeAhead", stallText(stall));
   }
 
   /** Stops the warnings. Call it after the leader has stopped. */

@@ -130,9 +130,9 @@ Deno.test("KvMachine: rename moves a value and its lease to another key", () => 
 Deno.test("KvMachine: rename fails and changes nothing when the store is full", () => {
   const machine = new KvMachine({ maxBytes: 10 + keyOverheadBytes });
   apply(machine, 1, { kind: "put", key: "k", value: "12345" });
-  const before = machine.figures();
+  const before = machine.statistics();
   assertEquals(apply(machine, 2, { kind: "rename", key: "k", to: "l" }), { kind: "failed", reason: "storeFull" });
-  assertEquals(machine.figures(), before);
+  assertEquals(machine.statistics(), before);
 });
 
 Deno.test("KvMachine: the quota is replicated, so the same writes fail on all replicas", () => {
@@ -144,7 +144,7 @@ Deno.test("KvMachine: the quota is replicated, so the same writes fail on all re
   for (const slice of machine.snapshot()) restoring.push(slice);
   restoring.end();
   for (const one of [machine, copy]) {
-    assertEquals(one.figures().quotaBytes, 10);
+    assertEquals(one.statistics().quotaBytes, 10);
     assertEquals(apply(one, 3, { kind: "put", key: "l", value: "" }), { kind: "failed", reason: "storeFull" });
     assertEquals(apply(one, 4, { kind: "put", key: "k", value: "1" }), 2, "a write that shrinks the store succeeds");
     assertEquals(apply(one, 5, { kind: "delete", key: "k" }), 1);
@@ -222,7 +222,7 @@ slow.test("KvMachine: a restored machine produces the same snapshot and the same
     const copy = machineAfter(10, 99);
     restore(copy, snapshot, () => seed === 1 ? 1 : Math.floor(random() * 5000));
     assertEquals(snapshotOf(copy), snapshot, `seed ${seed}`);
-    assertEquals([copy.figures(), copy.digest()], [original.figures(), original.digest()]);
+    assertEquals([copy.statistics(), copy.digest()], [original.statistics(), original.digest()]);
     for (let sequence = 2001; sequence <= 2500; sequence++) {
       const operation = randomOperation(random, sequence);
       assertEquals(apply(copy, sequence, operation), apply(original, sequence, operation));
@@ -254,7 +254,7 @@ slow.test("KvMachine: a snapshot preserves large values and many keys", () => {
   assertEquals(put("key 7 and large", new Uint8Array(1024 * 1024).fill(3)), 1);
   const sizes = [...machine.snapshot()].map(({ length }) => length);
   assertEquals(sizes.filter((size) => size > 70_000).length, 2, "only the large values make large slices");
-  assertEquals(restored(snapshotOf(machine), () => 100_000).figures(), machine.figures());
+  assertEquals(restored(snapshotOf(machine), () => 100_000).statistics(), machine.statistics());
 });
 
 Deno.test("KvMachine: the snapshot of one key is tiny", () => {
@@ -278,7 +278,7 @@ Deno.test("KvMachine: invalid snapshots are rejected", () => {
   const writer = new CborWriter();
   const load = (items: readonly CborValue[]): KvMachine =>
     restored(joined([...items.map((item) => frameOf(writer, () => writer.value(item))), endFrame]));
-  assertEquals(load(smallSnapshot).figures().keys, 2);
+  assertEquals(load(smallSnapshot).statistics().keys, 2);
   const invalidFrames: readonly (readonly [frame: number, item: CborValue])[] = [
     [0, ["balsa", 4]],
     [0, ["balsa-kv", 3]],
@@ -333,12 +333,12 @@ slow.test("KvMachine: a corrupt snapshot is either rejected without changing the
   const original = machineAfter(60, 3);
   const snapshot = snapshotOf(original);
   const machine = machineAfter(20, 8);
-  const before = machine.figures();
+  const before = machine.statistics();
   for (let length = 0; length < snapshot.length; length++) {
     assertThrows(() => restore(machine, snapshot.subarray(0, length), () => 997));
   }
   assertThrows(() => restore(machine, joined([snapshot, Uint8Array.of(0)]), () => 997));
-  assertEquals(machine.figures(), before);
+  assertEquals(machine.statistics(), before);
   let accepted = 0;
   for (let at = 0; at < snapshot.length; at++) {
     const damaged = snapshot.slice();
@@ -352,7 +352,7 @@ slow.test("KvMachine: a corrupt snapshot is either rejected without changing the
     }
     // A corrupt expiry time of a lock or lease may go unnoticed, since the hash does not cover it. A corrupt key or
     // value must be detected.
-    assertEquals(target.figures(), original.figures(), `bit flipped in byte ${at}`);
+    assertEquals(target.statistics(), original.statistics(), `bit flipped in byte ${at}`);
     accepted++;
   }
   assert(accepted < snapshot.length / 4, `${accepted} of ${snapshot.length} bit flips were not detected`);

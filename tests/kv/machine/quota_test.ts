@@ -38,7 +38,7 @@ Deno.test("quota: the charges of both cluster versions never change, because the
 Deno.test("quota: a full store refuses whatever adds memory, and changes nothing", () => {
   const replica = new Replica(countMemory, put("text", "abcdef"), put("other", ""), leasedPut("leased"));
   replica.run({ kind: "setQuota", bytes: replica.bytes + 3 });
-  const before = replica.machine.figures();
+  const before = replica.machine.statistics();
   assertEquals(replica.run({ kind: "append", key: "text", value: "€" }), storeFull);
   assertEquals(replica.run(put("text", "abcde€")), storeFull);
   assertEquals(replica.run(put("text", new Uint8Array(1))), storeFull);
@@ -48,7 +48,7 @@ Deno.test("quota: a full store refuses whatever adds memory, and changes nothing
     kind: "refused",
     message: "The database is full: delete keys first.",
   });
-  assertEquals(replica.machine.figures(), before);
+  assertEquals(replica.machine.statistics(), before);
   assertEquals(replica.run(leasedPut("leased")), 2);
   assertEquals(replica.run({ kind: "append", key: "text", value: "ghi" }), 2);
 });
@@ -60,7 +60,7 @@ Deno.test("quota: a store that countMemory puts above its quota can be restored,
   replica.run(countMemory);
   assertNotEquals(replica.machine.newerDigest(), digest);
   assert(replica.bytes > 6_000);
-  assertEquals(restoredFrom(replica.machine.snapshot()).figures(), replica.machine.figures());
+  assertEquals(restoredFrom(replica.machine.snapshot()).statistics(), replica.machine.statistics());
   assertEquals(replica.run(put("d", "")), storeFull);
   assertEquals([replica.run(put("a", value)), replica.run(put("a", "short"))], [2, 3]);
   assertEquals(replica.run({ kind: "delete", key: "b" }), 1);
@@ -93,7 +93,7 @@ slow.test("quota: after any writes, the size is within the quota, and equals tha
     );
     if (typeof outcome !== "number" && "reason" in outcome && outcome.reason === "storeFull") refused++;
     assert(replica.bytes <= 2_000);
-    assertEquals(restoredFrom(replica.machine.snapshot()).figures(), replica.machine.figures());
+    assertEquals(restoredFrom(replica.machine.snapshot()).statistics(), replica.machine.statistics());
   }
   assert(refused > 10, `only ${refused} writes hit the quota`);
 });
@@ -101,8 +101,8 @@ slow.test("quota: after any writes, the size is within the quota, and equals tha
 Deno.test("quota: a machine that has discarded its state reports its last statistics until the restore ends", () => {
   const { machine } = new Replica(countMemory, put("old", "€"));
   const newer = new Replica(countMemory, put("a", ""), leasedPut("b")).machine;
-  const before = machine.figures();
+  const before = machine.statistics();
   machine.discard();
-  assertEquals([machine.state.store.size, machine.figures()], [0, before]);
-  assertEquals(restoredFrom(newer.snapshot(), machine).figures(), newer.figures());
+  assertEquals([machine.state.store.size, machine.statistics()], [0, before]);
+  assertEquals(restoredFrom(newer.snapshot(), machine).statistics(), newer.statistics());
 });

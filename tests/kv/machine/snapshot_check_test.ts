@@ -37,7 +37,7 @@ for (const layout of ["packed", "loose"]) {
         flipBits(machine.state.store, victim, bit);
       }
       const restored = restoredFrom(machine.snapshot());
-      assertEquals(restored.figures(), machine.figures());
+      assertEquals(restored.statistics(), machine.statistics());
       assertEquals(restored.state.store.entry(victim)?.value, value);
     }
   });

@@ -180,19 +180,19 @@ Deno.test("KvMachine: a watch from index 0 waits for new changes, and a watch fr
   const watch = { kind: "watch", isPrefix: true, key: "", offset: 0, maxBytes: 1000 } as const;
   put("a");
   const known = { kind: "changes", changes: [{ index: 1, key: "a", version: 1, value: "" }], isAll: true } as const;
-  assertEquals(waiting.look({ ...watch, index: 1 }), { ...known, index: 2, offset: 0 });
-  assertEquals([waiting.look({ ...watch, index: 0 }), waiting.look({ ...watch, index: 2 })], [null, null]);
+  assertEquals(waiting.check({ ...watch, index: 1 }), { ...known, index: 2, offset: 0 });
+  assertEquals([waiting.check({ ...watch, index: 0 }), waiting.check({ ...watch, index: 2 })], [null, null]);
   const answers: (KvAnswer | null)[] = [];
   const waiter = { waitMs: 1000, answer: (answer: KvAnswer | null) => void answers.push(answer), isWanted: () => true };
   for (const index of [0, 2]) assertEquals(waiting.wait({ ...watch, index }, waiter), true);
   assertEquals(waiting.wait({ kind: "get", key: "a" }, waiter), false, "only watches wait");
-  assertEquals(waiting.look({ kind: "get", key: "a" }), null);
+  assertEquals(waiting.check({ kind: "get", key: "a" }), null);
   put("b");
   await settle();
   const expected = { kind: "changes", changes: [{ index: 2, key: "b", version: 1, value: "" }], isAll: true } as const;
   assertEquals(answers, [{ ...expected, index: 3, offset: 0 }, { ...expected, index: 3, offset: 0 }]);
   for (const key of ["c", "d", "e"]) put(key);
-  assertEquals(waiting.look({ ...watch, index: 1 }), { kind: "compacted", firstIndex: 2 });
+  assertEquals(waiting.check({ ...watch, index: 1 }), { kind: "compacted", firstIndex: 2 });
 });
 
 for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {

@@ -48,9 +48,8 @@ slow.test("shard limits: the controller refuses a configuration that groups coul
   });
   const problemOf = (next: ShardConfiguration): string => {
     const command = { kind: "plain", commands: [transactionOf(writeOf(next))] } as const;
-    const refusal =
-      controllerRules(state, () => 7).objection?.({ kind: "execute", command, entry: new Uint8Array() }) ??
-        null;
+    const refusal = controllerRules(state, () => 7).validate?.({ kind: "execute", command, entry: new Uint8Array() }) ??
+      null;
     return refusal === null ? "" : JSON.stringify(refusal);
   };
   const accept = (next: ShardConfiguration): void => {

@@ -72,13 +72,13 @@ slow.test("encoded puts: results, history and snapshots equal those of strings, 
       const { decoded, bytes } = received(operation);
       assertEquals(withBytes.apply(decoded, context), withStrings.apply(operation, context));
       bytes.fill(0xff);
-      assertAlike((machine) => machine.figures());
+      assertAlike((machine) => machine.statistics());
       const from = { index: Math.max(1, sequence - random.integer(60)), offset: 0 };
       assertAlike(({ history }) => history.read({ key: "", isPrefix: true }, from, 20_000));
       if (sequence % 100 === 0) views = machines.map((machine) => Iterator.from(machine.snapshot()));
       assertEquals(views[0]?.next(), views[1]?.next());
     }
-    assert(withBytes.figures().keys > 20);
+    assert(withBytes.statistics().keys > 20);
     assertAlike((machine) => Array.from(machine.snapshot(), (slice) => slice.slice()));
   }
 });

@@ -55,7 +55,7 @@ Deno.test("idempotency keys: a snapshot keeps their results, expiry times, charg
   const restoring = restored.restoring();
   for (const slice of machine.snapshot()) restoring.push(slice);
   restoring.end();
-  const stateOf = (one: KvMachine): unknown[] => [one.digest(), one.figures(), one.nextExpiryMs(0)];
+  const stateOf = (one: KvMachine): unknown[] => [one.digest(), one.statistics(), one.nextExpiryMs(0)];
   assertEquals(stateOf(restored), stateOf(machine));
   assertEquals(restored.apply({ kind: "expireIdempotencyKeys", limit: 9 }, { sequence: 9, clusterTimeMs: 119 }), 2);
 });

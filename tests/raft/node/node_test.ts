@@ -185,7 +185,7 @@ Deno.test("a broken invariant stops the node", async () => {
 Deno.test("a message with an impossible term is refused and reported; the node keeps its term", async () => {
   const bench = new Bench(["n1", "n2", "n3"]);
   const problems: string[] = [];
-  await using node = await bench.start({ tell: (_event, message) => problems.push(message) });
+  await using node = await bench.start({ emit: (_event, message) => problems.push(message) });
   const header = { from: "n2", to: "n1" } as const;
   const heartbeat = { type: "AppendEntries", prevLog: { index: 0, term: 0 }, entries: [], ...noRound } as const;
   bench.deliver({ ...header, ...heartbeat, term: 3, leaderCommit: 0 });

@@ -133,7 +133,7 @@ Deno.test("monitor: a nearly full disk is reported", async () => {
     network: given.platform.network,
     fileSystem: (directory: string) =>
       Object.assign(given.platform.fileSystem(directory), {
-        room: () => Promise.resolve({ freeBytes: 2 ** 20, totalBytes: 2 ** 30 }),
+        diskSpace: () => Promise.resolve({ freeBytes: 2 ** 20, totalBytes: 2 ** 30 }),
       }),
   };
   await using _server = await KvServer.start({ ...given, platform });

@@ -17,7 +17,7 @@ import {
 import { CborWriter } from "../../../raft/common/encoding/cbor_writer.ts";
 import { crc32 } from "../../../raft/common/encoding/checksums.ts";
 import { writeEntry } from "../../../raft/common/encoding/entry_codec.ts";
-import type { LatencyFigures } from "../../../raft/common/monitoring/metrics.ts";
+import type { LatencyStatistics } from "../../../raft/common/monitoring/metrics.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
 import { LogSizes } from "../../../raft/storage/log_sizes.ts";
 import type {
@@ -44,7 +44,7 @@ interface Receiving {
   received: number;
 }
 
-const noLatency: LatencyFigures = { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 };
+const noLatency: LatencyStatistics = { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 };
 
 /** An in-memory storage. It keeps the two newest snapshots. For log entries, it keeps only their sizes. */
 export class MemoryStorage implements Storage {

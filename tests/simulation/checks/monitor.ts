@@ -269,7 +269,7 @@ export class Monitor implements Observer {
     view.replica = this.#current;
     if (this.#disregarded.has(nameOf(view.replica))) return;
     const { replica, previousIndex, hash: hashBefore } = view;
-    const { hash: hashAfter } = machine.inner.figures();
+    const { hash: hashAfter } = machine.inner.statistics();
     view.previousIndex = context.index;
     view.hash = hashAfter;
     const execution = { replica, previousIndex, command, context, result, hashBefore, hashAfter };

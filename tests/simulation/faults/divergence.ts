@@ -204,7 +204,7 @@ async function driveUntilStopped(
   const restoresBefore = restores();
   const isRepaired = (): boolean =>
     restores() > restoresBefore || (monitor.machineOf(victim) !== machine && isHealed(context, victim));
-  const { keys, storeBytes } = machine?.inner.figures() ?? { keys: 0, storeBytes: 0 };
+  const { keys, storeBytes } = machine?.inner.statistics() ?? { keys: 0, storeBytes: 0 };
   // The number of scans that cover the whole store, including the keys that the writers will add. Add one scan, because
   // the current pass over the store may already be past the corrupted key.
   const scans = Math.ceil((keys + writers) / scan.keys + storeBytes / scan.bytes) + 1;

@@ -48,7 +48,7 @@ Deno.test("a sharded store: the same seed gives the same run, with and without a
 Deno.test("a sharded store may take long to settle, but must keep making progress", async () => {
   using simulation = new Simulation({ seed: 1 });
   const plan = { ...drawShardPlan(simulation.random.stream("plan"), 0), groups: [1, 2], servers: 1, shardCount: 1 };
-  const world = new ShardedWorld(simulation, { ...plan, pieceBytes: 64, maxRaftState: 100_000 });
+  const world = new ShardedWorld(simulation, { ...plan, chunkBytes: 64, maxRaftState: 100_000 });
   await simulation.run(async () => {
     world.startAll();
     const controller = world.controller();

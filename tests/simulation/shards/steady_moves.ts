@@ -61,7 +61,7 @@ export class SteadyMoves implements Scenario {
     });
     const random = this.#random = this.simulation.random.stream("plan");
     this.#transferMs = random.chance(0.5) ? random.between(120, 300) : random.between(550, 900);
-    const sizes = { shardCount, maxRaftState: 1_000_000, pieceBytes: random.pick([20_000, 100_000, 100_000]) };
+    const sizes = { shardCount, maxRaftState: 1_000_000, chunkBytes: random.pick([20_000, 100_000, 100_000]) };
     this.#world = new ShardedWorld(this.simulation, { groups, hashTags: true, servers: random.pick([1, 3]), ...sizes });
     for (const [from, to] of this.#links) {
       this.simulation.network.setLinkBandwidth(from, to, 1_000 * shardBytes / this.#transferMs);

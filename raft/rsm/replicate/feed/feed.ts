@@ -155,7 +155,7 @@ export class Feed implements Waiting<FeedQuery, FeedAnswer> {
    * See {@link Waiting}. Returns null for an unknown id, because this node may be behind the client and may still reach
    * that state.
    */
-  look(query: FeedQuery): FeedAnswer | null {
+  check(query: FeedQuery): FeedAnswer | null {
     if (query.kind !== "since" || query.id === 0) return this.answer(query);
     return query.id === this.#id || !this.#positions.has(query.id) ? null : this.answer(query);
   }

@@ -61,4 +61,4 @@ export type CopiedAnswer<Answer> = unknown extends Answer ? Answer
  * parameters of methods less strictly (bivariantly). A selector can therefore annotate its parameter with a state type
  * of its own.
  */
-export type ReadFunction<State, Answer> = { look(state: ReadonlyState<State>): Answer }["look"];
+export type ReadFunction<State, Answer> = { selector(state: ReadonlyState<State>): Answer }["selector"];

@@ -7,12 +7,12 @@
 import type { ServiceStatus } from "../../../server/status.ts";
 
 /** The statistics in a status. */
-export type Figures = ServiceStatus["figures"];
+export type Statistics = ServiceStatus["figures"];
 
 type Overrun = readonly [id: string, durationMs: number];
 
 /** Returns what a node with these overruns adds to its statistics. */
-export function reportOf(overruns: readonly Overrun[]): Figures {
+export function reportOf(overruns: readonly Overrun[]): Statistics {
   return overruns.length === 0 ? {} : { overruns: JSON.stringify(overruns) };
 }
 
@@ -20,7 +20,7 @@ export function reportOf(overruns: readonly Overrun[]): Figures {
  * Returns the overruns in a voter's status. Returns none if the list is malformed or missing. Earlier releases do not
  * send the list.
  */
-export function overrunsIn(figures: Figures | null): Overrun[] {
+export function overrunsIn(figures: Statistics | null): Overrun[] {
   try {
     const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
     return [...listed].flatMap(([id, ms]) => typeof id === "string" && typeof ms === "number" ? [[id, ms]] : []);

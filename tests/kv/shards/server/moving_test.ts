@@ -42,7 +42,7 @@ Deno.test("shards: when all groups leave in quick succession, settled() resolves
 });
 
 slow.test("shards: an unreachable server does not cost a timeout for each chunk of a shard", async () => {
-  await inWorld({ groups: [1, 2], shardCount: 1, pieceBytes: 100 }, async (world, simulation) => {
+  await inWorld({ groups: [1, 2], shardCount: 1, chunkBytes: 100 }, async (world, simulation) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
     const clerk = world.clerk();

@@ -10,7 +10,7 @@ const wide = "€".padEnd(300_000, "x");
 
 Deno.test("shards: a move into a full group waits until the group has space", () =>
   inWorld(
-    { groups: [1, 2], servers: 1, shardCount: 2, heapLimitOf, pieceBytes: 100_000 },
+    { groups: [1, 2], servers: 1, shardCount: 2, heapLimitOf, chunkBytes: 100_000 },
     async (world, simulation) => {
       const [controller, clerk] = [world.controller(), world.clerk()];
       await controller.join(world.groups(1, 2));
@@ -35,7 +35,7 @@ Deno.test("shards: a move into a full group waits until the group has space", ()
 Deno.test("shards: if a full group cannot take the shards of a group that has left, adding a group ends the wait", () =>
   inWorld(
     // This heap gives a quota of 6 MiB.
-    { groups: [1, 2, 3], servers: 1, shardCount: 16, heapLimitOf: () => 78 * 2 ** 20, pieceBytes: 40_000 },
+    { groups: [1, 2, 3], servers: 1, shardCount: 16, heapLimitOf: () => 78 * 2 ** 20, chunkBytes: 40_000 },
     async (world, simulation) => {
       const [controller, clerk] = [world.controller(), world.clerk()];
       await controller.join(world.groups(1, 2));

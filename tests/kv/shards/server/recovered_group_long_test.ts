@@ -33,7 +33,7 @@ for (const group of [1, 2]) {
     for (const lostAt of stages.slice(Math.max(1, at))) {
       const role = group === 1 ? "sender" : "receiver";
       Deno.test(`the ${role} of a move that is ${lostAt} is recovered from a server that saw it ${lastSeen}`, () =>
-        inWorld({ groups: [1, 2], shardCount: 1, pieceBytes: 64 }, async (world, simulation) => {
+        inWorld({ groups: [1, 2], shardCount: 1, chunkBytes: 64 }, async (world, simulation) => {
           const [controller, clerk] = [world.controller(), world.clerk()];
           const joined = numberOf(await controller.join(world.groups(1, 2)));
           await clerk.put("key", "old");

@@ -21,19 +21,19 @@ slow.test("fields: a string is accepted exactly when its UTF-8 size is within th
     const { length } = encoder.encode(text);
     assertEquals(utf8Bytes(text), length);
     assertEquals(utf8Bytes(text.repeat(10)), 10 * length);
-    const limits: TextLimits = { name: "it", least: random.pick([0, 1]), most: random.integer(40) };
-    const isFine = length >= limits.least && length <= limits.most;
+    const limits: TextLimits = { name: "it", min: random.pick([0, 1]), max: random.integer(40) };
+    const isFine = length >= limits.min && length <= limits.max;
     assertEquals(textProblem(text, limits) === null, isFine, `${JSON.stringify(text)} ${JSON.stringify(limits)}`);
-    assertEquals(valueProblem(text, limits) === null, length <= limits.most);
-    assertEquals(valueProblem(encoder.encode(text), limits) === null, length <= limits.most);
+    assertEquals(valueProblem(text, limits) === null, length <= limits.max);
+    assertEquals(valueProblem(encoder.encode(text), limits) === null, length <= limits.max);
   }
-  const key: TextLimits = { name: "the key", least: 1, most: 4096 };
+  const key: TextLimits = { name: "the key", min: 1, max: 4096 };
   assertMatch(textProblem("\ud800", key) ?? "", /^the key contains a lone surrogate/);
   assertMatch(textProblem("a\udc00b", key) ?? "", /^the key contains a lone surrogate/);
 });
 
 Deno.test("fields: a number is accepted if it is an integer within the bounds", () => {
-  const limits = { name: "limit", least: -2, most: 9 };
+  const limits = { name: "limit", min: -2, max: 9 };
   for (const number of [-2, 0, 9]) assertEquals(integerProblem(number, limits), null);
   for (const wrong of [-3, 10, 0.5, NaN, Infinity, "3", null, undefined, {}, 3n]) {
     assertEquals(integerProblem(wrong, limits), `limit is ${describeNumber(wrong)}; use a whole number from -2 to 9`);

@@ -41,14 +41,14 @@ interface Coin {
 type Small = Stone | Coin;
 type Thing = Box | Small;
 
-const label: TextLimits = { name: "the label", least: 1, most: 8, isKey: true };
-const note: TextLimits = { name: "the note", least: 0, most: 8 };
-const value: TextLimits = { name: "the value", least: 0, most: 10, advice: ", or use putJson" };
+const label: TextLimits = { name: "the label", min: 1, max: 8, isKey: true };
+const note: TextLimits = { name: "the note", min: 0, max: 8 };
+const value: TextLimits = { name: "the value", min: 0, max: 10, advice: ", or use putJson" };
 const colors = ["red", "blue"] as const;
 
 const tag = record<Tag>((io, it) => ({
   name: io.text(it.name, { ...label, name: "the tag" }),
-  weight: io.integer(it.weight, { name: "weight", least: -5, most: 5, advice: "weigh it again" }),
+  weight: io.integer(it.weight, { name: "weight", min: -5, max: 5, advice: "weigh it again" }),
 }));
 
 const stone: Definition<Stone> = { kind: "stone", code: 23, fields: () => ({ kind: "stone" }) };
@@ -68,11 +68,11 @@ const box: Definition<Box> = {
     label: io.text(it.label, label),
     note: io.textOrNull(it.note, note),
     value: io.value(it.value, value),
-    size: io.integer(it.size, { name: "size", least: 1, most: 2 ** 48 }),
+    size: io.integer(it.size, { name: "size", min: 1, max: 2 ** 48 }),
     isOpen: io.boolean(it.isOpen, "isOpen"),
     color: io.choice(it.color, colors, "color"),
-    tags: io.list(it.tags, tag, { name: "tags", item: "tag", most: 2 }),
-    inside: io.list(it.inside, smallThings, { name: "inside", item: "thing", most: 2 }),
+    tags: io.list(it.tags, tag, { name: "tags", item: "tag", max: 2 }),
+    inside: io.list(it.inside, smallThings, { name: "inside", item: "thing", max: 2 }),
   }),
 };
 const things = new OneOf<Thing>("thing", [box, stone, coin] as readonly Definition<Thing>[]);
@@ -197,7 +197,7 @@ Deno.test("one of: a code may be above 23", () => {
 Deno.test("one of: an item may have more than 22 fields", () => {
   for (const count of [22, 23, 24]) {
     const sizes = Array.from({ length: count }, (_, at) => at);
-    const limits = { name: "size", least: 0, most: count };
+    const limits = { name: "size", min: 0, max: count };
     const shape = new OneOf<{ readonly kind: "row"; readonly sizes?: readonly number[] }>("thing", [{
       kind: "row",
       code: 1,

@@ -31,7 +31,7 @@ class RandomFieldWriter implements Fields {
   }
 
   text(_text: string, limits: TextLimits): string {
-    return this.#random.chance(0.01) ? this.#text("x".repeat(limits.most)) : this.#shortText(limits);
+    return this.#random.chance(0.01) ? this.#text("x".repeat(limits.max)) : this.#shortText(limits);
   }
 
   textOrNull(_text: string | null, limits: TextLimits): string | null {
@@ -43,15 +43,15 @@ class RandomFieldWriter implements Fields {
   value(_value: string | Uint8Array, limits: TextLimits): string | Uint8Array {
     if (this.#random.chance(0.5)) return this.#shortText(limits);
     const bytes = Uint8Array.from(
-      { length: this.#random.integer(Math.min(limits.most, 30) + 1) },
+      { length: this.#random.integer(Math.min(limits.max, 30) + 1) },
       () => this.#random.integer(256),
     );
     this.to.bytes(bytes);
     return bytes;
   }
 
-  bytes(_bytes: Uint8Array, { most }: TextLimits): Uint8Array {
-    const length = this.#random.integer(Math.min(most, 30) + 1);
+  bytes(_bytes: Uint8Array, { max }: TextLimits): Uint8Array {
+    const length = this.#random.integer(Math.min(max, 30) + 1);
     const bytes = Uint8Array.from({ length }, () => this.#random.integer(256));
     this.to.bytes(bytes);
     return bytes;
@@ -62,10 +62,10 @@ class RandomFieldWriter implements Fields {
     return "";
   }
 
-  integer(_number: number, { least, most }: IntegerLimits): number {
+  integer(_number: number, { min, max }: IntegerLimits): number {
     const random = this.#random;
-    const between = Math.floor(random.between(least, most));
-    const number = random.pick([least, most, Math.min(most, least + random.integer(30)), between]);
+    const between = Math.floor(random.between(min, max));
+    const number = random.pick([min, max, Math.min(max, min + random.integer(30)), between]);
     this.to.integer(number);
     return number;
   }
@@ -82,8 +82,8 @@ class RandomFieldWriter implements Fields {
     return choice;
   }
 
-  list<Item>(_items: readonly Item[], of: Shape<Item>, { most }: ListLimits): readonly Item[] {
-    const count = this.#random.integer(Math.min(most, 4) + 1);
+  list<Item>(_items: readonly Item[], of: Shape<Item>, { max }: ListLimits): readonly Item[] {
+    const count = this.#random.integer(Math.min(max, 4) + 1);
     this.to.array(count);
     for (let at = 0; at < count; at++) this.#item(of);
     return new Array(count);
@@ -97,12 +97,12 @@ class RandomFieldWriter implements Fields {
     fields(this, {} as Item);
   }
 
-  #shortText({ least, most }: TextLimits): string {
+  #shortText({ min, max }: TextLimits): string {
     const random = this.#random;
-    let text = "x".repeat(least);
+    let text = "x".repeat(min);
     for (let more = random.integer(6); more > 0; more--) {
       const longer = text + random.pick(letters);
-      if (utf8Bytes(longer) <= most) text = longer;
+      if (utf8Bytes(longer) <= max) text = longer;
     }
     return this.#text(text);
   }

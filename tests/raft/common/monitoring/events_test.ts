@@ -24,10 +24,10 @@ function newLog(): { readonly clock: ManualClock; readonly log: EventLog; readon
 Deno.test("events: a repeated event is reported once a minute, with a count", () => {
   const { clock, log, emitted } = newLog();
   for (let time = 0; time < 5; time++) {
-    log.tell("connectionRefused", "a");
+    log.emit("connectionRefused", "a");
     clock.advanceNow(10_000);
   }
-  log.tell("connectionRefused", "b");
+  log.emit("connectionRefused", "b");
   assertEquals(emitted.splice(0), ["a 1", "b 1"]);
   clock.advanceNow(10_000);
   log.flush();
@@ -35,18 +35,18 @@ Deno.test("events: a repeated event is reported once a minute, with a count", ()
   clock.advanceNow(60_000);
   log.flush();
   assertEquals(emitted, [], "the event has not occurred again");
-  log.tell("connectionRefused", "a");
+  log.emit("connectionRefused", "a");
   assertEquals(emitted, ["a 1"]);
 });
 
 Deno.test("events: two different events with the same message are both reported, and the deduplication table is bounded", () => {
   const { log, emitted } = newLog();
-  log.tell("diskFull", "a");
-  log.tell("snapshotFailed", "a");
+  log.emit("diskFull", "a");
+  log.emit("snapshotFailed", "a");
   assertEquals(emitted.splice(0), ["a 1", "a 1"]);
-  for (let number = 0; number < 5_000; number++) log.tell("connectionRefused", String(number));
+  for (let number = 0; number < 5_000; number++) log.emit("connectionRefused", String(number));
   assertEquals(emitted.length, 5_000);
-  log.tell("connectionRefused", "0");
+  log.emit("connectionRefused", "0");
   assertEquals(emitted.at(-1), "0 1", "the first event was evicted");
 });
 
@@ -90,7 +90,7 @@ Deno.test("events: if a listener throws or rejects, the event goes to the consol
     throw new Error("no room");
   }, () => Promise.reject(new Error("no network"))];
   for (const onEvent of listeners) {
-    new EventLog({ node: "n1", clock: new ManualClock(), onEvent }).tell("diskFull", "it is full");
+    new EventLog({ node: "n1", clock: new ManualClock(), onEvent }).emit("diskFull", "it is full");
     await Promise.resolve();
     await new Promise((resolve) => setTimeout(resolve));
   }
@@ -103,7 +103,7 @@ Deno.test("events: if a listener throws or rejects, the event goes to the consol
 Deno.test("events: a change of state is never held back, so the last line about it is true", () => {
   const { clock, log, emitted } = newLog();
   const states = ["has no leader after term 3", "follows n2 in term 3", "has no leader after term 3", "leads term 4"];
-  for (const state of states) log.tell("leaderChanged", state);
+  for (const state of states) log.emit("leaderChanged", state);
   clock.advanceNow(120_000);
   log.flush();
   assertEquals(emitted, states.map((state) => `${state} 1`));
@@ -113,9 +113,9 @@ Deno.test("events: a line that was held back says when the event occurred, even 
   const clock = new ManualClock();
   const events: NodeEvent[] = [];
   const log = new EventLog({ node: "n1", clock, onEvent: (one) => void events.push(one) });
-  log.tell("peerLost", "lost n2");
+  log.emit("peerLost", "lost n2");
   clock.advanceNow(1_000);
-  log.tell("peerLost", "lost n2");
+  log.emit("peerLost", "lost n2");
   const occurred = new Date(clock.wallMs()).toISOString();
   clock.advanceNow(60_000);
   log.flush();

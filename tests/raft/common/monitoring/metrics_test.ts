@@ -69,16 +69,16 @@ Deno.test("prometheus: buckets are cumulative, and label values are escaped", ()
 
 Deno.test("recent durations: percentiles are accurate to 10 % and cover the last minute, and the maximum includes an operation in flight", () => {
   const latency = new RecentDurations();
-  assertEquals(latency.figures(0), { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
+  assertEquals(latency.statistics(0), { count: 0, p50Ms: 0, p99Ms: 0, maxMs: 0 });
   for (let at = 1; at <= 1000; at++) latency.record(100_000 + at, at / 100);
   latency.record(101_100, 250);
-  const { count, p50Ms, p99Ms, maxMs } = latency.figures(110_000);
+  const { count, p50Ms, p99Ms, maxMs } = latency.statistics(110_000);
   assertEquals([count, maxMs], [1001, 250]);
   assert(Math.abs(p50Ms / 5 - 1) < 0.1 && Math.abs(p99Ms / 9.9 - 1) < 0.1, `${p50Ms}, ${p99Ms}`);
-  assertEquals(latency.figures(110_000, 3000).maxMs, 3000);
+  assertEquals(latency.statistics(110_000, 3000).maxMs, 3000);
   latency.record(150_000, 1);
-  assertEquals(latency.figures(170_000).count, 1);
-  assertEquals(latency.figures(300_000).count, 0);
+  assertEquals(latency.statistics(170_000).count, 1);
+  assertEquals(latency.statistics(300_000).count, 0);
 });
 
 Deno.test("metrics: overdue jobs of a program do not count as overdue expiry", () => {

@@ -28,7 +28,7 @@ Deno.test("a node of the majority reports a diverged member once, and continues"
   const bench = new Bench(["n1", "n2", "n3"]);
   const reports: string[] = [];
   await using node = await bench.start({
-    tell(event, message) {
+    emit(event, message) {
       if (event === "stateDiffers") reports.push(message);
     },
   });

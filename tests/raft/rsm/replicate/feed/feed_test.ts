@@ -146,7 +146,7 @@ Deno.test("feed: a query for an unknown id is answered after the node has caught
       isWanted: () => isWanted,
       answer: (answer) => answers.push(`${id} ${answer?.kind}`),
     });
-  assertEquals([feed.look({ kind: "since", id: 2 }), feed.look({ kind: "since", id: 0 })], [null, { kind: "none" }]);
+  assertEquals([feed.check({ kind: "since", id: 2 }), feed.check({ kind: "since", id: 0 })], [null, { kind: "none" }]);
   assertEquals([wait(1, false), wait(2, true), wait(1, true), wait(1, true)], [true, true, true, false]);
   await simulation.runFor(1);
   assertEquals(answers, ["1 undefined", "2 none"]);

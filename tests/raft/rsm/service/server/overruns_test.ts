@@ -60,14 +60,14 @@ Deno.test("overruns: a node reports slow runs, and lists its last 64 overruns fo
   const { clock, overruns, events } = surveying(0);
   assertEquals([overruns.isSlow(99), overruns.isSlow(100)], [false, true]);
   assertEquals([overruns.record("a", "a()", 240), overruns.record(null, "b()", 1_234)], [false, true]);
-  assertEquals([events.map((event) => /about (\d+)/.exec(event)?.[1]), overruns.figures()], [["200", "1200"], {}]);
+  assertEquals([events.map((event) => /about (\d+)/.exec(event)?.[1]), overruns.statistics()], [["200", "1200"], {}]);
   overruns.record("task", "c()", 300);
-  assertEquals(overruns.figures(), { overruns: '[["task",300]]' });
+  assertEquals(overruns.statistics(), { overruns: '[["task",300]]' });
   for (let count = 1; count <= 64; count++) {
     assertMatch(overruns.refusalOf("task", "c()") ?? "", /300 ms/);
     overruns.record(`${count}`, "d()", 300);
   }
   assertEquals(overruns.refusalOf("task", "c()"), undefined);
   clock.advanceNow(600_000);
-  assertEquals(overruns.figures(), {});
+  assertEquals(overruns.statistics(), {});
 });

@@ -32,14 +32,14 @@ Deno.test("refusals: a client's timeouts must be positive", () => {
 });
 
 // `ServiceRules` is not exported, so the lists of published names do not cover its members.
-Deno.test("refusals: Service.start applies the rule `objection`, under the name that earlier releases gave it", async () => {
+Deno.test("refusals: Service.start applies the rule `validate`", async () => {
   using simulation = new Simulation({ seed: 1 });
   const line = new Line();
   const peers = { n1: "127.0.0.1:1" };
   const options = { id: "n1", listen: peers.n1, peers, dataDir: "n1", platform: simulation.process("n1").start() };
   await simulation.run(async () => {
     await using service = await Service.start(line, options, {
-      objection: ({ kind }) => kind === "execute" ? "this service is read-only" : null,
+      validate: ({ kind }) => kind === "execute" ? "this service is read-only" : null,
     });
     await using client = service.client();
     await assertRejects(() => client.execute("one"), CallError, "this service is read-only");

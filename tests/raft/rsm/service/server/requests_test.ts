@@ -83,7 +83,7 @@ Deno.test("requests: a long poll waits only if it has no answer yet, and only af
   let available: string | null = null;
   let hasCapacity = true;
   const waiting: Waiting<string, string> = {
-    look: () => available,
+    check: () => available,
     wait: (_query, waiter) => hasCapacity && waiters.push(waiter) > 0,
     close: () => {},
   };

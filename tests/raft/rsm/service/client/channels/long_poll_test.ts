@@ -20,7 +20,7 @@ class LongPollLine extends Line {
   constructor(clock: Clock) {
     super();
     this.waiting = {
-      look: (word) => this.words.includes(word) ? this.query(word) : null,
+      check: (word) => this.words.includes(word) ? this.query(word) : null,
       wait: (word, waiter) => {
         this.held.add(waiter);
         this.#byWord.set(word, [...this.#byWord.get(word) ?? [], waiter]);
