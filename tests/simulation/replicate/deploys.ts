@@ -51,11 +51,7 @@ import {
   versionOf,
 } from "./deploys_program.ts";
 
-type NodeSettings = ServiceOptions & {
-  readonly program: ReturnType<typeof programOf>;
-  /** The release that the node runs; null for today's code. */
-  readonly release: Release | null;
-};
+type NodeSettings = ServiceOptions & { readonly program: ReturnType<typeof programOf> };
 
 /** Timeout of the calls that must succeed, in milliseconds. */
 const patientMs = 30_000;
@@ -97,7 +93,7 @@ class DeploysScenario implements Scenario {
     const kind: ServerKind<App, NodeSettings, Connected<App>, ConnectOptions> = {
       // In the options of a simulated server, `version` selects the Balsa release. The program's own `version` is
       // therefore passed inside `program`.
-      start: ({ program, release, ...options }) =>
+      start: ({ program, ...options }, release) =>
         (release?.replicate ?? replicate)({ ...options, version: undefined, ...program } as never) as Promise<App>,
       connect: (addresses, options) => connect<App>(addresses, options),
     };
@@ -225,8 +221,7 @@ class DeploysScenario implements Scenario {
     });
     const started: Promise<App> = this.#cluster.start(id, {
       program,
-      release,
-      ...release !== null && { version: systemAreaSince - 1 },
+      ...release !== null && { release, version: systemAreaSince - 1 },
     });
     await started;
   }
