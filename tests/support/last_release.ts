@@ -1,26 +1,39 @@
 /**
- * The last release, which can run in a simulation. Unlike this code, 0.15.0 can still write the data of cluster
- * versions 3 to 9. The tests that need such data must keep its bundle when a later release is recorded.
+ * Loads the code of the last release for the simulator, on Deno, Node and Bun. Unlike this code, 0.15.0 can still write
+ * the data of cluster versions 3 to 9. The tests that need such data must keep its bundle when a later release is recorded.
  *
  * @module
  */
-import { unpackBundle } from "../releases/bundle.ts";
+import * as fs from "node:fs";
+import * as os from "node:os";
+import { pathToFileURL } from "node:url";
+import { gunzipSync } from "node:zlib";
+import type * as balsa from "../../mod.ts";
+import { archiveOf, lastRelease } from "../releases/releases.ts";
 
 /** The exports of a release. */
-export type ReleaseModule = typeof import("../../mod.ts");
+export type ReleaseModule = typeof balsa;
+
+/** A bundle has its own class for a closed port, and would take the simulator's for silence. */
+const refusalName = /name ?= ?"ConnectionRefusedError"/;
+const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==="ConnectionRefusedError"}';
 
 let loading: Promise<ReleaseModule> | undefined;
 
-/** Call it before the simulation runs, because it reads real files. */
+/** Loads the last release, once. Call it outside a simulation, because it does real I/O. */
 export function importLastRelease(): Promise<ReleaseModule> {
-  return loading ??= load();
+  loading ??= load(lastRelease);
+  return loading;
 }
 
-async function load(): Promise<ReleaseModule> {
-  const directory = await Deno.makeTempDir();
+async function load(release: string): Promise<ReleaseModule> {
+  const code = gunzipSync(fs.readFileSync(archiveOf(release, "bundle.js.gz"))).toString();
+  const directory = fs.mkdtempSync(`${os.tmpdir()}/balsa-release-`);
   try {
-    return await import(await unpackBundle(directory));
+    const path = `${directory}/${release}.mjs`;
+    fs.writeFileSync(path, code.replace(refusalName, `$&;${recognizeRefusal}`));
+    return await import(pathToFileURL(path).href);
   } finally {
-    await Deno.remove(directory, { recursive: true });
+    fs.rmSync(directory, { recursive: true });
   }
 }

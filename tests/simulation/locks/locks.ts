@@ -18,7 +18,7 @@ import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
 import { RecoveryHosts } from "../recoveries/machines.ts";
-import { loadLastRelease, type Release } from "../released.ts";
+import { importLastRelease, type ReleaseModule } from "../../support/last_release.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { Violation, violationOf } from "../checks/violation.ts";
@@ -50,11 +50,11 @@ class Locks implements Scenario, Contest {
   readonly counters = new Counters();
   readonly holders: Contest["holders"] = [];
   /** The release with which the nodes begin; null if this run tests no upgrade. */
-  readonly #release: Release | null;
+  readonly #release: ReleaseModule | null;
   readonly #random: SeededRandom;
   readonly #machines: RecoveryHosts;
 
-  constructor(seed: number, { record = false }: RunOptions, release: Release | null) {
+  constructor(seed: number, { record = false }: RunOptions, release: ReleaseModule | null) {
     this.simulation = new Simulation({ seed: `locks ${seed}`, record });
     this.#random = this.simulation.random.stream("plan");
     this.#release = release;
@@ -105,7 +105,7 @@ class Locks implements Scenario, Contest {
   }
 
   /** Leaves the nodes running `release`, with directories of an old cluster version in which the lock was taken. */
-  async #startOldCluster(release: Release): Promise<void> {
+  async #startOldCluster(release: ReleaseModule): Promise<void> {
     const machines = this.#machines;
     const oldVersion = this.#random.pick(oldVersions);
     machines.startServer = (options) =>
@@ -235,7 +235,7 @@ class Locks implements Scenario, Contest {
 
 /** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new Locks(seed, options, seed % 5 === 0 ? await loadLastRelease() : null);
+  const scenario = new Locks(seed, options, seed % 5 === 0 ? await importLastRelease() : null);
   const { simulation, counters } = scenario;
   using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
   using _checker = new GrantChecker(lockName, counters, (violation) => {

@@ -14,7 +14,7 @@
  */
 import process from "node:process";
 import { CommandLine } from "../../support/command_line.ts";
-import { loadLastRelease } from "../released.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 import { describeFault, findFaults, findRegressions, shrink } from "./search.ts";
 import { allPairs, parseSequence, randomSequence } from "./sequences.ts";
 
@@ -32,7 +32,7 @@ const sequences = text === undefined ? searched.filter((_, at) => at % every ===
 
 const faults = oldNodes === undefined
   ? findFaults(sequences, text === undefined ? {} : { log: console.log })
-  : findRegressions(sequences, await loadLastRelease(), oldNodes);
+  : findRegressions(sequences, await importLastRelease(), oldNodes);
 const shrinks = seeds !== undefined && oldNodes === undefined;
 const checks: string[] = [];
 for await (const fault of faults) {

@@ -12,7 +12,7 @@ import { settlesWithin } from "../checks/healing_context.ts";
 import { Violation } from "../checks/violation.ts";
 import { Counters } from "../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
-import { loadLastRelease } from "../released.ts";
+import { importLastRelease } from "../../support/last_release.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { checkLayout, checkOutcomes, keyPrefix } from "./checks.ts";
 import { Programs } from "./programs.ts";
@@ -208,6 +208,6 @@ class Queues implements Scenario {
 
 /** Runs the queue scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runQueues(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  const released = seed % 2 === 1 ? await loadLastRelease() : undefined;
+  const released = seed % 2 === 1 ? await importLastRelease() : undefined;
   return await runScenario(seed, options, new Queues(seed, options, isSharded, released));
 }

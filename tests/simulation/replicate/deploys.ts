@@ -31,7 +31,7 @@ import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_no
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { loadLastRelease, type Release } from "../released.ts";
+import { importLastRelease, type ReleaseModule } from "../../support/last_release.ts";
 import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
@@ -68,7 +68,7 @@ class DeploysScenario implements Scenario {
   /** The edition that is being deployed. */
   #edition = 0;
   /** The release that writes the old directories; null if the cluster is new. */
-  readonly #release: Release | null;
+  readonly #release: ReleaseModule | null;
   #isCalm = false;
   #serial = 0;
   /** The first answer to each request: a position, or the message of its error. */
@@ -84,7 +84,7 @@ class DeploysScenario implements Scenario {
   readonly #highest = new Map<string, number>();
   readonly #maxKeyBytes: number | undefined;
 
-  constructor(seed: number, { record = false }: RunOptions, release: Release | null) {
+  constructor(seed: number, { record = false }: RunOptions, release: ReleaseModule | null) {
     this.#release = release;
     const network = { latency: { minMs: 1, maxMs: 6 } };
     this.simulation = new Simulation({ seed: `deploys ${seed}`, record, network });
@@ -187,7 +187,7 @@ class DeploysScenario implements Scenario {
   async #start(
     id: string,
     edition: number,
-    { release = null as Release | null, brokenBatch = null as number | null } = {},
+    { release = null as ReleaseModule | null, brokenBatch = null as number | null } = {},
   ): Promise<void> {
     const version = versionOf(edition);
     this.#highest.set(id, Math.max(version, this.#highest.get(id) ?? 0));
@@ -439,7 +439,7 @@ class DeploysScenario implements Scenario {
 
 /** Runs the scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runDeploys(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await loadLastRelease() : null);
+  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await importLastRelease() : null);
   const random = scenario.simulation.random.stream("thresholds");
   using _tiny = shrinkThresholds(random, random.pick([0, 0, 0.3, 0.7]));
   return await runScenario(seed, options, scenario);

@@ -16,7 +16,7 @@ import { electionKey } from "../../../../kv/client/locks/election.ts";
 import { type SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Violation } from "../../checks/violation.ts";
 import type { Library } from "../../operator_steps/layers.ts";
-import { loadLastRelease } from "../../released.ts";
+import { importLastRelease } from "../../../support/last_release.ts";
 import { Counters } from "../../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../../scenario.ts";
@@ -199,6 +199,6 @@ class Stops implements Scenario, App {
 export async function runStops(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
   const hasQueue = isSharded || seed % 2 === 1;
   const hasOlder = !isSharded && Math.floor(seed / 2) % 2 === 1;
-  const older = hasOlder ? await loadLastRelease() : null;
+  const older = hasOlder ? await importLastRelease() : null;
   return await runScenario(seed, options, new Stops(seed, options, { isSharded, hasQueue, older }));
 }
