@@ -202,6 +202,7 @@ export class SimulatedNetwork implements PortDirectory {
 
 /** The network for one process. */
 class Endpoint implements Network {
+  readonly isSimulated = true;
   readonly #core: NetworkCore;
   readonly #network: SimulatedNetwork;
   readonly #machine: NetworkMachine;

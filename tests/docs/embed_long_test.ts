@@ -131,7 +131,7 @@ Deno.test("the guide to a single embedded node", async (test) => {
 
   await test.step("the node gets a port, and a restore without one returns to the backup", async () => {
     const portless = readFileSync(`${cwd}/main.js`, "utf8");
-    const withPort = portless.replace('listen: "none"', `listen: "127.0.0.1:${nodePort}"`);
+    const withPort = portless.replace(/(listen: "none", )?backups:/, `listen: "127.0.0.1:${nodePort}", backups:`);
     writeFileSync(`${cwd}/main.js`, withPort);
     await withApp(async () => {
       await run(save);

@@ -1,6 +1,7 @@
-/** Tests nodes that are started without `id`, `peers` and `join`. The default port is used only in memory. */
+/** Tests nodes that are started without `id`, `peers` and `join`. */
 import { cpSync } from "node:fs";
 import { assertEquals, assertMatch, assertRejects, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import {
   Clerk,
   ClerkError,
@@ -28,7 +29,7 @@ const layers: Record<string, (options: StartOptions) => Promise<number>> = {
   async KvServer(options) {
     await using server = await KvServer.start(options);
     await using clerk = server.clerk();
-    assertEquals(server.address, options.listen === "none" ? "127.0.0.1:0" : options.listen ?? "127.0.0.1:7001");
+    assertEquals(server.address, (options.listen ?? "none") === "none" ? "127.0.0.1:0" : options.listen);
     return await clerk.increment("count");
   },
   async replicate(options) {
@@ -57,7 +58,7 @@ const refusals: readonly (readonly [object, string])[] = [
   [{ listen: "7002" }, 'Cannot listen on "7002": it is not HOST:PORT'],
   [{ listen: "0.0.0.0:1", insecure: true }, "a node that other machines can reach needs `id`"],
   [{ listen: "none", id: "n1", peers: { n1: "127.0.0.1:1" } }, '`listen` is "none", which is for a single node'],
-  [{ listen: "none", advertise: "127.0.0.1:1" }, "nobody can reach the node at `advertise`"],
+  [{ advertise: "127.0.0.1:1" }, "nobody can reach the node at `advertise`"],
   [{ busyTimeoutMs: -1 }, "`busyTimeoutMs` is -1"],
   [{ busyTimeoutMs: NaN }, "NaN"],
 ];
@@ -70,6 +71,19 @@ for (const [layer, count] of Object.entries(layers)) {
     assertEquals(await count(options), 1);
     assertEquals(events.slice(0, 2), ["info n1 founded", "info n1 leaderChanged"]);
     assertEquals(await count({ ...options, listen: "127.0.0.1:7002" }), 2);
+  });
+
+  Deno.test(`single node: ${layer} opens a port only if it gets \`listen\``, async () => {
+    const platform = new MemoryPlatform();
+    const opened: string[] = [];
+    const listen = platform.network.listen.bind(platform.network);
+    using _listen = stub(platform.network, "listen", (address, accept) => {
+      opened.push(address);
+      return listen(address, accept);
+    });
+    const options = { dataDir: "data", platform, timing: { tickMs: 1 } };
+    for (const address of [undefined, "none", "127.0.0.1:7002"]) await count({ ...options, listen: address });
+    assertEquals(opened, ["127.0.0.1:7002"]);
   });
 
   slow.test(`single node: ${layer} keeps its data when it loses or gets a port, without a warning`, async () => {
@@ -150,7 +164,7 @@ Deno.test("single node: a path in place of the options leads to the short form",
 slow.test("single node: it grows to three with its data, and then its directory refuses another address", () =>
   growToThree({}));
 
-slow.test("single node: it also grows if it had no port", () => growToThree({ listen: "none" }));
+slow.test("single node: it also grows if it had no port", () => growToThree({ listen: undefined }));
 
 async function growToThree(firstOptions: Partial<StartOptions>): Promise<void> {
   await using stack = new AsyncDisposableStack();

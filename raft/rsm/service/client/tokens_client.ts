@@ -59,7 +59,7 @@ const tokenKind = new OptionsCheck<Token>(
  * import { Clerk, KvServer, TokensClient } from "@balsa/balsa";
  *
  * const dataDir = await Deno.makeTempDir();
- * await using server = await KvServer.start({ dataDir });
+ * await using server = await KvServer.start({ dataDir, listen: "127.0.0.1:0" });
  * const rights = { read: false, write: false, admin: false, prefix: null };
  *
  * await using first = new TokensClient([server.address]);
