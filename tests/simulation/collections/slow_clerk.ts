@@ -28,5 +28,6 @@ export function slowClerk(clerk: KeyCalls, history: History, random: SeededRando
     transaction: (writes, options) =>
       stall().then(() => history.send(writes as JobWrites, (all) => clerk.transaction(all, options))),
   };
-  return { ...standIn, clock: clerk.clock, random: clerk.random, defaultTimeoutMs: timeoutMs } as unknown as KeyCalls;
+  const { clock, lifetime } = clerk;
+  return { ...standIn, clock, lifetime, random: clerk.random, defaultTimeoutMs: timeoutMs } as unknown as KeyCalls;
 }

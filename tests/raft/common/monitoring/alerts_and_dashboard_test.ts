@@ -39,9 +39,9 @@ const conditional = /^balsa_(?:certificate_|backup_|member_snapshot_)/;
 
 /** Returns the options of two nodes in memory. Only their HTTP ports are real. */
 function twoNodes(memory: MemoryPlatform) {
-  const room = () => Promise.resolve({ freeBytes: 2 ** 29, totalBytes: 2 ** 30 });
+  const diskSpace = () => Promise.resolve({ freeBytes: 2 ** 29, totalBytes: 2 ** 30 });
   const { clock, random, network } = memory;
-  const fileSystem = (directory: string) => Object.assign(memory.fileSystem(directory), { room });
+  const fileSystem = (directory: string) => Object.assign(memory.fileSystem(directory), { diskSpace });
   const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2" };
   const ports = freePorts(2);
   return Object.entries(peers).map(([id, listen], at) => {

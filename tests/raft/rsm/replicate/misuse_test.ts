@@ -4,6 +4,7 @@ import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ShapeError } from "../../../../raft/common/encoding/fields.ts";
 import { encodeCopy } from "../../../../raft/rsm/replicate/state/codec.ts";
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
+import { errorFrom } from "../../../../raft/rsm/replicate/program/error_details.ts";
 import type { ObjectResult } from "../../../../raft/rsm/replicate/program/object_protocol.ts";
 import { replicate, ReplicatedMap, StateError } from "../../../../raft/rsm/replicate/replicate.ts";
 import { PlainState } from "../../../../raft/rsm/replicate/state/state.ts";
@@ -71,7 +72,10 @@ Deno.test("commands: a command fails cleanly even if the thrown value has no str
   const throwError = (): never => {
     throw error;
   };
-  assertEquals(assertFails(throwError, "threw", "sold out"), { kind: "threw", message: "sold out" });
+  const { details, ...result } = assertFails(throwError, "threw", "sold out");
+  assertEquals(result, { kind: "threw", message: "sold out" });
+  const { message, code } = errorFrom(details);
+  assertEquals([message, code], ["sold out", undefined]);
 });
 
 Deno.test("commands: setting a property on a Map is rejected, and so is changing the Map through Map.prototype", () => {

@@ -5,6 +5,7 @@
  * @module
  */
 import { ClerkError, type KeyCalls } from "../../../../kv/mod.ts";
+import { Lifetime } from "../../../../kv/client/lifetime.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
 import { type SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
 import { Counters } from "../../reports/counters.ts";
@@ -62,7 +63,7 @@ class Model implements Scenario {
       return answer;
     };
     const calls = methods.map((method) => [method, (argument: never) => request(method, argument)]);
-    return { clock, random, ...Object.fromEntries(calls) };
+    return { clock, random, lifetime: new Lifetime(), ...Object.fromEntries(calls) };
   }
 
   #executePerhaps(execute: () => unknown): void {
