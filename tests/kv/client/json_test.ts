@@ -1,8 +1,7 @@
-import { assertEquals, assertInstanceOf, assertRejects } from "@std/assert";
+import { assertEquals, assertInstanceOf, assertRejects, assertThrows } from "@std/assert";
 import { Buffer } from "node:buffer";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { sessionToJson, toJson } from "../../../kv/client/json.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
 Deno.test("Clerk: getJson returns the value passed to putJson, and null for a missing key", async () => {
@@ -61,7 +60,7 @@ Deno.test("Clerk: getJson of a value that is not JSON fails, and suggests the ri
   assertEquals(bytes.code, "wrongType");
 });
 
-Deno.test("toJson warns once for each type whose contents it drops", () => {
+Deno.test("toJson and sessionToJson refuse an object whose contents JSON would lose", () => {
   class Account {
     readonly #balance = 1;
     get balance(): number {
@@ -77,37 +76,38 @@ Deno.test("toJson warns once for each type whose contents it drops", () => {
     "ArrayBuffer": new ArrayBuffer(1),
     "Response": new Response(),
     "Account": new Account(),
+    "Savings": new class Savings extends Account {}(),
+    "Uint8Array": new Uint8Array([1]),
+    "Float32Array": new Float32Array([1]),
   };
-  for (const [type, part] of Object.entries(emptied)) {
-    using warnings = captureWarnings();
-    assertEquals(toJson("k", { part, again: part }), JSON.stringify({ part, again: part }));
-    assertEquals(warnings.lines.map((text) => text.split(",")[0]), [`Balsa: "part" is an instance of ${type}`]);
+  const cases: (readonly [part: unknown, what: string])[] = [
+    ...Object.entries(emptied).map(([type, part]) => [part, `an instance of ${type}`] as const),
+    [new Date(NaN), "an invalid Date"],
+    [new Map([[1, 2]]), "a Map"],
+    [new Set([1]), "a Set"],
+    [NaN, "NaN"],
+  ];
+  for (const [part, what] of cases) {
+    const message = `"part" is ${what}, which JSON cannot represent`;
+    assertThrows(() => toJson("k", { part }), ClerkError, message);
+    assertThrows(() => sessionToJson({ part }), TypeError, message);
   }
 });
 
-Deno.test("toJson does not warn about objects that keep their contents", () => {
+Deno.test("toJson accepts objects that keep their contents, or have none", () => {
   class Point {
     x = 1;
+    length(): number {
+      return this.x;
+    }
   }
-  using warnings = captureWarnings();
-  toJson("k", [{}, [], Object.create(null), { then: 1 }, new Point(), new Date(), new URL("file:///"), Object(1)]);
-  assertEquals(warnings.lines.length, 0);
+  const empty = [{}, [], Object.create(null), new class Settings {}()];
+  const others = [{ then: 1 }, new Point(), new Date(), new URL("file:///"), Object(1), { type: "Buffer", data: [1] }];
+  assertEquals(toJson("k", [empty, others, null]), JSON.stringify([empty, others, null]));
 });
 
-Deno.test("toJson and sessionToJson warn once about each kind of bytes, and about an invalid Date", () => {
-  const cases = [
-    [new Uint8Array([1]), "an instance of Uint8Array"],
-    [new Float32Array([1]), "an instance of Float32Array"],
-    [Buffer.from("a"), "an instance of Buffer"],
-    [new Date(NaN), "an invalid Date"],
-  ] as const;
-  using warnings = captureWarnings();
-  sessionToJson({ challenge: Buffer.from("a") });
-  toJson("k", [null, { type: "Buffer", data: [1] }]);
-  for (const [part] of cases) assertEquals(toJson("k", { part, again: part }), JSON.stringify({ part, again: part }));
-  sessionToJson({ part: new Int16Array([1]) });
-  assertEquals(
-    warnings.lines.map((text) => text.split(",")[0]),
-    [...cases.map(([, what]) => what), "an instance of Int16Array"].map((what) => `Balsa: "part" is ${what}`),
-  );
+Deno.test("only a session may hold a Buffer or a function", () => {
+  const challenge = Buffer.from("a");
+  assertEquals(sessionToJson({ challenge, save() {} }), '{"challenge":{"type":"Buffer","data":[97]}}');
+  assertThrows(() => toJson("k", { challenge }), ClerkError, '"challenge" is an instance of Buffer');
 });
