@@ -51,6 +51,7 @@ const checkMs = 500;
  */
 export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   readonly #clock: Clock;
+  readonly #prefix: string;
   readonly #watch: Watch;
   readonly #options: MirrorOptions;
   readonly #ended = new AbortController();
@@ -59,7 +60,14 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   #values = new Map<string, Value>();
   #wasStale = false;
 
-  private constructor({ clock, lifetime }: MirrorClerk, watch: Watch, first: WatchEvent, options: MirrorOptions) {
+  private constructor(
+    { clock, lifetime }: MirrorClerk,
+    prefix: string,
+    watch: Watch,
+    first: WatchEvent,
+    options: MirrorOptions,
+  ) {
+    this.#prefix = prefix;
     this.#clock = clock;
     this.#watch = watch;
     this.#options = options;
@@ -83,7 +91,8 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     mirrorCheck.assert("mirror()", options, { target: [target, targetCheck] });
     const { signal } = options;
     const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
-    const watch = clerk.watch({ prefix: target.prefix }, { snapshot: "first", ...signal && { signal } });
+    const { prefix } = target;
+    const watch = clerk.watch({ prefix }, { snapshot: "first", ...signal && { signal } });
     let isLate = false;
     const timer = timeoutMs === Infinity ? null : clerk.clock.after(timeoutMs, () => {
       isLate = true;
@@ -91,9 +100,9 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     });
     try {
       const { value } = await watch.next().catch((error) => isLate ? { value: undefined } : Promise.reject(error));
-      if (value !== undefined && !isLate) return new Mirror(clerk, watch, value, options);
+      if (value !== undefined && !isLate) return new Mirror(clerk, prefix, watch, value, options);
       const problem = `the keys were not read within ${timeoutMs} ms; check the servers, or raise timeoutMs`;
-      throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(target.prefix)}: ${problem}`);
+      throw new ClerkError("timeout", `Cannot mirror the prefix ${quote(prefix)}: ${problem}`);
     } finally {
       timer?.cancel();
     }
@@ -120,21 +129,21 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     return this.#values.size;
   }
 
-  /** Returns the value of a key, or undefined if it is missing. `key` includes the prefix. Bytes are copied. */
+  /** Returns the value of a key, or undefined if it is missing. Bytes are copied. Throws for a key without the prefix. */
   get(key: string): Value | undefined {
-    const value = this.#values.get(key);
+    const value = this.#find(key);
     return value === undefined ? undefined : copyOfValue(value);
   }
 
   /** Returns the value of a key parsed as JSON, or null if it is missing; see `Clerk.getJson`. */
   getJson<Type = unknown>(key: string): Type | null {
-    const value = this.#values.get(key);
+    const value = this.#find(key);
     return value === undefined ? null : fromJson(key, { value, version: 1 });
   }
 
   /** Returns whether a key exists. */
   has(key: string): boolean {
-    return this.#values.has(key);
+    return this.#find(key) !== undefined;
   }
 
   /** Yields each key with its value, in no particular order. */
@@ -151,6 +160,15 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   /** Same as {@link close}. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** A key outside the prefix may exist in the store, so "missing" would be a wrong answer. */
+  #find(key: string): Value | undefined {
+    if (typeof key === "string" && key.startsWith(this.#prefix)) return this.#values.get(key);
+    throw new ClerkError(
+      "invalid",
+      `Cannot read ${quote(key)} from the mirror of ${quote(this.#prefix)}: give the whole key, with that prefix`,
+    );
   }
 
   async #follow(): Promise<void> {

@@ -1,7 +1,8 @@
 /** `Clerk.mirror`, in virtual time. */
-import { assert, assertEquals, assertRejects } from "@std/assert";
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { ClerkError } from "../../../../kv/client/errors.ts";
+import { KvServer } from "../../../../kv/mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
 import { inWorld, numberOf } from "../../shards/in_world.ts";
@@ -93,3 +94,19 @@ Deno.test("mirror: logs a callback that throws or rejects, and continues", () =>
       await cluster.until(`the error of ${key}`, () => logged.includes(`Error: ${key}`));
     }
   }));
+
+Deno.test("mirror: a key outside the prefix is refused, not reported as missing", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  await clerk.put("dark", "true");
+  await using mirror = await clerk.mirror({ prefix: "flags/" });
+  for (const read of ["get", "getJson", "has"] as const) {
+    const error = assertThrows(() => mirror[read]("dark"), ClerkError, 'from the mirror of "flags/"');
+    assertEquals(error.code, "invalid");
+  }
+  assertEquals([mirror.get("flags/dark"), mirror.getJson("flags/dark"), mirror.has("flags/")], [
+    undefined,
+    null,
+    false,
+  ]);
+});
