@@ -353,3 +353,15 @@ Deno.test("eventStream: a request that the app has built without the browser's h
     assertEquals(eventStream(clerk, tagged, request).headers.get("connection"), "close");
   }
 });
+
+Deno.test("eventStream: a binary value is sent as hexadecimal bytes, in a snapshot and in a change", () =>
+  withPlainStore(async (store) => {
+    const clerk = store.clerk();
+    await clerk.put("{s}/a", Uint8Array.of(1, 255));
+    const tab = new Tab(clerk);
+    await tab.receive(1);
+    await clerk.put("{s}/b", Uint8Array.of(2));
+    await tab.receive(2);
+    assertEquals(tab.text.match(/"(value|bytes)":[^,}]*/g), ['"bytes":"01ff"', '"bytes":"02"']);
+    await tab.close();
+  }));
