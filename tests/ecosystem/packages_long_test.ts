@@ -172,7 +172,7 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
     assertMatch(await run("node_modules/.bin/jest", ...flags, "jest.spec"), /Tests: +11 passed/);
   });
   await test.step("Vitest, with the adapters and Keyv's own suite", async () => {
-    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +59 passed/);
+    assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "vitest.spec"), /Tests +67 passed/);
   });
   await test.step("Vitest's jsdom, whose Uint8Array is not that of Node", async () => {
     assertMatch(await run("node_modules/.bin/vitest", "run", "--testTimeout=60000", "jsdom.spec"), /Tests +1 passed/);

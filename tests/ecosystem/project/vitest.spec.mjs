@@ -2,18 +2,33 @@ import * as balsa from "@balsa/balsa";
 import { keyvStore, rateLimitStore, sessionStore, unstorageDriver } from "@balsa/balsa/adapters";
 import keyvSuite, { keyvIteratorTests } from "@keyv/test-suite";
 import { Cacheable } from "cacheable";
+import express from "express";
 import { rateLimit } from "express-rate-limit";
 import session from "express-session";
 import Keyv from "keyv";
 import Keyv6 from "keyv6";
-import { spawnSync } from "node:child_process";
-import process from "node:process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { promisify } from "node:util";
 import { createStorage } from "unstorage";
 import * as vitest from "vitest";
 import runnerCases from "./runner_cases.cjs";
 
 const { describe, expect, test } = vitest;
+
+/** Serves an app until the test ends. Returns a function that sends a request, and keeps the first cookie. */
+async function serve(app) {
+  const listener = app.listen(0, "127.0.0.1");
+  await once(listener, "listening");
+  vitest.onTestFinished(() => void listener.close().closeAllConnections());
+  let cookie = "";
+  return async (path) => {
+    const response = await fetch(`http://127.0.0.1:${listener.address().port}${path}`, { headers: { cookie } });
+    cookie ||= response.headers.getSetCookie()[0]?.split(";")[0] ?? "";
+    return await response.text();
+  };
+}
 
 describe("Vitest", () => runnerCases(vitest, vitest.vi, balsa));
 
@@ -43,23 +58,38 @@ describe("adapters", () => {
     },
   );
 
-  test("Cacheable renames its one Keyv instance without a warning", async () => {
-    const warn = vitest.vi.spyOn(console, "warn");
-    vitest.onTestFinished(() => warn.mockRestore());
-    await new Cacheable({ secondary: new Keyv({ store: keyvStore(clerk) }), namespace: "app" }).set("a", 1);
-    expect([await clerk.count({ prefix: "keyv/app/" }), warn.mock.calls]).toEqual([1, []]);
+  test("Cacheable renames its one Keyv instance", async () => {
+    for (const secondary of [new Keyv({ store: keyvStore(clerk) }), keyvStore(clerk)]) {
+      await new Cacheable({ secondary, namespace: "app" }).set("a", 1);
+      expect(await clerk.deletePrefix("keyv/app/")).toBe(1);
+    }
   });
 
-  test.each(["keyv", "keyv6"])("two instances of %s that share an adapter cause a warning", (name) => {
-    const program = `import { Clerk } from "@balsa/balsa";
-      import { keyvStore } from "@balsa/balsa/adapters";
-      import Keyv from "${name}";
-      const store = keyvStore(new Clerk(["127.0.0.1:1"]));
-      new Keyv({ store, namespace: "keyv" }).namespace = "users";
-      console.warn("renamed");
-      new Keyv({ store, namespace: "pages" });`;
-    const { stderr } = spawnSync(process.execPath, ["--input-type=module", "-e", program], { encoding: "utf8" });
-    expect(stderr).toMatch(/^renamed\n.*If two Keyv instances share it/);
+  test.each([[5, Keyv], [6, Keyv6]])("Keyv %i: a second instance is refused, and changes nothing", async (_, Keyv) => {
+    const store = keyvStore(clerk);
+    const users = new Keyv({ store, namespace: "users" });
+    await users.set("ada", "admin");
+    for (const options of [{ namespace: "pages" }, {}]) {
+      expect(() => new Keyv({ store, ...options })).toThrow("call keyvStore() once for each instance");
+    }
+    expect(await users.get("ada")).toBe("admin");
+  });
+
+  test.each([[5, Keyv], [6, Keyv6]])("Keyv %i: deleteMany answers as with Keyv's own store", async (_, Keyv) => {
+    const answers = async (keyv) => {
+      for (const key of ["a", "b"]) await keyv.set(key, 1);
+      return [await keyv.deleteMany(["a", "missing"]), await keyv.deleteMany(["b"])];
+    };
+    expect(await answers(new Keyv({ store: keyvStore(clerk) }))).toEqual(await answers(new Keyv()));
+  });
+
+  test("unstorage: setItemRaw takes an ArrayBuffer, and a view of a part of it", async () => {
+    const storage = createStorage({ driver: unstorageDriver(clerk) });
+    const { buffer } = Uint8Array.of(1, 2, 3);
+    for (const [raw, bytes] of [[buffer, [1, 2, 3]], [new DataView(buffer, 1, 1), [2]]]) {
+      await storage.setItemRaw("raw", raw);
+      expect([...await storage.getItemRaw("raw")]).toEqual(bytes);
+    }
   });
 
   test("unstorage", async () => {
@@ -99,6 +129,59 @@ describe("adapters", () => {
     await expect(call("set", "bad", { number: 1n })).rejects.toThrow("BigInt");
     await call("clear");
     expect(await call("get", "browser")).toBe(null);
+  });
+
+  test.each(["loaded", "reloaded", "new"])(
+    "express-session: a slow request with a %s session undoes no logout",
+    async (kind) => {
+      const [arrived, loggedOut] = [Promise.withResolvers(), Promise.withResolvers()];
+      const store = sessionStore(clerk, session);
+      const app = express().use(session({ store, secret: "secret", resave: false, saveUninitialized: false }));
+      app.get("/visit", ({ session }, response) => response.json(session.visits = (session.visits ?? 0) + 1));
+      app.get("/slow", async (request, response) => {
+        if (kind !== "loaded") {
+          await promisify(request.session[kind === "new" ? "save" : "reload"]).call(request.session);
+        }
+        arrived.resolve(request.sessionID);
+        await loggedOut.promise;
+        response.json(request.session.report = "done");
+      });
+      const get = await serve(app);
+      if (kind !== "new") { for (const visits of ["1", "2", "3"]) expect(await get("/visit")).toBe(visits); }
+      const slow = get("/slow");
+      await store.destroy(await arrived.promise);
+      loggedOut.resolve();
+      expect([await slow, await store.length()]).toEqual(['"done"', 0]);
+    },
+  );
+
+  describe("express-rate-limit: several limiters", () => {
+    const limiter = (clerk, windowMs, limit) => rateLimit({ store: rateLimitStore(clerk), windowMs, limit });
+    const used = (request, response) => response.json(request.rateLimit.used);
+    const settings = [[60_000, 5], [90_000, 5], [60_000, 6], [60_000, 5], [60_000, () => 5], [60_000, () => 5]];
+    const appOf = (clerkOf) =>
+      settings.reduce((app, setting, at) => app.get(`/${at}`, limiter(clerkOf(), ...setting), used), express());
+
+    test("count apart, and each together with its twin in another instance", async () => {
+      const dataDir = mkdtempSync(`${tmpdir()}/balsa-`);
+      const node = await balsa.KvServer.start({ dataDir, listen: "127.0.0.1:0", onEvent() {} });
+      const remote = new balsa.Clerk([node.address]);
+      vitest.onTestFinished(async () => {
+        await remote.close().then(() => node.close());
+        rmSync(dataDir, { recursive: true });
+      });
+      const instances = [await serve(appOf(() => node.clerk())), await serve(appOf(() => remote))];
+      for (const [before, get] of instances.entries()) {
+        for (const at of settings.keys()) expect(await get(`/${at}`)).toBe(String(before + 1));
+      }
+    });
+
+    test("one that is created for each request keeps its count", async () => {
+      const options = { limit: 5, validate: false };
+      const late = (...values) => rateLimit({ store: rateLimitStore(clerk), ...options })(...values);
+      const get = await serve(express().get("/", late, used));
+      expect([await get("/"), await get("/"), await get("/")]).toEqual(["1", "2", "3"]);
+    });
   });
 
   test("express-rate-limit", async () => {

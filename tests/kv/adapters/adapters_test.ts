@@ -6,7 +6,6 @@ import { Clerk, ClerkError, KvServer } from "../../../mod.ts";
 import { realClock } from "../../../raft/common/ports/clock.ts";
 import { inWorld } from "../shards/in_world.ts";
 import { slow } from "../../support/slow.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 
 Deno.test("unstorageDriver: getItem() returns a string, also for bytes", async () => {
   await using server = await KvServer.inMemory();
@@ -47,28 +46,6 @@ slow.test("adapters list and clear their own keys in all shards", () =>
     await keyv.clear();
     assertEquals([await driver.getKeys(), await clerk.count(), await clerk.count({ prefix: "own/" })], [keys, 8, 8]);
   }));
-
-Deno.test("keyvStore: warns once if its namespace changes after it was set or used", async () => {
-  await using server = await KvServer.inMemory();
-  const warningsAfter = async (...steps) => {
-    using warnings = captureWarnings();
-    const store = Object(keyvStore(server.clerk()));
-    for (const step of steps) {
-      if (step === "get") await store.get("key");
-      else if (step === "attach") store.on("error", () => {});
-      else store.namespace = step;
-    }
-    return warnings.lines;
-  };
-  assertEquals(await warningsAfter(undefined, "users", "get", "users"), []);
-  assertEquals((await warningsAfter("users", "pages", "posts")).length, 1);
-  assertStringIncludes((await warningsAfter("users", undefined)).join(), 'from "users" to ""');
-  assertStringIncludes((await warningsAfter("get", "pages")).join(), 'from "" to "pages"');
-  // One instance, which Cacheable renames; two of Keyv 5; two of Keyv 6.
-  assertEquals(await warningsAfter("attach", "keyv", "app", "get"), []);
-  assertStringIncludes((await warningsAfter("attach", "keyv", "attach", "app")).join(), 'from "keyv" to "app"');
-  assertStringIncludes((await warningsAfter("users", "attach", "pages", "attach")).join(), 'from "users" to "pages"');
-});
 
 Deno.test("adapters reject wrong arguments at once", () => {
   const clerk = new Clerk(["n1:1"]);

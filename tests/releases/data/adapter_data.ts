@@ -22,7 +22,7 @@ function open(adapters: Adapters, clerk: Clerk) {
     keyv: Object.assign(adapters.keyvStore(clerk), { namespace: "a/é" }),
     unstorage: adapters.unstorageDriver(clerk),
     sessions: { get: promisify(Reflect.get(sessions, "get")), set: promisify(Reflect.get(sessions, "set")) },
-    limits: adapters.rateLimitStore(clerk),
+    limits: adapters.rateLimitStore(clerk, { prefix: "limits/" }),
     cron: adapters.cronCoordinator(clerk),
   };
 }
