@@ -10,8 +10,6 @@ import { runScript } from "../../support/script.ts";
 
 const guide = Deno.readTextFileSync(new URL("../../../docs/deno_kv.md", import.meta.url));
 
-const proxyWarning = "balsa: Unless NO_PROXY lists 127.0.0.1,";
-
 /** On a busy machine, `connect` may note that its connection has taken a second. */
 const withoutWaits = (printed) => printed.replace(/^Calls are waiting.*\n/gm, "");
 
@@ -73,44 +71,18 @@ Deno.test("a move from Deno KV does not fail silently", async (test) => {
     await alone.prints("NO_PROXY=127.0.0.1,");
   });
 
-  await test.step("connect does not hide the exceptions in the program's .env file", async () => {
-    const read = `const { value } = await (await Deno.openKv()).get(["order"]);
-      console.log(value, Deno.env.get("NO_PROXY"), Deno.env.get("no_proxy"))`;
-    Deno.writeTextFileSync(`${cwd}/read.ts`, read);
-    const run = (variables, file) => {
-      Deno.writeTextFileSync(`${cwd}/.env`, file);
-      const unset = "unset HTTP_PROXY http_proxy ALL_PROXY all_proxy NO_PROXY no_proxy";
-      return runScript(
-        `${unset}; ${variables} ${copy.replace(/copy\.ts.*/, "--env-file read.ts")}`,
-        cwd,
-      ).then(withoutWaits);
-    };
-    const deadProxy = "HTTP_PROXY=http://127.0.0.1:9";
-    const hosts = "127.0.0.1,.test";
-    const runWithWarning = async (...args) => {
-      const [first, ...rest] = (await run(...args)).split("\n");
-      assertStringIncludes(first, proxyWarning);
-      return rest.join("\n");
-    };
-    assertEquals(await runWithWarning(deadProxy, `NO_PROXY=${hosts}`), `paid ${hosts} undefined\n`);
-    assertEquals(await runWithWarning(deadProxy, `no_proxy=${hosts}`), `paid undefined ${hosts}\n`);
-    assertEquals(await runWithWarning(`${deadProxy} no_proxy=`, `NO_PROXY=${hosts}`), `paid ${hosts} \n`);
-    assertEquals(await runWithWarning(`${deadProxy} no_proxy='*'`, `NO_PROXY=${hosts}`), `paid ${hosts} *\n`);
-    assertEquals(await run("", `${deadProxy}\nno_proxy=${hosts}`), `paid undefined ${hosts}\n`);
-    assertEquals(await run(`${deadProxy} no_proxy=.other`, `NO_PROXY=${hosts}`), `paid ${hosts} .other,127.0.0.1\n`);
-    assertEquals(await run(`${deadProxy} no_proxy=.other`, ""), "paid undefined .other,127.0.0.1\n");
-    await assertRejects(() => run(deadProxy, ""), Error, proxyWarning);
-    assertEquals(await run(`${deadProxy} NO_PROXY=.other`, ""), "paid .other,127.0.0.1 undefined\n");
-  });
-
-  await test.step("connect leaves an empty list of exceptions and a wildcard as they are, and warns", async () => {
+  await test.step("connect extends each list of exceptions, and keeps a wildcard for curl and Python", async () => {
     const program = 'console.log(`[${Deno.env.get("NO_PROXY")}] [${Deno.env.get("no_proxy")}]`)';
-    for (const [upper, lower] of [["", ""], ["", ".test"], ["*", ""]]) {
-      const printed = await finish(
-        start(program, { HTTP_PROXY: "http://127.0.0.1:9", NO_PROXY: upper, no_proxy: lower }),
-      );
-      assertStringIncludes(printed, `[${upper}] [${lower}]\n`);
-      assertStringIncludes(printed, proxyWarning);
+    for (
+      const [upper, lower, expected] of [
+        ["", "", "[127.0.0.1] []"],
+        ["", ".test", "[.test,127.0.0.1] [.test,127.0.0.1]"],
+        [".a", ".b", "[.a,127.0.0.1] [.b,127.0.0.1]"],
+        ["*", "", "[*,127.0.0.1] [*]"],
+      ]
+    ) {
+      const env = { HTTP_PROXY: "http://127.0.0.1:9", NO_PROXY: upper, no_proxy: lower };
+      assertStringIncludes(await finish(start(program, env)), `${expected}\n`);
     }
   });
 

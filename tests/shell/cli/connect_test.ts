@@ -1,5 +1,5 @@
-/** Tests how `balsa connect` ends. */
-import { assert, assertEquals } from "@std/assert";
+/** Tests whom `balsa connect` serves, and how it ends. */
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../mod.ts";
 import { drainMs } from "../../../shell/cli/connect.ts";
 import { runProgram } from "../../../shell/program.ts";
@@ -25,13 +25,14 @@ for (const [what, program, exitCode] of [["0", [], 0], ["its program's code", ["
   slow.test(`connect exits with ${what} after SIGTERM, although a watch is open`, async () => {
     await using stack = new AsyncDisposableStack();
     const server = await startServer(stack);
-    const proxy = stack.use(new RunningCommand(["connect", ...flagsFor(server), ...program]));
+    const env = { DENO_KV_ACCESS_TOKEN: "shared" };
+    const proxy = stack.use(new RunningCommand(["connect", ...flagsFor(server), ...program], { env }));
     const urlPattern = /http:\/\/[\d.]+:\d+/;
     await proxy.until("the URL", () => urlPattern.test(proxy.printed));
     const watch = `
       const kv = await Deno.openKv("${urlPattern.exec(proxy.printed)?.[0]}");
       for await (const _ of kv.watch([["a"]])) console.log("watching");`;
-    const watcher = stack.use(new Subprocess(evaluate(watch), { env: { DENO_KV_ACCESS_TOKEN: "any" } }));
+    const watcher = stack.use(new Subprocess(evaluate(watch), { env }));
     await watcher.prints("watching");
 
     assertEquals(await proxy.stop("SIGTERM"), exitCode, proxy.printed);
@@ -46,4 +47,28 @@ slow.test("connect leaves no timer that throws after its end", async () => {
   assertEquals(await runProgram(words, new RecordedOutput(), { variable: () => undefined, readFile: () => "" }), 7);
   // Timers fire in order, so this one follows the end of the grace period. An uncaught error fails the test.
   await new Promise((resolve) => setTimeout(resolve, drainMs));
+});
+
+slow.test("connect serves only its program, which bypasses the HTTP proxy", async () => {
+  await using stack = new AsyncDisposableStack();
+  const server = await startServer(stack);
+  let proxied = 0;
+  const refuse = (): Response => new Response(`Request ${++proxied} reached the proxy`, { status: 403 });
+  const { addr } = stack.use(Deno.serve({ hostname: "127.0.0.1", port: 0, onListen() {} }, refuse));
+  const program = evaluate(`
+    const { ok } = await (await Deno.openKv()).set(["a"], 1);
+    const guess = { method: "POST", headers: { authorization: "Bearer any" }, body: '{"supportedVersions":[3]}' };
+    console.log(ok, (await fetch(Deno.env.get("DENO_KV_DEFAULT_PATH"), guess)).status);`);
+  const env = { HTTP_PROXY: `http://127.0.0.1:${addr.port}`, NO_PROXY: "", no_proxy: "", DENO_KV_ACCESS_TOKEN: "" };
+  const command = stack.use(new RunningCommand(["connect", ...flagsFor(server), "--", ...program], { env }));
+  assertEquals([await command.exit(), proxied], [0, 0], command.printed);
+  assertStringIncludes(command.printed, "true 401");
+});
+
+slow.test("connect does not lend the cluster's token to every local program", async () => {
+  const env = { BALSA_TOKEN: `ops.${"0".repeat(64)}`, DENO_KV_ACCESS_TOKEN: "" };
+  await using command = new RunningCommand(["connect", "--listen", "127.0.0.1:0", "--servers", "127.0.0.1:1"], { env });
+  await command.until("a refusal or the URL", () => command.printed.includes("DENO_KV_ACCESS_TOKEN"));
+  assertStringIncludes(command.printed, "every user of this machine");
+  assertEquals(await command.exit(), 2);
 });
