@@ -12,6 +12,7 @@ import {
   readTls,
   realClock,
   sleep,
+  tokenFormProblem,
   trimToken,
 } from "../../raft/internal.ts";
 import { UsageError } from "./failure.ts";
@@ -79,11 +80,8 @@ export function readIdentity(
   const text = flags.text("token");
   if (text === null) return { tls, token: undefined };
   const token = trimToken(text);
-  if (!/^[\w-]+\.[\da-f]{64}$/.test(token)) {
-    throw new UsageError(
-      "Cannot use the token: it is not of the form that balsa token add prints: a name, a dot and 64 hex digits",
-    );
-  }
+  const formProblem = tokenFormProblem(token);
+  if (formProblem !== null) throw new UsageError(`Cannot use the token: ${formProblem}`);
   const problem = exposureProblem(servers, tls);
   if (problem === null) return { tls, token };
   throw new UsageError(`Cannot send the token: ${problem}; add --tls-cert, --tls-key and --tls-ca`);
