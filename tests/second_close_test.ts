@@ -71,7 +71,10 @@ const layers: Record<string, (setup: Setup) => Promise<AsyncDisposable>> = {
   },
   async HttpApi(setup) {
     const put = new Request("http://localhost/v1/kv/k", { method: "PUT", body: "v" });
-    return used(new HttpApi(await setup.store()), async (api) => assertEquals((await api.fetch(put)).status, 204));
+    return used(
+      new HttpApi(await setup.store(), { requireTokens: false }),
+      async (api) => assertEquals((await api.fetch(put)).status, 204),
+    );
   },
   async "connect()"(setup) {
     const platform = new MemoryPlatform();

@@ -61,7 +61,7 @@ function clerkClient(clerk: Clerk | ShardClerk): Client {
 
 /** Calls the API's fetch handler. The simulator has no HTTP connections. */
 function httpClient({ library }: Cluster, options: Options): Client {
-  const api = new library.HttpApi(addresses, options);
+  const api = new library.HttpApi(addresses, { ...options, requireTokens: false });
   async function send(method: string, path: string, body: string | null = null, headers = {}): Promise<Response> {
     const length = body === null ? {} : { "content-length": `${body.length}` };
     const init = { method, body, headers: { host: "localhost", ...length, ...headers } };

@@ -65,7 +65,7 @@ export function withPlainStore(test: (store: Store<Clerk>) => Promise<void>): Pr
     await test({
       ...deploymentOf(cluster),
       clerk: (token) => cluster.client("client", { token }),
-      httpApi: () => new HttpApi(cluster.addresses, { network, clock, random }),
+      httpApi: () => new HttpApi(cluster.addresses, { network, clock, random, requireTokens: false }),
       watches: () => Promise.resolve(Number(cluster.server("n1").service.status().figures.watches)),
     });
   });
@@ -86,7 +86,7 @@ export function withShardedStore(test: (store: Store<ShardClerk>) => Promise<voi
       killAll: () => world.killAll(),
       startAll: () => world.startAll(),
       clerk: (token) => new ShardClerk(world.controllers, { network, clock, random, token }),
-      httpApi: () => new HttpApi(world.controllers, { sharded: true, network, clock, random }),
+      httpApi: () => new HttpApi(world.controllers, { sharded: true, network, clock, random, requireTokens: false }),
       async watches() {
         const statuses = await Promise.all(
           world.servers.map(({ address, group }) =>

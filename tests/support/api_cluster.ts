@@ -12,12 +12,13 @@ import { until } from "./until.ts";
 export async function startApiCluster(
   cleanup: AsyncDisposableStack,
   api: Omit<ApiSettings, "listen"> = {},
+  isInsecure = false,
 ): Promise<{ cluster: ProcessCluster; apis: Readonly<Record<string, string>> }> {
   const apis: Record<string, string> = {};
   const cluster = cleanup.use(ProcessCluster.start({
     clientTimeoutMs: 60_000,
     commandLine: (settings) =>
-      nodeCommandLine({ ...settings, api: { ...api, listen: apis[settings.id] ??= freeAddress() } }),
+      nodeCommandLine({ ...settings, isInsecure, api: { ...api, listen: apis[settings.id] ??= freeAddress() } }),
   }));
   for (const address of Object.values(apis)) await untilReady(address);
   return { cluster, apis };

@@ -97,6 +97,22 @@ Deno.test("api: listening beyond loopback requires TLS or the option insecure", 
   checkApi(api, { ...options, tls: { cert: "c", key: "k", ca: "a" } });
 });
 
+Deno.test("api: behind a reverse proxy it demands a token, unless it is insecure", async () => {
+  for (
+    const [hosts, insecure, status] of [
+      [["kv.test"], false, "401"],
+      [["*"], false, "401"],
+      [["kv.test"], true, "204"],
+      [["localhost"], false, "204"],
+    ] as const
+  ) {
+    await using cleanup = new AsyncDisposableStack();
+    const options = { ...single, insecure, dataDir: await directoryIn(cleanup) };
+    const { apiUrl } = cleanup.use(await startWithApi({ ...local, hosts }, options, KvServer.start));
+    assertEquals(await curl("-w%{http_code}", "-o/dev/null", "-XPUT", `${apiUrl}/v1/kv/a`), status, `${hosts}`);
+  }
+});
+
 Deno.test("api: beyond loopback it refuses all calls until the cluster has tokens", async () => {
   await using cleanup = new AsyncDisposableStack();
   const tls = (await TestCertificates.make()).of("node");

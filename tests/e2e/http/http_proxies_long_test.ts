@@ -64,7 +64,7 @@ for (const name of ["nginx", "haproxy"] as const) {
     ignore: lacks(name),
     async fn() {
       await using cleanup = new AsyncDisposableStack();
-      const { cluster, apis } = await startApiCluster(cleanup, { hosts: ["kv.test"] });
+      const { cluster, apis } = await startApiCluster(cleanup, { hosts: ["kv.test"] }, true);
       let losesResponse = false;
       const cuts = (direction: string, request: string): boolean => {
         const isCut = losesResponse && direction === "response" && !request.startsWith("GET /readyz");

@@ -30,7 +30,7 @@ function programFor(host: string, extension: string): string {
     await using server = await KvServer.start({ listen: "${freeAddress()}", dataDir: "data-${extension}" });
     await using clerk = new Clerk([server.address]);
     await clerk.put("color", "blue");
-    await using api = new HttpApi([server.address]);
+    await using api = new HttpApi([server.address], { requireTokens: false });
     const value = await (await api.fetch(new Request("http://localhost/v1/kv/color"))).text();
     const events = eventStream(clerk, { key: "color" }, new Request("http://localhost/")).body!;
     for await (const text of events.pipeThrough(new TextDecoderStream())) if (text.includes("blue")) break;

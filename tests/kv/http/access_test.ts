@@ -102,8 +102,8 @@ Deno.test("http: a token may begin with the byte-order mark of its file", () =>
     assertEquals(await client.brief("PUT /v1/kv/a", "1", bearer(`\xef\xbb\xbf${token}`)), "204");
   }));
 
-Deno.test("http: with requireTokens, the API is closed whenever the cluster has no tokens", () =>
-  withApi({ requireTokens: true }, async (client, cluster, simulation) => {
+Deno.test("http: by default, the API is closed whenever the cluster has no tokens", () =>
+  withApi({ requireTokens: undefined }, async (client, cluster, simulation) => {
     const assertClosed = async (): Promise<void> => {
       assertEquals(await client.brief("PUT /v1/kv/a", "1"), "401 unauthorized");
       assertStringIncludes((await client.send("PUT /v1/kv/a", "1", bearer("any.thing"))).text, "has no access tokens");

@@ -316,7 +316,12 @@ Deno.test("relay: the HTTP API writes through one follower", () =>
   inCluster(async ({ cluster, follower }) => {
     const { network, clock, random } = cluster.platform();
     const address = cluster.address(follower);
-    await using api = new HttpApi([address], { network: reachingOnly(network, address), clock, random });
+    await using api = new HttpApi([address], {
+      requireTokens: false,
+      network: reachingOnly(network, address),
+      clock,
+      random,
+    });
     const response = await api.fetch(new Request("http://localhost/v1/kv/k", { method: "PUT" }));
     assertEquals([response.ok, relayedBy(cluster.server(follower))], [true, 1]);
   }));

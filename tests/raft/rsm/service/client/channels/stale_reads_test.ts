@@ -98,7 +98,13 @@ test("an embedded Clerk reads at its node, also after a write", async (region) =
 test("a node's HTTP API reads at that node after a write", async ({ cluster }) => {
   const { network, clock, random } = cluster.platform();
   const ownAddresses = [cluster.address("r1")];
-  await using api = new HttpApi([...cluster.addresses, ...ownAddresses], { network, clock, random, ownAddresses });
+  await using api = new HttpApi([...cluster.addresses, ...ownAddresses], {
+    network,
+    clock,
+    random,
+    ownAddresses,
+    requireTokens: false,
+  });
   assert((await api.fetch(new Request("http://localhost/v1/kv/k", { method: "DELETE" }))).ok);
   const { status } = await api.fetch(new Request("http://localhost/v1/kv/k?consistency=stale"));
   assertEquals([status, cluster.server("r1").status().calls], [404, 1]);
