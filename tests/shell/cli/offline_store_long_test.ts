@@ -1,5 +1,5 @@
 /** Tests `--data` with the stores of earlier releases, and with real processes. */
-import { assertEquals, assertMatch } from "@std/assert";
+import { assertEquals, assertGreater, assertMatch } from "@std/assert";
 import { TestClock } from "../../../kv/server/test_clock.ts";
 import { minWireVersion } from "../../../raft/core/version.ts";
 import { inspectDataDirectory } from "../../../raft/internal_node.ts";
@@ -91,6 +91,12 @@ for (const { name, clusterVersion } of releases) {
 
     await output("append", "open", "!", "--idempotency-key", "once");
     assertEquals(await output("get", "open"), "yes!");
+
+    const keyVersion = async (): Promise<number> => JSON.parse(await output("get", "open", "--json")).version;
+    const deletedVersion = await keyVersion();
+    await output("del", "open");
+    await output("put", "open", "again");
+    assertGreater(await keyVersion(), deletedVersion);
 
     const { state: after } = await inspectDataDirectory(dataDir);
     const version = Math.max(clusterVersion, minWireVersion);
