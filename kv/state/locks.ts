@@ -18,9 +18,9 @@
  * 6. **Expired entries are invisible.** They stay in the table until a sweep removes them, and replicas may sweep at
  *    different times. So results and snapshots must not depend on expired entries. The exception is an expired holder
  *    that has live waiters: no sweep removes it, and snapshots include it.
- * 7. **Polling clients get their turn.** Clients of release 0.1 know no queue: they read the lock's state until it is
- *    free. So when `poll` fails, it queues one anonymous waiter for all of them, the *turn*. While the turn is granted,
- *    the lock looks free, but only a polling client can take it ahead of the other waiters.
+ * 7. **Polling clients get their turn.** Only stored log entries have them: clients of release 0.1 read the lock's state
+ *    until it was free. So when `poll` fails, it queues one anonymous waiter for all of them, the *turn*. While the
+ *    turn is granted, the lock looks free, but only a polling client can take it ahead of the other waiters.
  * 8. **No command scans the table.** Holders and waiters are also ordered by expiry time.
  *
  * @module

@@ -83,7 +83,7 @@ export interface FilePart {
   readonly isInvalidBefore: boolean;
 }
 
-/** What a map task reads: the path of a whole file, or a part. Workers up to release 0.6.0 know only paths. */
+/** What a map task reads: the path of a whole file, or a part. */
 export type MapInput = string | FilePart;
 
 /** Returns an input as a part, which may be the whole file. */

@@ -17,7 +17,7 @@ export interface ShardControllerOptions extends ClerkOptions {
   readonly shardCount?: number;
   /**
    * Whether keys with the same `{tag}` share a shard, so that a transaction can use them together; false by default.
-   * The setting is fixed when the first group joins. Clients and servers of release 0.1 cannot use such a store.
+   * The setting is fixed when the first group joins.
    */
   readonly hashTags?: boolean;
 }

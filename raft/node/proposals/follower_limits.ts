@@ -6,7 +6,7 @@
  * - A follower allows a *window* of entries beyond its applied index: as many as it applies in the maximum lag.
  * - A follower that is further behind, as after a restart, still allows a share of what it applies. So the excess
  *   shrinks, but causes no outage.
- * - A follower that reports no progress has no limit. It may be healthy, stuck, down or of an earlier release. A limit
+ * - A follower that reports no progress has no limit. It may be healthy, stuck or down. A limit
  *   outlasts a slow command, though: otherwise each one would let the leader run further ahead.
  * - Acknowledgements and votes do not depend on reports, so a wrong one can only delay or refuse a command.
  *

@@ -10,8 +10,8 @@
  *        │ <────────── ForwardReply (slots) │
  *        │ <───────────────── AppendEntries │
  *
- * - **Only to a leader that has granted a stream.** A leader without the option, or of a release before 0.6, skips the
- *   polls. Commands are then refused as `notLeader`, without having left.
+ * - **Only to a leader that has granted a stream.** A leader without the option skips the polls. Commands are then
+ *   refused as `notLeader`, without having left.
  * - **At most once.** A command is sent again only after the leader has refused it as `notLeader`. If a command or its
  *   answer is lost, the outcome is unknown. Polls reveal such a loss without waiting for the timeout.
  * - **In order.** The leader appends a stream's commands in order, and none after a `notLeader`. When a stream ends, no

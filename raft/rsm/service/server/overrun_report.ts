@@ -16,10 +16,7 @@ export function reportOf(overruns: readonly Overrun[]): Statistics {
   return overruns.length === 0 ? {} : { overruns: JSON.stringify(overruns) };
 }
 
-/**
- * Returns the overruns in a voter's status. Returns none if the list is malformed or missing. Earlier releases do not
- * send the list.
- */
+/** Returns the overruns in a voter's status. Returns none if the list is malformed or missing. */
 export function overrunsIn(figures: Statistics | null): Overrun[] {
   try {
     const listed = new Map<unknown, unknown>(JSON.parse(String(figures?.overruns ?? "[]")));
