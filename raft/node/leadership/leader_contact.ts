@@ -62,6 +62,11 @@ export class LeaderContact {
     this.#leaderCommit = commitIndex;
   }
 
+  /** The commit index that a leader sent last. */
+  get leaderCommit(): LogIndex {
+    return this.#leaderCommit;
+  }
+
   /**
    * How far this node's state lags, in milliseconds: the time that it needs to apply an entry after it has learned of
    * its commit. On a leader, the time counts from the entry's proposal.

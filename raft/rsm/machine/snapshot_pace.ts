@@ -20,6 +20,8 @@ import { type Clock, sleep } from "../../common/ports/clock.ts";
 const thresholds = defineThresholds("snapshot", {
   /** The schedule starts at this many bytes, because a small snapshot disturbs nobody. */
   unpacedBytes: { normal: 1024 * 1024, tiny: 0 },
+  /** This much of a backlog may be applied ahead of the snapshot, so that the entries in flight never wait. */
+  leadBytes: { normal: 2 * 1024 * 1024, tiny: 0 },
 });
 
 /** The minimum speed of a snapshot: 16 MiB a second. */
@@ -66,6 +68,11 @@ export class SnapshotPace {
   /** The time since the start without the rests, in milliseconds: what the snapshot would have taken in a hurry. */
   get workedMs(): number {
     return this.#clock.monotonicMs() - this.#startedMs - this.#restedMs;
+  }
+
+  /** Whether the applied entries have outrun the snapshot, so that its view may keep too many overwritten values. */
+  get isBehindLog(): boolean {
+    return this.#surroundings.appliedBytes() > thresholds.leadBytes + this.#doneBytes / bytesPerLogByte;
   }
 
   /** Counts a written chunk, and resolves when the next may follow. */

@@ -2,7 +2,8 @@
 import { assert, assertAlmostEquals, assertEquals } from "@std/assert";
 import { simpleConfiguration } from "../../../../raft/core/configuration.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
-import { Snapshotter, type SnapshotView } from "../../../../raft/rsm/machine/snapshots.ts";
+import { Snapshotter } from "../../../../raft/rsm/machine/snapshots.ts";
+import type { SnapshotView } from "../../../../raft/rsm/machine/view_stream.ts";
 import { sourceOf } from "../../../../raft/rsm/machine/state_machine.ts";
 import { FileStorage } from "../../../../raft/storage/file_storage.ts";
 import type { PacedChunks } from "../../../../raft/storage/storage.ts";
@@ -46,6 +47,7 @@ class Bench {
       clock: this.clock,
       node: () => ({
         appliedIndex: this.#appliedIndex,
+        backlog: { missedIndex: 0, committedIndex: 0, inheritedIndex: 0 },
         storageSizes: () => ({ logBytes: logBytesThrough(this.#appliedIndex) + this.unappliedBytes, snapshotBytes: 0 }),
         logBytesThrough,
         saveSnapshot: (_snapshot, chunks) => this.#save(chunks),
