@@ -8,6 +8,7 @@
  * @module
  */
 import { mkdir, open } from "node:fs/promises";
+import { flushDriveCache } from "./drive_cache.ts";
 
 /** A file that is written from start to end. */
 export interface OutputFile {
@@ -27,7 +28,7 @@ export async function createFile(path: string): Promise<OutputFile> {
   const file = await open(path, "w", 0o600);
   return {
     write: async (bytes) => (await file.write(bytes)).bytesWritten,
-    sync: () => file.sync(),
+    sync: () => file.sync().then(() => flushDriveCache(file.fd)),
     close: () => file.close(),
   };
 }
