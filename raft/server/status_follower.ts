@@ -9,13 +9,16 @@ import { RpcClient } from "../wire/rpc_client.ts";
 import type { OpenedRaft } from "./open.ts";
 import { type AskStatusOptions, requestStatus, type ServiceStatus } from "./status.ts";
 
-/** The options of {@link followPeers}. */
+/** In effect no timeout: a peer that computes is silent, and one that exits closes its connection. */
+const answerTimeoutMs = 24 * 60 * 60 * 1000;
+
+/** The options of {@link followPeers}. `timeoutMs` limits a dial. */
 export interface FollowOptions extends Pick<AskStatusOptions, "clusterName" | "timeoutMs"> {
   /** The pause between an answer and the next request, in milliseconds. */
   readonly intervalMs: number;
   /** Ends the polls, and closes their connections. */
   readonly signal: AbortSignal;
-  /** Called after each poll. `status` is null if the peer has not answered. */
+  /** Called after each poll. `status` is null if the peer is not connected. */
   onStatus(peer: string, status: ServiceStatus | null): void;
 }
 
@@ -32,7 +35,7 @@ export function followPeers(
     const client = await RpcClient.connect(network, address, options);
     try {
       while (!signal.aborted) {
-        onStatus(peer, await requestStatus(client, options));
+        onStatus(peer, await requestStatus(client, { ...options, timeoutMs: answerTimeoutMs }));
         await pause();
       }
     } finally {

@@ -414,13 +414,35 @@ test("a closing instance that is busy for good cannot extend another's bound", a
   assertBetween(await app.close(app.leader, { graceMs: 1_000 }), 2_000, 3_000);
 });
 
-test("a peer that is silent, or falls silent while it is busy, holds nobody", async (app, simulation) => {
+test("voters stay for a busy peer whose work blocks its event loop", async (app, simulation) => {
   const { leader, followers: [busy, idle] } = app;
-  void app.close(busy, { graceMs: 60_000, waitFor: never() });
-  simulation.clock.after(2_000, () => simulation.network.disconnect(busy, "hold"));
-  assertBetween(await app.close(idle, { graceMs: 60_000 }), 2_500, 2_800);
-  assertBetween(await app.close(leader, { graceMs: 60_000 }), 600, 1_000);
+  const clerk = app.cluster.server(busy).clerk();
+  const others = [leader, idle].map((id) => app.close(id, { graceMs: 10_000 }));
+  simulation.clock.after(800, () => simulation.process(busy).pause());
+  simulation.clock.after(4_800, () => simulation.process(busy).resume());
+  const request = simulation.sleep(5_000).then(() => clerk.increment("paid"));
+  await app.close(busy, { graceMs: 10_000, waitFor: request });
+  assertEquals(await request, 1);
+  for (const tookMs of await Promise.all(others)) assertBetween(tookMs, 5_000, 6_000);
 });
+
+test("a busy peer that exits holds nobody", async (app, simulation) => {
+  const [busy, idle] = app.followers;
+  void app.close(busy, { graceMs: 60_000, waitFor: never() });
+  simulation.clock.after(2_000, () => app.cluster.kill(busy));
+  assertBetween(await app.close(idle, { graceMs: 60_000 }), 2_000, 2_300);
+});
+
+test(
+  "a busy peer that falls silent cannot extend the bound, and a silent one holds nobody",
+  async (app, simulation) => {
+    const { leader, followers: [busy, idle] } = app;
+    void app.close(busy, { graceMs: 60_000, waitFor: never() });
+    simulation.clock.after(2_000, () => simulation.network.disconnect(busy, "hold"));
+    assertBetween(await app.close(idle, { graceMs: 5_000 }), 6_000, 7_000);
+    assertBetween(await app.close(leader, { graceMs: 60_000 }), 600, 1_000);
+  },
+);
 
 /** Returns the timers that are set on `clock` from now on, and have not ended. Each is the stack of its start. */
 function timersOf(clock): Set<Error> {
