@@ -111,6 +111,24 @@ for (const [layer, count] of Object.entries(layers)) {
     assertEquals(warnings.filter((event) => event === "directoryCopied").length, 1);
   });
 
+  slow.test(`single node: a copy of ${layer} without an intact sync marker may be cut short, and is refused`, async () => {
+    await using stack = new AsyncDisposableStack();
+    const root = temporaryDirectory(stack);
+    const original = { dataDir: `${root}/original`, listen: freeAddress(), timing: { tickMs: 5 }, onEvent() {} };
+    await count(original);
+    for (const interrupt of [Deno.removeSync, Deno.truncateSync]) {
+      const copy = { ...original, dataDir: `${root}/${interrupt === Deno.removeSync ? "missing" : "empty"}` };
+      cpSync(original.dataDir, copy.dataDir, { recursive: true });
+      interrupt(`${copy.dataDir}/sync-marker`);
+      const before = filesIn(copy.dataDir);
+      assertEquals((await checkNode(copy)).problems.length, 1);
+      await assertRejects(() => count(copy), Error, "it is an incomplete copy");
+      assertEquals({ ...filesIn(copy.dataDir), lock: "" }, { ...before, lock: "" });
+      cpSync(`${original.dataDir}/sync-marker`, `${copy.dataDir}/sync-marker`);
+      assertEquals(await count(copy), 2);
+    }
+  });
+
   Deno.test(`single node: ${layer} does not complete the options of any other node`, async () => {
     for (const [given, message] of refusals) {
       await assertRejects(
