@@ -20,9 +20,8 @@
  *    that the clock has not gone backwards, and that the earlier store's shard averaged fewer than {@link numbersPerMs}
  *    commands per millisecond. Even if these assumptions fail, a collision occurs only if clients of the two stores
  *    hold exactly the same number.
- * 5. **A client that switches stores keeps its state only if the new store continues the old one.** In that case, the
- *    new store has the sessions, locks and leases from the backup. Otherwise the client discards its state
- *    (`shards/client/clerk.ts`).
+ * 5. **A client switches only to a store that continues its own**, and so has the sessions, locks and leases from the
+ *    backup. At any other store, its calls fail (`shards/client/router.ts`).
  *
  * A store's *lineage* is the list of stores that it continues. The lineage is encoded in the store's id, which earlier
  * releases treat as an opaque string:
@@ -35,6 +34,7 @@
  * @module
  */
 import type { Clock, Random } from "../../raft/common/ports/clock.ts";
+import { replacedMessage } from "../../raft/wire/cluster_check.ts";
 
 /**
  * Maximum number of former stores that a store id lists. The list is bounded because the id is part of every
@@ -70,6 +70,12 @@ export function startTimeOf(store: string): number | null {
 /** Returns whether `store` was restored from a backup of `former`, directly or through other stores. */
 export function continues(store: string, former: string): boolean {
   return namesIn(store).includes(storeNameOf(former), 1);
+}
+
+/** Returns why a client of the store `own` must not use the store `found` at `controllers`; null if it may. */
+export function replacementOf(own: string, found: string, controllers: readonly string[]): string | null {
+  if (found === own || continues(found, own)) return null;
+  return replacedMessage(`sharded store ${storeNameOf(own)}`, `another store (${storeNameOf(found)})`, controllers);
 }
 
 /**

@@ -106,7 +106,7 @@ export class CoordinatorClient implements AsyncDisposable {
       // The client's session has expired. The command may have been executed, but it is idempotent, so retrying is
       // safe.
       if (error.reason === "expired") return await this.#call(ask);
-      if (error.reason === "invalid" || error.reason === "forbidden") throw new JobError(error.message);
+      if (["invalid", "forbidden", "replaced"].includes(error.reason)) throw new JobError(error.message);
       throw new CoordinatorUnreachableError(
         `Cannot reach a coordinator leader at ${this.#addresses} (${error.message}); check that a majority of the coordinators ` +
           "is running, or give other addresses",

@@ -53,3 +53,9 @@ export function describeForeign({ clusterId }: ServerCluster, address: string): 
   if (clusterId === "") return `${address} is in no cluster yet`;
   return `${address} is in another cluster (${clusterId}), not the one that this client uses`;
 }
+
+/** Says that a client's cluster or sharded store, `own`, was replaced by `other`. */
+export function replacedMessage(own: string, other: string, addresses: readonly string[]): string {
+  return `this client uses ${own}, but ${other} now answers at ${addresses.join(", ")}. If that is intended, restart ` +
+    "the client. Otherwise start the nodes on their former data directories, or restore a backup";
+}

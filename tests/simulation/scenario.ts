@@ -31,7 +31,6 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
   const { simulation, counters, names } = scenario;
   let violation: Violation | null = null;
   {
-    using _quiet = hideClusterChanges();
     using _world = simulation;
     using _watch = options.watch?.(simulation, names);
     try {
@@ -56,19 +55,6 @@ export async function runScenario(seed: number, options: RunOptions, scenario: S
     recoveryTimeouts: null,
     counts: counters.toRecord(),
     trace: simulation.trace.lines,
-  };
-}
-
-/** Scenarios replace clusters on purpose, and the clients' warnings would fill the report. */
-export function hideClusterChanges(): Disposable {
-  const { warn } = console;
-  console.warn = (...parts) => {
-    if (!String(parts[0]).includes("was replaced by cluster")) warn(...parts);
-  };
-  return {
-    [Symbol.dispose]() {
-      console.warn = warn;
-    },
   };
 }
 

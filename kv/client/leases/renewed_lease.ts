@@ -11,12 +11,11 @@
  * @module
  */
 import { checks } from "../checks.ts";
-import { ClerkError } from "../errors.ts";
+import { ClerkError, isReplaced } from "../errors.ts";
 import { closedError, type Lifetime, whenGone } from "../lifetime.ts";
 import type { CallOptions, InternalCallOptions } from "../options.ts";
 import type { RenewalRounds } from "./renewal_rounds.ts";
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
-import type { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import { Closing } from "../../../raft/common/async/closing.ts";
 
 /** A lease is renewed once this fraction of its duration has passed. The remaining time is left for retries. */
@@ -49,8 +48,6 @@ interface RenewedLeaseOptions {
   readonly durationMs: number;
   /** When the request for the lease was sent, in monotonic milliseconds. */
   readonly sentAtMs: number;
-  /** The cluster that granted the lease. In another cluster, the same id may belong to another client's lease. */
-  readonly scope: ClusterScope | undefined;
   /** Renews the lease; returns false if it is no longer alive. */
   readonly renew: (options: InternalCallOptions) => Promise<boolean>;
   /** Releases the lease; returns false if it was no longer alive. */
@@ -126,11 +123,11 @@ export abstract class RenewedLease implements AsyncDisposable {
     if (this.#hasEnded) return false;
     this.stopRenewing();
     const timeoutMs = this.remainingMs;
-    const { end, scope } = this.#options;
+    const { end, clock } = this.#options;
     try {
-      return timeoutMs > 0 && await end({ timeoutMs, ...options, scope });
+      return timeoutMs > 0 && await end({ timeoutMs, ...options, sinceMs: clock.monotonicMs() });
     } catch (error) {
-      if (scope?.isReplaced) return false;
+      if (isReplaced(error)) return false;
       throw error;
     }
   }
@@ -169,14 +166,14 @@ export abstract class RenewedLease implements AsyncDisposable {
   }
 
   async #renew(): Promise<void> {
-    const { clock, durationMs, renew, scope, lifetime } = this.#options;
+    const { clock, durationMs, renew, lifetime } = this.#options;
     const sentAtMs = clock.monotonicMs();
     const timeoutMs = this.#expiresAtMs - sentAtMs;
     if (timeoutMs <= 0) return this.#lose("the lease has expired");
     // Combining signals would be much of the cost of a renewal.
     using gone = lifetime.server === undefined ? null : whenGone(lifetime.server);
     try {
-      const isHeld = await renew({ timeoutMs, scope, signal: gone?.signal, isBookkeeping: true });
+      const isHeld = await renew({ timeoutMs, signal: gone?.signal, isBookkeeping: true });
       if (this.#hasEnded) return;
       if (!isHeld) {
         this.#expiresAtMs = -Infinity;
@@ -186,9 +183,8 @@ export abstract class RenewedLease implements AsyncDisposable {
       this.#renewAfter(sentAtMs, renewalShare * durationMs);
       for (const listener of this.renewalListeners) listener();
     } catch (error) {
-      // If the cluster has been replaced by a different one at the same addresses, treat the lease as expired. The new
-      // cluster does not know the lease, and may already have granted the lock to another client.
-      if (scope?.isReplaced) this.#expiresAtMs = -Infinity;
+      // The other cluster does not know the lease, and may already have granted the lock to another client.
+      if (isReplaced(error)) this.#expiresAtMs = -Infinity;
       if (this.#hasEnded) return;
       // The Clerk's session can expire, for example when the servers' clocks jump forward. The renewal then fails
       // early, with the code "unknown". The lease may still be alive, so retry while there is time left.
@@ -245,7 +241,6 @@ export class HeldLease extends RenewedLease {
     id: number,
     ttlMs: number,
     sentAtMs: number,
-    scope?: ClusterScope,
   ) {
     super({
       clock: clerk.clock,
@@ -253,7 +248,6 @@ export class HeldLease extends RenewedLease {
       rounds,
       durationMs: ttlMs,
       sentAtMs,
-      scope,
       renew: (options) => wasAlive(clerk.keepLeaseAlive(id, options)),
       end: (options) => wasAlive(clerk.revokeLease(id, options)),
       lost: (reason) => new ClerkError("leaseLost", `Lease ${id} is lost: ${reason}`),

@@ -17,7 +17,6 @@ import type { KvQuery } from "../../operations/queries.ts";
 import type { KeyChange, WatchReading, WatchSelection } from "../../state/watches.ts";
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
-import { ClusterScope } from "../../../raft/rsm/service/client/contracts/cluster_scope.ts";
 import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
 import { allowManyListeners } from "../../../raft/common/async/signals.ts";
 
@@ -47,7 +46,6 @@ export type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAn
 /** A watch that waits in a set. */
 export interface Member extends WatchSelection {
   readonly shard: number;
-  readonly scope: ClusterScope;
   readonly wait: Wait;
   /** The watch has no unseen change before this index. */
   index: number;
@@ -95,8 +93,6 @@ export class WatchSet {
   /** The edits that have not been sent. */
   readonly #added = new Map<number, Member>();
   #removed: { readonly id: number }[] = [];
-  /** The cluster in which the members' positions are valid. */
-  #scope = new ClusterScope();
   #series: Series | null = null;
   /** See {@link maxLostSets}. */
   #lostSets = 0;
@@ -116,18 +112,14 @@ export class WatchSet {
   }
 
   /** Whether a watch should {@link join}. */
-  accepts({ clusterId }: ClusterScope, isPart: boolean): boolean {
-    const { size } = this.#members;
-    if (size > 0 && clusterId !== "" && clusterId !== this.#scope.clusterId) return false;
-    const isWorthwhile = isPart || size + this.ownPolls >= thresholds.ownPolls;
+  accepts(isPart: boolean): boolean {
+    const isWorthwhile = isPart || this.#members.size + this.ownPolls >= thresholds.ownPolls;
     return isWorthwhile && this.clock.monotonicMs() >= this.#disabledUntilMs;
   }
 
   /** Resolves when the member has changes, or is handed back, as by aborting `signal`. May reject with "forbidden". */
   join(member: Member, signal: AbortSignal): Promise<Changes> {
     if (this.#members.size === 0) {
-      this.#scope = new ClusterScope();
-      this.#scope.enter(member.scope);
       this.#expectAnswer();
       this.#checkRoutes();
     }
@@ -181,7 +173,6 @@ export class WatchSet {
     signal.removeEventListener("abort", cancel);
     this.#members.delete(id);
     this.#added.delete(id);
-    member.scope.enter(this.#scope);
     resolve({ kind: "changes", changes, index: Math.max(index, member.index), offset, isAll: false });
     if (this.#members.size > 0) return;
     this.#endSeries();
@@ -254,7 +245,7 @@ export class WatchSet {
     const removed = this.#removed.splice(0, maxWatchSetEdits);
     const query = { kind, set: series.id, sequence, added, removed } as const;
     const { signal } = series.stop;
-    const answer = await series.wait(query, { waitMs: clerkWatchWaitMs, signal, scope: this.#scope })
+    const answer = await series.wait(query, { waitMs: clerkWatchWaitMs, signal })
       .then((found) => expectAnswer("watchSet", found))
       .catch((error) => error instanceof ClerkError && error.code === "forbidden" ? error : null);
     if (series !== this.#series) return;

@@ -109,18 +109,18 @@ export class ShardsLease implements AsyncDisposable {
   }
 
   /**
-   * Reports the lease as lost, and leaves it to expire at all shards.
+   * Reports the lease as lost because its client was closed, and leaves it to expire at all shards.
    *
    * @internal
    */
-  protected abandon(reason: string): void {
-    this.#wasHeldAtClose = reason === closedReason;
+  protected abandon(): void {
+    this.#wasHeldAtClose = true;
     this.#end();
     for (const lease of this.#leases.values()) lease["stopRenewing"]();
-    this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${reason}`));
+    this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${closedReason}`));
   }
 
-  /** Reports the lease as lost, and releases it at all shards. */
+  /** Reports the lease as lost because its client was closed, and releases it at all shards. */
   #lose(message: string, cause: unknown): void {
     if (this.#hasEnded) return;
     this.#lost.abort(new ClerkError("leaseLost", message, { cause }));

@@ -15,7 +15,7 @@ import type { ConfigurationReader } from "../controller/configuration_reader.ts"
 import { clusterNameOf, type GroupId, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
 import { askStatus } from "../reports.ts";
 import { forShard } from "../protocol.ts";
-import { continues, supersedes } from "../store_identity.ts";
+import { replacementOf, supersedes } from "../store_identity.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
 import { Backoff } from "../../../raft/common/ports/clock.ts";
@@ -36,11 +36,6 @@ interface ShardRouterOptions {
   readonly lifetime: Lifetime;
   /** Called about once a second while the controller has no configuration, with a human-readable reason. */
   readonly onEmpty: (reason: string, waitedMs: number) => void;
-  /**
-   * Called when the controller turns out to belong to a different store, unless that store was restored from a backup
-   * of the previous one.
-   */
-  readonly onOtherStore: () => void;
 }
 
 /** Minimum time between two reads of the newest configuration, in milliseconds. */
@@ -82,6 +77,7 @@ export class ShardRouter {
    * "stale" if a newer configuration certainly exists.
    */
   #freshness: "fresh" | "suspect" | "stale" = "stale";
+  #replacement: string | null = null;
   #refreshing: Promise<void> | null = null;
   #refreshedMs = -Infinity;
   /** When `onEmpty` was last called. */
@@ -109,6 +105,11 @@ export class ShardRouter {
     return this.#configuration;
   }
 
+  /** The message for the calls if the last read has found the controller of another store; otherwise null. */
+  get replacement(): string | null {
+    return this.#replacement;
+  }
+
   /** Reads the newest configuration. If the controller has no configuration yet, waits for the first one. */
   async latest(options: CallOptions): Promise<ShardConfiguration> {
     const attempt = "find out which groups own the shards";
@@ -116,8 +117,7 @@ export class ShardRouter {
     const { settings: { clock, random }, lifetime, onEmpty } = this.#options;
     const client = { clock, random, lifetime };
     return await poll(client, { ...options, attempt, timeoutReason: reason }, async (limits) => {
-      // The caller's scope must not become tied to the controller's cluster.
-      const found = await this.#read({ ...limits, scope: undefined });
+      const found = await this.#read(limits);
       if (found !== null) return found;
       const nowMs = clock.monotonicMs();
       if (nowMs - Math.max(limits.sinceMs, this.#noticedMs) >= noticeMs) {
@@ -156,7 +156,9 @@ export class ShardRouter {
       return expectCluster(client, { address, clusterName, clusterId });
     };
     const settings = { ...this.settings, clusterName, connect };
-    const members = new KnownMembers(servers, true, this.#options.ownAddresses);
+    const { ownAddresses } = this.#options;
+    // The configuration says which cluster the group is.
+    const members = new KnownMembers(servers, { isComplete: true, ownAddresses, followsReplacement: true });
     // The link's own reads have no queries, so any shard will do.
     const link = new GroupLink(members, settings, (request) => forShard(0, request));
     this.#links.set(group, link);
@@ -301,13 +303,20 @@ export class ShardRouter {
 
   /** Reads and caches the newest configuration. */
   async #read(options: InternalCallOptions): Promise<ShardConfiguration | null> {
-    const { configurations } = this.#options;
-    const found = await configurations.latest(options);
+    const { configurations, controllers } = this.#options;
+    const found = await configurations.latest(options).finally(() => {
+      this.#replacement = null;
+    });
     if (found === null) return null;
     const { number = 0, store = found.store, known } = this.#configuration ?? {};
     // This client may already use a store that was restored from a backup. If the controller of the original store
     // comes back at the same addresses, ignore it.
     if (supersedes(store, found.store)) return this.#configuration;
+    this.#replacement = replacementOf(store, found.store, controllers);
+    if (this.#replacement !== null) {
+      this.#notify();
+      throw new ClerkError("replaced", `Cannot find out which groups own the shards: ${this.#replacement}`);
+    }
     const isOlder = found.store === store && found.number < number;
     // A restored controller may have an older configuration than this client, until it has recovered the newer ones
     // from its groups. Keep the cached configuration during that recovery. If the controller is still behind
@@ -318,7 +327,6 @@ export class ShardRouter {
       this.#outages.clear();
       this.#formerOwners.clear();
       this.#answeredUntilMs.length = 0;
-      if (!continues(found.store, store)) this.#options.onOtherStore();
     }
     if (this.#configuration === found) this.#updateLinks(known ?? {}, found.known);
     this.#notify();

@@ -32,7 +32,7 @@ export class GroupWatchSets {
     return set;
   }
 
-  /** Disables the current sets, because the client is closed or the store was replaced. */
+  /** Disables the sets, because the client is closed. */
   clear(): void {
     for (const set of this.#sets.values()) set.disable();
     this.#sets.clear();

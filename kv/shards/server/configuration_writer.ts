@@ -6,7 +6,7 @@
 import { Clerk } from "../../client/clerk.ts";
 import type { CallOptions, ClerkOptions, GetOptions, InternalClerkOptions } from "../../client/options.ts";
 import { answerOf, type GroupAnswer, latestKey, questionKey, writeOf } from "../controller/configurations.ts";
-import { ConfigurationReader } from "../controller/configuration_reader.ts";
+import { ConfigurationReader, controllerClerkOptions } from "../controller/configuration_reader.ts";
 import { controllerClusterName, type GroupId, type ShardChange, type ShardConfiguration } from "../config.ts";
 import type { Clock } from "../../../raft/common/ports/clock.ts";
 import type { Network } from "../../../raft/common/ports/network.ts";
@@ -56,7 +56,7 @@ export class ConfigurationWriter extends ConfigurationReader {
     };
     super(servers, { ...options, connect });
     this.#connects = connects;
-    const settings: InternalClerkOptions = { ...options, clusterName: controllerClusterName, connect };
+    const settings: InternalClerkOptions = { ...options, ...controllerClerkOptions, connect };
     this.#writer = new Clerk(servers, settings);
   }
 

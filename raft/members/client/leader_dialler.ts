@@ -15,7 +15,7 @@ import { roundTripTimeoutMs } from "../../wire/limits.ts";
 import { leaderTarget, relayProblemOf } from "../../wire/relay_hello.ts";
 import { IntendedCluster } from "../shared/intended_cluster.ts";
 import { type About, NodeClient } from "../shared/protocol.ts";
-import { type Answer, type Route, ServerSurvey } from "../shared/server_survey.ts";
+import { type Answer, replacementIn, type Route, ServerSurvey } from "../shared/server_survey.ts";
 import type { MembersClientOptions } from "./options.ts";
 
 /** A node's answer, with the connection on which it came. */
@@ -58,6 +58,8 @@ export class LeaderDialler {
     } finally {
       for (const node of opened) node[Symbol.dispose]();
     }
+    const replacement = survey.nodes.length === 0 ? replacementIn(survey.failures, this.#intended) : null;
+    if (replacement !== null) throw new AddressError(replacement);
     const reasons = survey.failures.map(({ reason }) => reason);
     const areAllWrong = survey.nodes.length === 0 && reasons.every((reason) => reason instanceof AddressError);
     throw new (areAllWrong ? AddressError : Error)(reasons.map(messageOf).join("; "));

@@ -6,6 +6,7 @@
  */
 import type { Clock } from "../../common/ports/clock.ts";
 import type { Network } from "../../common/ports/network.ts";
+import { replacedMessage } from "../../wire/cluster_check.ts";
 import { type Identify, identifyByHello } from "../../wire/cluster_survey.ts";
 import type { HelloReply } from "../../wire/hello.ts";
 import { roundTripTimeoutMs } from "../../wire/limits.ts";
@@ -39,6 +40,8 @@ export type Probe<Status extends Answer> = (route: Route) => Promise<Status | nu
 export interface Failure {
   readonly address: string;
   readonly reason: unknown;
+  /** Whether it has answered, and its cluster was refused. */
+  readonly isForeign?: boolean;
 }
 
 /** The options of a {@link ServerSurvey}. */
@@ -76,7 +79,7 @@ export class ServerSurvey<Status extends Answer> {
     }));
     const identify: Identify = (address) =>
       Promise.resolve(answers.find((node) => node.address === address)?.server ?? { clusterId: "" });
-    // In a tie, the first cluster wins. Counting needs no dial here, so no member list makes it unnecessary.
+    // Counting needs no dial here, so no member list makes it unnecessary.
     for (const node of answers.toSorted(withLeaderFirst)) await this.#admit(node, identify, []);
   }
 
@@ -134,7 +137,7 @@ export class ServerSurvey<Status extends Answer> {
     const reason = await intended.whyRefused(address, server, inquiry);
     signal?.throwIfAborted();
     if (reason !== null) {
-      this.failures.push({ address, reason });
+      this.failures.push({ address, reason, isForeign: server.clusterId !== "" });
       this.#asked.set(keyOf(node), server.clusterId);
       return false;
     }
@@ -146,6 +149,13 @@ export class ServerSurvey<Status extends Answer> {
   #hasAdmitted(clusterId: string | null): boolean {
     return this.nodes.some(({ server }) => server.clusterId === clusterId);
   }
+}
+
+/** Returns the message for a call if a survey has found only other clusters than its client's; otherwise null. */
+export function replacementIn(failures: readonly Failure[], intended: IntendedCluster): string | null {
+  const isReplaced = intended.isFinal && failures.length > 0 && failures.every(({ isForeign }) => isForeign);
+  const addresses = failures.map(({ address }) => address);
+  return isReplaced ? replacedMessage(`cluster ${intended.clusterId}`, "another cluster", addresses) : null;
 }
 
 function keyOf({ address, asksForRelay }: Route): string {

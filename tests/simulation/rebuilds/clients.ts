@@ -8,7 +8,6 @@ import { Clerk, ClerkError, type HeldLease, type HeldLock, Lock } from "../../..
 import type { Connect } from "../../../raft/rsm/service/client/contracts/options.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { RpcClient } from "../../../raft/wire/rpc_client.ts";
-import { Violation } from "../checks/violation.ts";
 
 /**
  * Lease duration in milliseconds. It is longer than the time needed to replace the cluster. A lease is renewed after a
@@ -31,7 +30,8 @@ export class Program {
   followed = "";
   /** The error that ended the watch started by `Clerk.watch`; null while that watch is running. */
   watchError: unknown = null;
-  readonly #simulation: Simulation;
+  /** The same for `Clerk.follow`. */
+  followError: unknown = null;
 
   constructor(simulation: Simulation, name: string, addresses: readonly string[], ignoresClusterIds: boolean) {
     const ports = simulation.process(name).start();
@@ -51,7 +51,6 @@ export class Program {
     this.name = name;
     this.ignoresClusterIds = ignoresClusterIds;
     this.clerk = new Clerk(addresses, { ...ports, timeoutMs: 30_000, ...ignoresClusterIds && { connect } });
-    this.#simulation = simulation;
   }
 
   /** Acquires the lock if it is free, and acquires a lease. Then starts to follow and to watch `key`. */
@@ -62,9 +61,7 @@ export class Program {
     const watch = this.clerk.watch({ key });
     await watch.started;
     Array.fromAsync(watch).catch((error) => this.watchError = error);
-    this.#follow(key).catch((error) =>
-      this.#simulation.scheduler.fail(new Violation("watch", `${this.name}: ${error}`))
-    );
+    this.#follow(key).catch((error) => this.followError = error);
   }
 
   async #follow(key: string): Promise<void> {

@@ -3,13 +3,14 @@
  * cluster is rebuilt from scratch, restored from a backup, or recovered from a copy of a directory. All replacements in
  * a run use the same backup or copy.
  *
- * No session id, fencing token, lease id or watch position from one cluster may work in another. The scenario checks
- * for the symptoms: a lost acknowledged write, a lock or lease with two holders, or a watch that continues without
- * noticing the replacement.
+ * A client follows the first restore or recovery of its cluster. In any other cluster, its calls must fail at once, and
+ * its watches must end. Some clients ignore cluster ids, so no session id, fencing token or lease id from one cluster
+ * may work in another. The symptoms would be a lost acknowledged write, or a lock or lease with two holders.
  *
  * @module
  */
 import { Clerk, CompactedError, KvServer } from "../../../kv/mod.ts";
+import { isReplaced } from "../../../kv/client/errors.ts";
 import { restoreBackup } from "../../../raft/rsm/admin/backup.ts";
 import { recoverDataDirectory } from "../../../raft/rsm/admin/disk.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
@@ -25,6 +26,9 @@ import { leaseMs, Program } from "./clients.ts";
 const kinds = ["rebuilt", "restored", "recovered"] as const;
 
 const followedKey = "setting";
+
+/** A refusal needs a pause between two rounds of dials, and one round. */
+const maxRefusalMs = 1_500;
 
 class Rebuilds implements Scenario {
   readonly simulation: Simulation;
@@ -100,6 +104,10 @@ class Rebuilds implements Scenario {
     for (let round = 0; round < 8 - 2 * generation; round++) {
       for (const program of this.#programs) {
         const key = `${generation}/${round}/${program.name}`;
+        if (this.#isLeftBehind(program, generation)) {
+          await this.#checkRefusal(program, key, round);
+          continue;
+        }
         const outcome = await program.put(key);
         if (outcome === "done") acknowledged.push(key);
         else if (round > 0) throw new Violation("liveness", `the put of ${key} has failed: ${outcome}`);
@@ -112,9 +120,27 @@ class Rebuilds implements Scenario {
     if (lost.length > 0) {
       throw new Violation("acknowledged-writes", `${lost.join(", ")} were acknowledged, and are lost`);
     }
+    const strays = entries.filter(({ key }) => !acknowledged.includes(key) && !key.startsWith(`${generation}/0/`));
+    if (strays.length > 0) throw new Violation("clusters", `${strays[0]?.key} was refused, and is stored`);
     this.answered += acknowledged.length;
     this.#checkHolders();
     this.#checkWatches(generation);
+  }
+
+  /** Whether the cluster of this generation is neither the program's, nor a successor of it. */
+  #isLeftBehind(program: Program, generation: number): boolean {
+    const started = this.#programs.indexOf(program);
+    const isSuccessor = this.#kind !== "rebuilt" && started === 0 && generation === 1;
+    return !program.ignoresClusterIds && started < generation && !isSuccessor;
+  }
+
+  async #checkRefusal(program: Program, key: string, round: number): Promise<void> {
+    const startMs = this.simulation.nowMs;
+    const outcome = await program.put(key);
+    if (outcome !== "replaced") throw new Violation("clusters", `in another cluster, the put of ${key} is ${outcome}`);
+    // In the first round, some nodes may be in no cluster yet.
+    const tookMs = this.simulation.nowMs - startMs;
+    if (round > 0 && tookMs > maxRefusalMs) throw new Violation("liveness", `a refusal has taken ${tookMs} ms`);
   }
 
   #checkIssued({ name, lock, lease }: Program): void {
@@ -137,12 +163,20 @@ class Rebuilds implements Scenario {
   }
 
   #checkWatches(generation: number): void {
-    for (const [started, { name, ignoresClusterIds, followed, watchError }] of this.#programs.entries()) {
+    for (const [started, program] of this.#programs.entries()) {
+      const { name, ignoresClusterIds, followed, followError, watchError } = program;
       if (ignoresClusterIds) continue;
-      if (followed !== `of cluster ${generation}`) {
-        throw new Violation("watch", `in cluster ${generation}, ${name} still sees the old value "${followed}"`);
+      const isLeftBehind = this.#isLeftBehind(program, generation);
+      if ((followed === `of cluster ${generation}`) === isLeftBehind) {
+        throw new Violation("watch", `in cluster ${generation}, ${name} sees the value "${followed}"`);
       }
-      if (started < generation !== watchError instanceof CompactedError) {
+      if (isReplaced(followError) !== isLeftBehind) {
+        throw new Violation("watch", `in cluster ${generation}, follow() of ${name} has the error ${followError}`);
+      }
+      // A successor lacks the history, so a watch has ended there.
+      const hasFollowed = this.#kind !== "rebuilt" && started === 0;
+      const hasEnded = hasFollowed ? watchError instanceof CompactedError : isReplaced(watchError);
+      if (started < generation ? !hasEnded : watchError !== null) {
         throw new Violation("watch", `in cluster ${generation}, the watch of ${name} has the error ${watchError}`);
       }
     }
@@ -158,7 +192,9 @@ class Rebuilds implements Scenario {
     // A client that ignores cluster ids misses the replacement, and its session may still exist in the backup or copy. Its retry
     // then succeeds in the new cluster. That is correct, because the first execution was lost with the old cluster, but
     // `#checkCallsInFlight` expects "unknown". So such clients take part only if the cluster is rebuilt from scratch.
-    const programs = this.#programs.filter(({ ignoresClusterIds }) => !ignoresClusterIds || this.#kind === "rebuilt");
+    const programs = this.#programs.filter((program) =>
+      program.ignoresClusterIds ? this.#kind === "rebuilt" : !this.#isLeftBehind(program, generation)
+    );
     this.#inFlight = programs.map((program) => {
       const key = `in flight/${generation}/${program.name}`;
       return { key, outcome: program.put(key) };

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { ClerkError, CompactedError } from "../../../kv/client/errors.ts";
+import { ClerkError } from "../../../kv/client/errors.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import type { GroupId } from "../../../kv/shards/config.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
@@ -160,10 +160,8 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const lock = await stage.step("a lock", running.acquireLock("held", 600_000));
   const [follower, watch] = [running.follow("key"), running.watch({ prefix: "" })];
   await stage.step("the start of watches", Promise.all([follower.next(), watch.started]));
-  const followed = follower.next();
-  // If a check fails first, closing the client rejects this promise. That rejection must not hide the failed check.
-  followed.catch(() => {});
-  const watched = watch.next().then(() => null, (error) => error);
+  const followed = outcomeOf(follower.next());
+  const watched = outcomeOf(watch.next());
   const inFlight = await loseReply(stage, world, running);
 
   world.wipeController();
@@ -176,18 +174,24 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
     "the outcome of a write in flight is not reported as unknown",
   );
   await stage.until("a lease of the old store is reported lost", () => lease.signal.aborted);
-  expect(await stage.step("a watch", watched) instanceof CompactedError, "a watch continues in another store");
-  expect(
-    (await stage.step("a call of follow()", followed)).value?.version === 0,
-    "follow keeps a value of the old store",
-  );
-  await follower.return?.();
-  const isRenewed = lock.kind === "acquired" && await stage.step("a renewal", running.renewLock("held", lock.token));
-  expect(!isRenewed, "a lock of the old store is renewed");
-  await stage.step("a put", running.put("key", "new"));
+  const token = lock.kind === "acquired" ? lock.token : 0;
+  const calls = {
+    "a watch": watched,
+    "follow()": followed,
+    "a renewal": outcomeOf(running.renewLock("held", token, { timeoutMs: 3_000 })),
+    "a put": outcomeOf(running.put("key", "of the old client", { timeoutMs: 3_000 })),
+    "a count": outcomeOf(running.count({ timeoutMs: 3_000 })),
+    "configuration()": outcomeOf(running.configuration()),
+  };
+  for (const [name, call] of Object.entries(calls)) {
+    const outcome = await stage.step(name, call);
+    expect(outcome === "replaced", `in another store, ${name} ends as ${outcome}`);
+  }
+  await using restarted = world.clerk();
+  await stage.step("a put", restarted.put("key", "new"));
   await outcomeOf(uninformed.put("key", "meant for the old store", { timeoutMs: 2_000 }));
   await uninformed.close();
-  const entries = await stage.step("a scan", Array.fromAsync(running.scan()));
+  const entries = await stage.step("a scan", Array.fromAsync(restarted.scan()));
   expect(entries.map(({ value }) => value).join() === "new", `the rebuilt store has ${JSON.stringify(entries)}`);
 }
 

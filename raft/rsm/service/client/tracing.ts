@@ -88,9 +88,9 @@ export function traceMethods<Client extends object>(
     const traced = (...values: unknown[]): Promise<unknown> => {
       // The options come last, and have a default value, so `method.length` does not count them.
       const optionalValues = values.slice(method.length);
-      const { sinceMs, scope, isBookkeeping }: ServiceCallOptions = Object(optionalValues.at(-1));
-      // The parts of a larger call get no span. They start synchronously, or carry that call's start time or scope.
-      const isPartOfCall = isInCall || sinceMs !== undefined || scope !== undefined;
+      const { sinceMs, isBookkeeping }: ServiceCallOptions = Object(optionalValues.at(-1));
+      // The parts of a larger call get no span. They start synchronously, or carry that call's start time.
+      const isPartOfCall = isInCall || sinceMs !== undefined;
       if (isPartOfCall || isBookkeeping) return method.apply(client, values);
       isInCall = true;
       const result = inSpan(tracing, name, () => method.apply(client, values));

@@ -1,9 +1,7 @@
-/** How a client's watch set treats a server that loses it, and which watches it accepts. */
+/** How a client's watch set treats a server that loses it. */
 import { assertEquals } from "@std/assert";
 import { WatchSet } from "../../../../kv/client/watches/watch_set.ts";
 import type { KvAnswer } from "../../../../kv/operations/answers.ts";
-import { ClusterScope } from "../../../../raft/rsm/service/client/contracts/cluster_scope.ts";
-import { ManualClock } from "../../../support/manual_clock.ts";
 import { test } from "./watch_set_cluster.ts";
 
 test("watches poll alone if a server drops every set, but not if it only loses some", async (cluster) => {
@@ -18,26 +16,9 @@ test("watches poll alone if a server drops every set, but not if it only loses s
     };
     const set = new WatchSet({ clock, nextId: () => polls, isReassigned: null });
     const member = { key: "a", isPrefix: false, shard: 0, index: 1, addedBy: Infinity };
-    await set.join({ ...member, scope: new ClusterScope(), wait }, new AbortController().signal);
+    await set.join({ ...member, wait }, new AbortController().signal);
     return polls;
   };
   assertEquals(await countPolls(() => false), 3);
   assertEquals(await countPolls((poll) => poll % 3 === 0), 20);
-});
-
-Deno.test("watch set: a set with members refuses a watch whose position is from another cluster", async () => {
-  const scopeOf = (clusterId: string): ClusterScope => {
-    const scope = new ClusterScope();
-    scope.enter({ clusterId });
-    return scope;
-  };
-  const set = new WatchSet({ clock: new ManualClock(), nextId: () => 1, isReassigned: null });
-  const accepted = (): string[] => ["", "own", "other"].filter((id) => set.accepts(scopeOf(id), true));
-  const member = { key: "a", isPrefix: false, shard: 0, index: 1, addedBy: Infinity };
-  const stop = new AbortController();
-  const joined = set.join({ ...member, scope: scopeOf("own"), wait: () => new Promise(() => {}) }, stop.signal);
-  assertEquals(accepted(), ["", "own"]);
-  stop.abort();
-  await joined;
-  assertEquals(accepted(), ["", "own", "other"]);
 });

@@ -60,7 +60,7 @@ Deno.test("a new store: a watch from index 1 gets all changes, and a watch of an
     assertEquals((await next).value?.kind, "put");
   }));
 
-slow.test("two stores: unrelated stores are both listed, and a client sticks to one of them", () =>
+slow.test("two stores: unrelated stores are both listed, and a client uses neither", () =>
   onStage(async (stage) => {
     const worlds = [stage.start(1), stage.start(1)] as const;
     for (const [at, world] of worlds.entries()) {
@@ -74,31 +74,33 @@ slow.test("two stores: unrelated stores are both listed, and a client sticks to 
       worlds.map((world) => [world.controllers, false]),
     );
     const clerk = worlds[0].clerk(5_000, controllers.slice(0, 2));
-    worlds[Number(await clerk.get("store"))]?.killAll();
-    await assertRejects(() => clerk.get("store"), ClerkError);
+    await assertRejects(() => clerk.get("store"), ClerkError, "addresses from only one store");
   }));
 
-slow.test("two stores: after a store is rebuilt, unsent calls go to the new store, and restoring a backup into the new store is refused", () =>
+slow.test("two stores: after a store is rebuilt, its clients fail, and restoring a backup into the new store is refused", () =>
   onStage(async (stage) => {
     const world = stage.start(1);
     await stage.bootstrap(world);
     const clerk = world.clerk();
     await clerk.put("old", "value");
+    const controller = world.controller();
+    await controller.query();
     const backup = await world.saveShards();
     world.killAll();
     await stage.simulation.sleep(1_000);
     const reconnect = world.cutOff(world.clientNames, world.controllerNames);
-    const [put, count] = [clerk.put("new", "value"), clerk.count({ prefix: "old" })];
-    const [watch, snapshots] = [clerk.watch({ key: "later" }), clerk.watch({ prefix: "old" }, { snapshot: "first" })];
+    const failures = [
+      clerk.put("new", "value"),
+      clerk.count({ prefix: "old" }),
+      clerk.watch({ key: "later" }).next(),
+      clerk.watch({ prefix: "old" }, { snapshot: "first" }).next(),
+    ].map((call) => assertRejects(() => call, ClerkError, "restart the client"));
     world.wipeController();
     world.wipe(1);
     await stage.bootstrap(world);
     reconnect();
-    await Promise.all([put, watch.started]);
-    assertEquals([await count, await world.clerk().get("new")], [0, "value"]);
-    const { value: snapshot } = await snapshots.next();
-    assertEquals(snapshot?.kind === "snapshot" && snapshot.entries, []);
-    await clerk.put("later", "value");
-    assertEquals((await watch.next()).value?.kind, "put");
+    failures.push(assertRejects(() => controller.rebalance(), ClerkError, "restart the client"));
+    for (const { code } of await Promise.all(failures)) assertEquals(code, "replaced");
+    assertEquals(await world.clerk().count(), 0);
     await assertRejects(() => world.restoreShards(backup, 1), BackupError, "it is already initialized");
   }));

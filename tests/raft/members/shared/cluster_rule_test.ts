@@ -15,6 +15,7 @@ const base: Facts = {
   ownId: "own",
   isConfirmed: true,
   isOperator: false,
+  followsReplacement: false,
   isPinned: false,
   relation: "none",
   hasOwnName: true,
@@ -37,10 +38,6 @@ const successor = (givenNodes: GivenNode[], isRecovery = false): Partial<Facts> 
   successor: { givenNodes, isRecovery },
 });
 const newClient = { isConfirmed: false, isGiven: true, isInDoubt: true };
-const rival = (clusterId: string, isLarger: boolean) => ({
-  ...newClient,
-  rival: { clusterId, isLarger, addresses: [] },
-});
 const removed = givenNode({ waiting: "n1 waits: the cluster does not know n1" });
 
 const examples: Record<string, readonly [Decision, Partial<Facts>]> = {
@@ -48,7 +45,12 @@ const examples: Record<string, readonly [Decision, Partial<Facts>]> = {
   "it is the own cluster": ["use", { clusterId: "own" }],
   "the survey has admitted its cluster": ["use", { isAlreadyAdmitted: true }],
   "an operator was given a relative": ["use", { isOperator: true, isGiven: true, relation: "sibling" }],
-  "it precedes the confirmed cluster": ["refuse", { relation: "predecessor", isGiven: true, isEverywhere: true }],
+  "it precedes the confirmed cluster": ["refuse", {
+    relation: "predecessor",
+    isGiven: true,
+    isEverywhere: true,
+    followsReplacement: true,
+  }],
 
   "it is at a given address": ["use", { relation: "successor", isGiven: true }],
   "the own cluster is pinned": ["refuse", { relation: "successor", isPinned: true }],
@@ -64,12 +66,11 @@ const examples: Record<string, readonly [Decision, Partial<Facts>]> = {
   "no given node has survived": ["use", successor([givenNode({ clusterId: "third", hasLeader: true })])],
 
   "it is at a reported address": ["refuse", { isConfirmed: false }],
-  "it has replaced the own cluster": ["use", { isGiven: true, isEverywhere: true }],
-  "the own cluster is confirmed": ["refuse", { isGiven: true }],
+  "it has replaced the own cluster": ["use", { isGiven: true, isEverywhere: true, followsReplacement: true }],
+  "the own cluster is confirmed": ["refuse", { isGiven: true, isEverywhere: true }],
   "the given addresses were not counted": ["count", newClient],
-  "another cluster has more of them": ["refuse", rival("third", true)],
-  "the own cluster has as many": ["refuse", rival("own", false)],
-  "nothing speaks against it": ["use", rival("third", false)],
+  "another cluster has as many of them": ["refuse", { ...newClient, rival: { clusterId: "third", addresses: [] } }],
+  "nothing speaks against it": ["use", { ...newClient, rival: null }],
 };
 
 for (const [name, [decision, changes]] of Object.entries(examples)) {

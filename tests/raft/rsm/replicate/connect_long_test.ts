@@ -63,7 +63,7 @@ test("follow() times out if the cluster is unreachable, but not if the cluster i
   assert(afterMs > 500 && afterMs <= 1250, `${afterMs} ms`);
 });
 
-test("read() and follow() resynchronize after the cluster is replaced", async (cluster, node) => {
+test("calls, read() and follow() fail after the cluster is replaced", async (cluster, node) => {
   for (let call = 0; call < 5; call++) await node.call.count();
   const [reader, follower] = [
     cluster.client("reader", { timeoutMs: 10_000 }),
@@ -74,8 +74,7 @@ test("read() and follow() resynchronize after the cluster is replaced", async (c
   while ((await counts.next()).value !== 6);
   cluster.kill("n1");
   await (await cluster.start("n1", { dataDir: "other" })).call.count();
-  assertEquals(await reader.read(({ count }) => count), 1);
-  while ((await counts.next()).value !== 1);
-  assertEquals(await reader.call.count(), 2);
-  assertEquals((await counts.next()).value, 2);
+  for (const call of [() => reader.read(({ count }) => count), () => reader.call.count(), () => counts.next()]) {
+    await assertRejects(call, Error, "restart the client");
+  }
 });

@@ -41,21 +41,6 @@ for (const use of ["after a call", "before its first call", "of a node that clos
   });
 }
 
-slow(test)("any other client warns once about a new cluster, and not about a restart", async ({ platform, start }) => {
-  const warnings = [];
-  using _warn = stub(console, "warn", (text) => warnings.push(text));
-  await using clerk = new Clerk([address], platform);
-  const counts = [];
-  for (const dataDir of ["first", "first", "second", "second"]) {
-    await using _server = await start(dataDir);
-    await clerk.get("a");
-    await clerk.get("a", { consistency: "stale" });
-    counts.push(warnings.length);
-  }
-  assertEquals(counts, [0, 0, 1, 1]);
-  assertStringIncludes(warnings[0], `${address} was replaced by cluster`);
-});
-
 /** Starts a node, and returns a function that writes to it. */
 const kinds = {
   async KvServer(options) {

@@ -13,7 +13,6 @@ import { ShapeError } from "../../../../common/encoding/fields.ts";
 import type { Consistency } from "../../../machine/replicated_state_machine.ts";
 import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
-import type { ClusterScope } from "../contracts/cluster_scope.ts";
 import type { PollSearch } from "./poll_search.ts";
 
 /** One call, until its outcome is known. */
@@ -37,8 +36,6 @@ export class Call {
    * outcome "notDone", the caller relies on that. After "unknown", it saves work that nobody waits for.
    */
   isAbandoned = false;
-  /** The cluster that the call is restricted to, if any. */
-  scope: ClusterScope | undefined = undefined;
   /** See `ServiceCallOptions`. */
   isBookkeeping = false;
   /** What the cluster lacked when it last refused the call, if anything. */

@@ -24,8 +24,10 @@ export type CallErrorReason =
   | "invalid"
   /** The client has no access token, or its token does not allow the call. */
   | "forbidden"
-  /** The client's session has expired: it was idle for too long, or the cluster was replaced. */
+  /** The client's session has expired: it was idle for too long, or the cluster lacked memory for its results. */
   | "expired"
+  /** Another cluster has taken the place of the client's, and was not restored or recovered from it. */
+  | "replaced"
   /** Every node has reached its limit of long-poll queries. */
   | "tooManyWaiting";
 
@@ -63,7 +65,7 @@ export interface InternalCallError extends CallError {
 
 /** Whether a call's failure may go away by itself, so that a stream should try again. */
 export function isOutage(error: unknown): error is CallError {
-  return error instanceof CallError && !["invalid", "forbidden", "closed"].includes(error.reason);
+  return error instanceof CallError && !["invalid", "forbidden", "closed", "replaced"].includes(error.reason);
 }
 
 /** Sets an error's `refusal`. It is not enumerable, so that a program's logs do not show it. */

@@ -5,16 +5,14 @@
  * even if a server refuses a later attempt. Retrying such a batch is safe only in the same session, in which the cluster
  * deduplicates commands by their serial numbers.
  *
- * A session is lost when it expires, or when another cluster appears at the same addresses (`cluster_scope.ts`). The
- * batches that may have run then fail with the outcome "unknown". The others move to a new session.
+ * When a session expires, the batches that may have run fail with the outcome "unknown". The others move to a new
+ * session.
  *
  * @module
  */
 import { maxOutstanding } from "../../session_table.ts";
 import type { Batch } from "../calls/calls.ts";
 import { ClientSession } from "./client_session.ts";
-import type { ServerCluster } from "../../../../wire/cluster_check.ts";
-import { ClusterScope, replacedMessage } from "../contracts/cluster_scope.ts";
 
 const expiredMessage =
   "its session has expired, because it was idle for too long or the cluster lacked memory for its results";
@@ -25,8 +23,6 @@ export class SessionManager {
   #isOpening = false;
   readonly #isEnabled: boolean;
   #current: ClientSession | null = null;
-  /** The cluster in which the session is valid. */
-  #scope = new ClusterScope();
 
   /** `isEnabled` is the option `sessions`. */
   constructor(isEnabled: boolean) {
@@ -53,19 +49,9 @@ export class SessionManager {
     this.#isOpening = false;
   }
 
-  /** Adopts a new session, unless the reply is a late one from a cluster that has since been replaced. */
-  opened(server: ServerCluster, id: number): void {
-    if (this.#scope.admits(server)) this.#current = new ClientSession(id);
-  }
-
-  /** Drops the session if `server` is in an unrelated cluster, where its id may belong to another client. */
-  connected(server: ServerCluster, pendingBatches: () => readonly Batch[]): void {
-    if (!this.#scope.admits(server)) {
-      this.#scope = new ClusterScope();
-      this.#current = null;
-      for (const batch of pendingBatches()) leaveCluster(batch);
-    }
-    this.#scope.enter(server);
+  /** Adopts a new session. */
+  opened(id: number): void {
+    this.#current = new ClientSession(id);
   }
 
   /** Gives a batch serial numbers in this session, if it needs and lacks them. Returns false if it must wait. */
@@ -103,12 +89,6 @@ export class SessionManager {
   abandon(): void {
     this.#current = null;
   }
-}
-
-function leaveCluster(batch: Batch): void {
-  batch.leftSession();
-  const mayHaveRun = batch.mayHaveRun || batch.isInFlight;
-  if (batch.kind === "commands" && mayHaveRun) batch.fail("expired", replacedMessage);
 }
 
 function failExpired(batch: Batch): void {

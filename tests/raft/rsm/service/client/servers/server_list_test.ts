@@ -51,13 +51,14 @@ Deno.test("ServerList: an outdated member list from a former member does not rep
 });
 
 Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to a successor of that cluster", () => {
-  const servers = new ServerList(new KnownMembers(["a", "b", "c"]), 0);
+  const members = new KnownMembers(["a", "b", "c"]);
+  const servers = new ServerList(members, 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
     servers.isInCluster(address, { clusterId: cluster, origin: { isBegun: true, formerIds: former } });
   assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "no cluster has answered yet");
-  servers.settle("old");
+  members.confirm("old");
   assertEquals([isUsed("a", "old"), isUsed("b", "other"), isUsed("d", "new", "old")], [true, false, true]);
-  servers.settle("new");
+  members.confirm("new");
   assertEquals(
     [isUsed("a", "old"), isUsed("c", "new", "old"), isUsed("b", "old")],
     [false, true, false],
@@ -65,9 +66,10 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
   );
 });
 
-Deno.test("ServerList: a client moves to an unrelated cluster only if all given servers belong to that cluster", () => {
-  const servers = new ServerList(new KnownMembers(["a", "b"]), 0);
-  servers.settle("one");
+Deno.test("ServerList: a client that follows replacements does so only if all given servers belong to one", () => {
+  const members = new KnownMembers(["a", "b"], { followsReplacement: true });
+  const servers = new ServerList(members, 0);
+  members.confirm("one");
   assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("a", { clusterId: "two" })], [
     false,
     false,
