@@ -1,42 +1,56 @@
 /**
- * Reads input files, and decodes them with `raft/common/encoding/text.ts`. A file may be compressed. Invalid UTF-8 is replaced
- * with U+FFFD and reported, so that one bad byte in a terabyte does not fail a job.
+ * Reads input files, and decodes them with `raft/common/encoding/text.ts`. A file may be compressed.
+ *
+ * Input that is not UTF-8 fails the job, because different keys would become equal. So do bytes after gzip data, which
+ * may be lost lines. A job on dirty logs can accept both.
  *
  * @module
  */
-import { decompressed } from "./compression.ts";
+import { CompressionError, decompressed } from "./compression.ts";
 import { accessHint, JobError } from "../errors.ts";
 import { type FilePart, partOf } from "./inputs.ts";
+import type { JobContext } from "../job.ts";
 import { inputBlockBytes } from "../limits.ts";
-import { utf8Blocks } from "./utf16.ts";
-import { readLines, readText, TextError } from "../../raft/common/encoding/text.ts";
+import { readLines, readText, TextError, TextTooLongError } from "../../raft/common/encoding/text.ts";
 
-/** Reads a file's whole text. Calls `onInvalid` if it is not valid UTF-8. */
-export async function readFileText(path: string, onInvalid: () => void): Promise<string> {
+const dirtyAdvice = "give --parameter dirtyInput=true";
+
+/** Whether a job reads invalid UTF-8 as U+FFFD, and ignores bytes after gzip data. */
+export function acceptsDirtyInput({ parameters }: JobContext): boolean {
+  return parameters["dirtyInput"] === "true";
+}
+
+/** Reads a file's whole text. For `isDirty`, see {@link acceptsDirtyInput}. */
+export async function readFileText(path: string, isDirty = false): Promise<string> {
   try {
-    return await readText(utf8Blocks(blocksOf(partOf(path))), { onInvalid });
+    return await readText(blocksOf(partOf(path), isDirty), { replacesInvalid: isDirty });
   } catch (error) {
     throw unreadable(error);
   }
 }
 
-/** Yields a part's lines in batches. Calls `onInvalid` for each chunk that is not valid UTF-8. */
-export async function* readFileLines(part: FilePart, onInvalid: () => void): AsyncGenerator<readonly string[]> {
+/** Yields a part's lines in batches. */
+export async function* readFileLines(part: FilePart, isDirty: boolean): AsyncGenerator<readonly string[]> {
   try {
-    const blocks = part.linesBefore > 0 ? blocksOf(part) : utf8Blocks(blocksOf(part));
-    yield* readLines(blocks, { onInvalid, linesBefore: part.linesBefore });
+    yield* readLines(blocksOf(part, isDirty), { replacesInvalid: isDirty, linesBefore: part.linesBefore });
   } catch (error) {
     throw unreadable(error);
   }
 }
 
 function unreadable(error: unknown): JobError {
-  const hint = error instanceof TextError ? "; if the file is too large, split it into lines and export mapLine" : "";
-  return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${hint}`, { cause: error });
+  return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${adviceFor(error)}`, {
+    cause: error,
+  });
+}
+
+function adviceFor(error: unknown): string {
+  if (error instanceof TextTooLongError) return "; split it into lines, and export mapLine";
+  return error instanceof TextError ? `; if it is UTF-8 with a few damaged bytes, ${dirtyAdvice}` : "";
 }
 
 /** Yields a part's content, decompressed if necessary. Each block is valid until the next one is requested. */
-async function* blocksOf({ path, start, end }: FilePart): AsyncGenerator<Uint8Array> {
+async function* blocksOf({ path, start, end }: FilePart, isDirty: boolean): AsyncGenerator<Uint8Array> {
   using file = Deno.openSync(path, { read: true });
   const blocks = fileBlocks(file, (end ?? Infinity) - start);
   if (start > 0) {
@@ -46,7 +60,10 @@ async function* blocksOf({ path, start, end }: FilePart): AsyncGenerator<Uint8Ar
   const first = blocks.next();
   if (first.done) return;
   const isComplete = yield* decompressed(first.value, blocks);
-  if (!isComplete) console.warn(`${path} has other bytes after its gzip data; they are ignored`);
+  if (isComplete || isDirty) return;
+  throw new CompressionError(
+    `other bytes follow its gzip data; replace it with an intact copy, or to ignore them, ${dirtyAdvice}`,
+  );
 }
 
 function reasonOf(error: unknown): string {

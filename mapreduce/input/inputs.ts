@@ -79,8 +79,6 @@ export interface FilePart {
   /** The offset after the last byte; null for the end of the file. */
   readonly end: number | null;
   readonly linesBefore: number;
-  /** Whether an earlier part has invalid UTF-8, so that this one must not count the file again. */
-  readonly isInvalidBefore: boolean;
 }
 
 /** What a map task reads: the path of a whole file, or a part. */
@@ -88,9 +86,7 @@ export type MapInput = string | FilePart;
 
 /** Returns an input as a part, which may be the whole file. */
 export function partOf(input: MapInput): FilePart {
-  return typeof input === "string"
-    ? { path: input, start: 0, end: null, linesBefore: 0, isInvalidBefore: false }
-    : input;
+  return typeof input === "string" ? { path: input, start: 0, end: null, linesBefore: 0 } : input;
 }
 
 /** Returns an input file's size. Throws {@link JobError} if it cannot be read. */

@@ -1,8 +1,8 @@
 /**
  * Splits large input files at line ends, so that several workers can map one file.
  *
- * Each such file is read once before the job starts, to number its lines. Only plain UTF-8 is split: a reader of a
- * compressed file or of UTF-16 cannot start after any line feed byte.
+ * Each such file is read once before the job starts, to number its lines. A compressed file is not split: its
+ * reader cannot start after any line feed byte.
  *
  * @module
  */
@@ -10,7 +10,6 @@ import { compressionOf } from "./compression.ts";
 import { JobError } from "../errors.ts";
 import { type FilePart, groupBySize, type InputFile, type MapInput, partOf } from "./inputs.ts";
 import { tasksPerWorker, usualMapBytes } from "../limits.ts";
-import { encodingOf } from "./utf16.ts";
 
 const lineFeed = 10;
 const blockBytes = 1024 * 1024;
@@ -44,7 +43,7 @@ export async function splitFile(path: string, partBytes: number, signal?: AbortS
       const length = await file.read(buffer);
       if (length === null) return splitter.parts();
       const block = buffer.subarray(0, length);
-      if (isFirst && !isPlainUtf8(block)) return [path];
+      if (isFirst && compressionOf(block) !== null) return [path];
       splitter.add(block);
     }
   } catch (error) {
@@ -54,19 +53,13 @@ export async function splitFile(path: string, partBytes: number, signal?: AbortS
   }
 }
 
-function isPlainUtf8(firstBlock: Uint8Array): boolean {
-  return compressionOf(firstBlock) === null && encodingOf(firstBlock) === "utf-8";
-}
-
 /** Finds the parts of a file in its consecutive blocks. */
 class Splitter {
   readonly #partBytes: number;
   readonly #finished: FilePart[] = [];
-  readonly #decoder = new TextDecoder("utf-8", { fatal: true });
   #current: FilePart;
   #offset = 0;
   #lines = 0;
-  #isInvalid = false;
 
   constructor(path: string, partBytes: number) {
     this.#partBytes = partBytes;
@@ -74,30 +67,17 @@ class Splitter {
   }
 
   add(block: Uint8Array): void {
-    let validated = 0;
     for (let at = block.indexOf(lineFeed); at !== -1; at = block.indexOf(lineFeed, at + 1)) {
       this.#lines++;
       const end = this.#offset + at + 1;
       if (end - this.#current.start < this.#partBytes) continue;
-      this.#validate(block.subarray(validated, at + 1));
-      validated = at + 1;
       this.#finished.push({ ...this.#current, end });
-      this.#current = { ...this.#current, start: end, linesBefore: this.#lines, isInvalidBefore: this.#isInvalid };
+      this.#current = { ...this.#current, start: end, linesBefore: this.#lines };
     }
-    this.#validate(block.subarray(validated));
     this.#offset += block.length;
   }
 
   parts(): FilePart[] {
     return this.#current.start === this.#offset ? this.#finished : [...this.#finished, this.#current];
-  }
-
-  #validate(bytes: Uint8Array): void {
-    if (this.#isInvalid) return;
-    try {
-      this.#decoder.decode(bytes, { stream: true });
-    } catch {
-      this.#isInvalid = true;
-    }
   }
 }

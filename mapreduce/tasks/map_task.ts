@@ -11,7 +11,7 @@ import { isAbsolute } from "node:path";
 import type { Progress, TaskContext } from "../context.ts";
 import { JobError } from "../errors.ts";
 import { checkedPartition, combineGroup, GroupBuffer } from "./group_buffer.ts";
-import { readFileLines, readFileText } from "../input/input_text.ts";
+import { acceptsDirtyInput, readFileLines, readFileText } from "../input/input_text.ts";
 import { mapDirectory, type MapInput, partOf, runPath } from "../input/inputs.ts";
 import type { Job, KeyValue, KeyValues, PartitionFunction } from "../job.ts";
 import { fewerRuns, mergeRuns } from "./merge.ts";
@@ -62,14 +62,14 @@ export async function mapFile(
   const part = partOf(input);
   const file = part.path;
   const path = isAbsolute(file) ? file : `${inputDirectory}/${file}`;
-  const onInvalid = (): void => context.invalidUtf8();
+  const isDirty = acceptsDirtyInput(context);
   context.begin(part);
   const { map, mapLine } = job;
   if (map !== null) {
-    const contents = await readFileText(path, onInvalid);
+    const contents = await readFileText(path, isDirty);
     await takePairs(map(file, contents, context), sink);
   } else if (mapLine !== null) {
-    for await (const lines of readFileLines({ ...part, path }, onInvalid)) {
+    for await (const lines of readFileLines({ ...part, path }, isDirty)) {
       for (const line of lines) {
         context.nextLine();
         // Pairs are usually available synchronously. Awaiting each line would cost more than processing it.

@@ -124,7 +124,7 @@ async function copyToLog(
   onLine: (line: string) => void,
 ): Promise<void> {
   // The output may not be valid UTF-8.
-  for await (const line of eachLine(stream, { onInvalid: () => {} })) {
+  for await (const line of eachLine(stream, { replacesInvalid: true })) {
     log.write(line);
     onLine(line);
   }

@@ -15,7 +15,6 @@ import { Buffer } from "node:buffer";
 import { basename, dirname } from "node:path";
 import { constants, gzipSync, zstdCompressSync } from "node:zlib";
 import { testNeeding } from "../support/requirements.ts";
-import { captureWarnings } from "../support/warnings.ts";
 import { slow } from "../support/slow.ts";
 
 async function withFile(bytes: Uint8Array, body: (path: string) => void | Promise<void>): Promise<void> {
@@ -30,15 +29,56 @@ async function withFile(bytes: Uint8Array, body: (path: string) => void | Promis
 
 const text = "\ufeffGrün blau\r\nGrün\r\n";
 
-Deno.test("input: a UTF-16 file yields the same words as a UTF-8 file", async () => {
-  const utf16 = new Uint8Array(Uint16Array.from(text, (character) => character.charCodeAt(0)).buffer);
-  const packed = await new Response(ReadableStream.from([utf16]).pipeThrough(new CompressionStream("gzip"))).bytes();
-  for (const bytes of [new TextEncoder().encode(text), utf16, packed]) {
+Deno.test("input: a byte order mark and CRLF are no part of a word", async () => {
+  await withFile(Buffer.from(text), async (path) => {
+    assertEquals(await runSequential(jobFromModule(wordCount, "wc"), [path]), "Grün\t2\nblau\t1\n");
+    assertEquals((await runSequential(jobFromModule(topK, "top"), [path])).trim(), "top\tGrün 2, blau 1");
+  });
+});
+
+/** Jobs that count equal lines, with `mapLine` and with `map`. */
+const lineCounts = [
+  { mapLine: (key: string) => [{ key, value: "" }] },
+  { map: (_: string, contents: string) => contents.trim().split("\n").map((key) => ({ key, value: "" })) },
+].map((job) => jobFromModule({ ...job, reduce: (_: string, all: Iterable<string>) => `${[...all].length}` }, "job"));
+
+Deno.test("input: any encoding but UTF-8 fails the job", async () => {
+  const utf16 = Buffer.from(text, "utf16le");
+  const others = [Buffer.from("M\xfcller\nM\xf6ller\n", "latin1"), Uint8Array.of(0xff, 0xfe, 0, 0, 1, 2)];
+  for (
+    const bytes of [utf16, Buffer.from(utf16).swap16(), Buffer.from("ab\n", "utf16le"), gzipSync(utf16), ...others]
+  ) {
     await withFile(bytes, async (path) => {
-      assertEquals(await runSequential(jobFromModule(wordCount, "wc"), [path]), "Grün\t2\nblau\t1\n");
-      assertEquals((await runSequential(jobFromModule(topK, "top"), [path])).trim(), "top\tGrün 2, blau 1");
+      for (const job of lineCounts) await assertRejects(() => runSequential(job, [path]), JobError, "save it as UTF-8");
     });
   }
+  await withFile(utf16, async (path) => {
+    const options = { parameters: { dirtyInput: "true" } };
+    for (const job of lineCounts) await assertRejects(() => runSequential(job, [path], options), JobError, "UTF-16");
+  });
+});
+
+Deno.test("input: invalid bytes, and bytes after gzip data, are accepted only with the advised parameter", async () => {
+  const cases = [
+    [Buffer.from("a\n\xff\n", "latin1"), "a\t1\n\ufffd\t1\n"],
+    [Buffer.concat([gzipSync("a\n"), Buffer.from("b\n")]), "a\t1\n"],
+  ] as const;
+  for (const [bytes, output] of cases) {
+    await withFile(bytes, async (path) => {
+      for (const job of lineCounts) {
+        await assertRejects(() => runSequential(job, [path]), JobError, "--parameter dirtyInput=true");
+        assertEquals(await runSequential(job, [path], { parameters: { dirtyInput: "true" } }), output);
+      }
+    });
+  }
+});
+
+Deno.test("output: each key has one row, whatever it and its result contain", async () => {
+  const pairs = [{ key: "a\t9\nb", value: "1" }, { key: "c", value: "2\r\n3" }, { key: "d", value: "4\t5" }];
+  const job = jobFromModule({ map: () => pairs, reduce: (_: string, [value]: Iterable<string>) => value }, "job");
+  await withFile(Buffer.from("a"), async (path) => {
+    assertEquals(await runSequential(job, [path]), '"a\\t9\\nb"\t1\nc\t"2\\r\\n3"\nd\t4\t5\n');
+  });
 });
 
 Deno.test("job: a module that is not UTF-8 is refused, because its strings would change", async () => {
@@ -56,16 +96,6 @@ Deno.test("job: a module that is not UTF-8 is refused, because its strings would
   }
 });
 
-Deno.test("input: a UTF-32 file fails the job with a message that names the encoding", async () => {
-  await withFile(new Uint8Array([0xff, 0xfe, 0, 0, 1, 2]), async (path) => {
-    const run = () => runSequential(jobFromModule(wordCount, "wc"), [path]);
-    assertEquals(
-      (await assertRejects(run, JobError)).message.startsWith("Cannot read the input file: it is UTF-32"),
-      true,
-    );
-  });
-});
-
 Deno.test("samples: words keep their combining marks and zero-width joiner characters", async () => {
   const words = ["हिन्दी", "भाषा", "cafe\u0301", "می\u200cخواهم"];
   await withFile(new TextEncoder().encode(words.join(" - ")), async (path) => {
@@ -76,7 +106,7 @@ Deno.test("samples: words keep their combining marks and zero-width joiner chara
   });
 });
 
-slow.test("input: a gzip file yields all its members, and trailing bytes are ignored", async () => {
+slow.test("input: a gzip file yields all its members, and dirty input ignores trailing bytes", async () => {
   const words = Array.from({ length: 30_000 }, (_, at) => `word${at}`).join("\n");
   const parts = [gzipSync(`${words}\n`), gzipSync(""), gzipSync("last\n")];
   const whole = Buffer.concat(parts);
@@ -91,7 +121,7 @@ slow.test("input: a gzip file yields all its members, and trailing bytes are ign
   const read = async (bytes: Uint8Array): Promise<string> => {
     let text = "";
     await withFile(bytes, async (path) => {
-      text = await readFileText(path, () => {});
+      text = await readFileText(path, true);
     });
     return text;
   };
@@ -117,16 +147,16 @@ Deno.test("input: a zstd file yields all its frames, and a damaged one fails", a
   const first = zstdCompressSync(words, { params: { [constants.ZSTD_c_checksumFlag]: 1 } });
   const skippable = Uint8Array.fromHex("502a4d1802000000ffff");
   const whole = Buffer.concat([skippable, first, zstdCompressSync(""), skippable, zstdCompressSync(run)]);
-  await withFile(whole, async (path) => assertEquals(await readFileText(path, () => {}) === words + run, true));
+  await withFile(whole, async (path) => assertEquals(await readFileText(path) === words + run, true));
   // One run-length block of 100,000 times "x", in a frame that declares this size.
   await withFile(Uint8Array.fromHex("28b52ffda0a086010003350c78"), async (path) => {
-    assertEquals([examineInput(path).textBytes, (await readFileText(path, () => {})).length], [100_000, 100_000]);
+    assertEquals([examineInput(path).textBytes, (await readFileText(path)).length], [100_000, 100_000]);
   });
   const flipped = first.with(first.length - 1, (first.at(-1) ?? 0) ^ 1);
   const trailing = Buffer.concat([first, Buffer.from("more text")]);
   for (const bytes of [flipped, trailing, first.subarray(0, 9_000), first.subarray(0, -2), whole.subarray(0, -1)]) {
     await withFile(bytes, async (path) => {
-      await assertRejects(() => readFileText(path, () => {}), JobError, "it is a damaged zstd file");
+      await assertRejects(() => readFileText(path), JobError, "it is a damaged zstd file");
     });
   }
 });
@@ -137,11 +167,11 @@ Deno.test("input: other compressed formats are refused by name, but text that be
   for (const [name, hex] of Object.entries({ ...starts, ...rare })) {
     await withFile(Uint8Array.fromHex(hex), async (path) => {
       assertThrows(() => examineInput(path), JobError, `it is a ${name} file`);
-      await assertRejects(() => readFileText(path, () => {}), JobError, `it is a ${name} file`);
+      await assertRejects(() => readFileText(path), JobError, `it is a ${name} file`);
     });
   }
   for (const text of ["BZh9 is a word", "PK", "7z"]) {
-    await withFile(Buffer.from(text), async (path) => assertEquals(await readFileText(path, () => {}), text));
+    await withFile(Buffer.from(text), async (path) => assertEquals(await readFileText(path), text));
   }
 });
 
@@ -152,12 +182,12 @@ Deno.test("input: a tar file is refused, also when it is compressed", async () =
     await withFile(tar, (path) => void assertThrows(() => examineInput(path), JobError, "it is a tar file"));
     for (const packed of [gzipSync(tar), zstdCompressSync(tar)]) {
       await withFile(packed, async (path) => {
-        await assertRejects(() => readFileText(path, () => {}), JobError, "it is a tar file within a");
+        await assertRejects(() => readFileText(path), JobError, "it is a tar file within a");
       });
     }
   }
   const text = `${"x".repeat(257)}ustar  is a word`;
-  await withFile(gzipSync(text), async (path) => assertEquals(await readFileText(path, () => {}), text));
+  await withFile(gzipSync(text), async (path) => assertEquals(await readFileText(path), text));
 });
 
 Deno.test("input: two spellings of a path are one input, under the first spelling", async () => {
@@ -179,12 +209,7 @@ testNeeding("a POSIX system")("input: a link to another input is an input too", 
   });
 });
 
-Deno.test("input: ignored bytes after the gzip data are reported, unless they are padding", async () => {
-  for (const [trailing, count] of [["", 0], ["\0\0", 0], ["b\n", 1]] as const) {
-    using warnings = captureWarnings();
-    await withFile(Buffer.concat([gzipSync("a\n"), Buffer.from(trailing)]), async (path) => {
-      assertEquals(await readFileText(path, () => {}), "a\n");
-      assertEquals(warnings.lines.filter((message) => message.startsWith(path)).length, count);
-    });
-  }
+Deno.test("input: zeros after the gzip data are padding", async () => {
+  const padded = Buffer.concat([gzipSync("a\n"), Buffer.alloc(2)]);
+  await withFile(padded, async (path) => assertEquals(await readFileText(path), "a\n"));
 });

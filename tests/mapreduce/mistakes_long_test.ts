@@ -187,7 +187,7 @@ Deno.test("mistakes: a run reports when its job has no workers", async () => {
   await run.status;
 });
 
-Deno.test("mistakes: a job's console output is prefixed with the task's name, the job's counters are shown, and invalid UTF-8 is reported", async () => {
+Deno.test("mistakes: a job's console output is prefixed with the task's name, the job's counters are shown, and dirty input is read", async () => {
   await using directory = await JobDirectory.create();
   await Deno.writeFile(`${directory.path}/in.txt`, new Uint8Array([0x61, 0x0a, 0xff, 0x0a]));
   const job = await writeJob(
@@ -199,16 +199,14 @@ Deno.test("mistakes: a job's console output is prefixed with the task's name, th
      }`,
   );
   const words = ["--job", job, "--input", `${directory.path}/in.txt`, "--output", directory.output, "--keep-logs"];
-  const ended = await mapreduce("run", ...words);
+  const ended = await mapreduce("run", ...words, "--parameter", "dirtyInput=true");
   assertEquals(ended.code, 0, ended.stderr);
   assertEquals(await directory.outputLines(), ["a\t1", "\ufffd\t1"]);
   const lines = ended.stderr.split("\n");
   for (
     const line of [
       `map task 0, attempt 1: line 1 { line: 'a' }`,
-      `map task 0, attempt 1: ${directory.path}/in.txt has bytes that are not valid UTF-8; they are read as U+FFFD`,
       "lines: 2",
-      "input files with bytes that are not valid UTF-8: 1",
     ]
   ) assert(lines.includes(line), `${line}\nis not among\n${ended.stderr}`);
   assertStringIncludes(await Deno.readTextFile(`${directory.output}.logs/workers.log`), "line 1 { line: 'a' }");

@@ -1,31 +1,35 @@
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertThrows } from "@std/assert";
 import { Progress, TaskContext } from "../../mapreduce/context.ts";
+import { JobError } from "../../mapreduce/errors.ts";
 import { reduceChecked } from "../../mapreduce/tasks/reduce_task.ts";
 import { eachValue } from "../../mapreduce/tasks/run_file.ts";
-import { captureWarnings } from "../support/warnings.ts";
 
-const readers: readonly (readonly [(values: IteratorObject<string>) => unknown, result: string, warns: boolean])[] = [
-  [(values) => [...values], "a,b", false],
-  [(values) => [values.next().value, ...values], "a,b", false],
-  [(values) => values.drop(1).toArray(), "b", false],
-  [([first]) => first, "a", false],
-  [(values) => [...values, ...values, ...values], "a,b", true],
-  [(values) => [values.toArray().length, values.toArray().length], "2,0", true],
-  [(values) => [values.find(Boolean), ...values], "a", true],
-];
+type Reader = (values: IteratorObject<string>) => unknown;
 
-Deno.test("reduce: a second pass over the values warns once for each task, and counts each key", () => {
-  for (const [read, result, warns] of readers) {
-    using warnings = captureWarnings();
-    const context = new TaskContext({}, new Progress());
-    const reduce = (_: string, values: Iterable<string>) => String(read(values as IteratorObject<string>));
-    for (const key of ["x", "y"]) {
-      assertEquals(reduceChecked(reduce, key, eachValue({ key, values: ["a", "b"], times: [1, 1] }), context), result);
-    }
-    assertEquals(
-      [warnings.lines.length, context.counters.map(([, sum]) => sum)],
-      warns ? [1, [2]] : [0, []],
-      String(read),
-    );
-  }
+function reduceWith(read: Reader): unknown {
+  const reduce = (_: string, values: Iterable<string>) => String(read(values as IteratorObject<string>));
+  const values = eachValue({ key: "x", values: ["a", "b"], times: [1, 1] });
+  return reduceChecked(reduce, "x", values, new TaskContext({}, new Progress()));
+}
+
+Deno.test("reduce: one pass over the values may take any form", () => {
+  const readers: readonly (readonly [Reader, result: string])[] = [
+    [(values) => [...values], "a,b"],
+    [(values) => [values.next().value, ...values], "a,b"],
+    [(values) => values.drop(1).toArray(), "b"],
+    [([first]) => first, "a"],
+    [(values) => [1, 2, 3, 4].map(() => values.next().done), "false,false,true,true"],
+  ];
+  for (const [read, result] of readers) assertEquals(reduceWith(read), result, String(read));
+});
+
+Deno.test("reduce: a second pass over the values throws", () => {
+  const readers: readonly Reader[] = [
+    (values) => [...values, ...values],
+    (values) => [values.toArray(), values.toArray()],
+    (values) => [[...values], values.reduce((all, value) => all + value, "")],
+    (values) => [values.find(Boolean), ...values],
+    (values) => [values.take(1).toArray(), values.next()],
+  ];
+  for (const read of readers) assertThrows(() => reduceWith(read), JobError, '"x" a second time', String(read));
 });

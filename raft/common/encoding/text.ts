@@ -23,11 +23,8 @@ export interface TextOptions {
    * data. Defaults to false.
    */
   readonly keepsCr?: boolean;
-  /**
-   * Called for each chunk that contains invalid bytes. Those bytes are then decoded as U+FFFD. Without this callback,
-   * invalid bytes are an error.
-   */
-  readonly onInvalid?: (() => void) | undefined;
+  /** Whether invalid bytes are decoded as U+FFFD. By default, they are an error. */
+  readonly replacesInvalid?: boolean;
   /** The number of lines that precede the input in its file. If there are any, it has no BOM. */
   readonly linesBefore?: number;
   /** Called with each block before it is buffered. It may throw to refuse the input. */
@@ -40,6 +37,9 @@ export class TextError extends Error {
   override readonly name = "TextError";
 }
 
+/** Thrown when a line or the whole input exceeds its size limit. */
+export class TextTooLongError extends TextError {}
+
 const lineFeed = 10;
 
 /**
@@ -48,16 +48,16 @@ const lineFeed = 10;
  */
 export async function* readLines(
   blocks: AsyncIterable<Uint8Array>,
-  { maxLineBytes = maxTextBytes, keepsCr = false, onInvalid, linesBefore = 0, onBlock }: TextOptions = {},
+  { maxLineBytes = maxTextBytes, keepsCr = false, replacesInvalid = false, linesBefore = 0, onBlock }: TextOptions = {},
 ): AsyncGenerator<readonly string[]> {
   const pending = new PendingBytes();
   let count = linesBefore;
   const checkLength = (bytes: number, index: number): void => {
     if (bytes <= maxLineBytes) return;
-    throw new TextError(`line ${index + 1} is too long: it has more than ${maxLineBytes} bytes`);
+    throw new TextTooLongError(`line ${index + 1} is too long: it has more than ${maxLineBytes} bytes`);
   };
   const take = (length: number, isEnd = false): string[] => {
-    const text = decodeUtf8(pending.take(length), onInvalid, count);
+    const text = decodeUtf8(pending.take(length), replacesInvalid, count);
     const lines = text.split(isEnd && count === 0 ? "\r" : keepsCr || !text.includes("\r") ? "\n" : /\r?\n/);
     // `split` leaves an empty string after the last line ending: drop it. If the input ends without a line ending, the
     // last element is a real line and is kept.
@@ -88,33 +88,43 @@ export async function* eachLine(blocks: AsyncIterable<Uint8Array>, options: Text
 /** Returns the whole input as a string, without its BOM. Line endings are preserved. */
 export async function readText(
   blocks: AsyncIterable<Uint8Array>,
-  { onInvalid }: Pick<TextOptions, "onInvalid"> = {},
+  { replacesInvalid = false }: Pick<TextOptions, "replacesInvalid"> = {},
 ): Promise<string> {
   const pending = new PendingBytes();
   for await (const block of blocks) {
     pending.add(block);
-    if (pending.length > maxTextBytes) throw new TextError(`it is too long: it has more than ${maxTextBytes} bytes`);
+    if (pending.length > maxTextBytes) {
+      throw new TextTooLongError(`it is too long: it has more than ${maxTextBytes} bytes`);
+    }
   }
-  return decodeUtf8(pending.take(pending.length), onInvalid, 0);
+  return decodeUtf8(pending.take(pending.length), replacesInvalid, 0);
 }
 
 /** Decodes bytes as {@link readText} does. */
 export function decodeText(bytes: Uint8Array): string {
-  return decodeUtf8(bytes, undefined, 0);
+  return decodeUtf8(bytes, false, 0);
 }
 
 /** Decodes whole lines. `linesBefore` is the number of lines that precede them in the input. */
-function decodeUtf8(bytes: Uint8Array, onInvalid: TextOptions["onInvalid"], linesBefore: number): string {
+function decodeUtf8(bytes: Uint8Array, replacesInvalid: boolean, linesBefore: number): string {
   const isStart = linesBefore === 0;
-  if (isStart && onInvalid === undefined) checkFirstLine(bytes);
-  try {
-    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: !isStart }).decode(bytes);
-  } catch (error) {
-    if (!(error instanceof TypeError)) throw error;
-    if (onInvalid === undefined) throw invalidUtf8(bytes, linesBefore);
-    onInvalid();
-    return new TextDecoder("utf-8", { ignoreBOM: !isStart }).decode(bytes);
+  if (isStart) {
+    // A damaged log may begin with zeros.
+    if (replacesInvalid) checkByteOrderMark(bytes);
+    else checkFirstLine(bytes);
   }
+  try {
+    return new TextDecoder("utf-8", { fatal: !replacesInvalid, ignoreBOM: !isStart }).decode(bytes);
+  } catch (error) {
+    throw error instanceof TypeError ? invalidUtf8(bytes, linesBefore) : error;
+  }
+}
+
+/** Replacing the invalid bytes of UTF-16 would leave no word intact. */
+function checkByteOrderMark([first, second]: Uint8Array): void {
+  const isLittleEndian = first === 0xff && second === 0xfe;
+  const isBigEndian = first === 0xfe && second === 0xff;
+  if (isLittleEndian || isBigEndian) throw new TextError("it has the byte order mark of UTF-16; save it as UTF-8");
 }
 
 /** ASCII in a wider encoding is also valid UTF-8, with zeros between its characters. The decoder would accept it. */

@@ -87,11 +87,9 @@ Deno.test("text: invalid UTF-8 is refused with a message that gives the line, th
   await assertRejects(() => readText(blocksOf(bytes, 3)), TextError, "iconv");
 });
 
-Deno.test("text: with onInvalid, invalid bytes are reported and decoded as U+FFFD", async () => {
-  let count = 0;
+Deno.test("text: with replacesInvalid, invalid bytes are decoded as U+FFFD", async () => {
   const bytes = new Uint8Array([65, 0xe9, 10, 66, 10]);
-  assertEquals(await linesIn(bytes, 3, { onInvalid: () => count++ }), ["A\ufffd", "B"]);
-  assertEquals(count, 1);
+  assertEquals(await linesIn(bytes, 3, { replacesInvalid: true }), ["A\ufffd", "B"]);
 });
 
 Deno.test("text: the line length limit applies regardless of block boundaries", async () => {
