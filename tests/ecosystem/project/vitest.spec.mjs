@@ -42,7 +42,11 @@ describe("adapters", () => {
 
   describe("Keyv's own suite", () => {
     keyvSuite(vitest, Keyv, () => keyvStore(clerk));
-    keyvIteratorTests(vitest, Keyv, () => keyvStore(clerk));
+    // This test gives one adapter to two instances.
+    const sharing = "iterator() doesn't yield values from other namespaces";
+    const refused = (body) => (context) => expect(body(context)).rejects.toThrow("once for each instance");
+    const it = (name, body) => vitest.it(name, name === sharing ? refused(body) : body);
+    keyvIteratorTests({ ...vitest, it }, Keyv, () => keyvStore(clerk));
   });
 
   test.each([[5, Keyv], [6, Keyv6]])(
@@ -126,7 +130,7 @@ describe("adapters", () => {
     await server.advanceClock(61_000);
     expect((await call("all")).map(({ id }) => id)).toEqual(["browser", "touched"]);
     expect((await call("load", "browser")).user).toBe("ada");
-    await expect(call("set", "bad", { number: 1n })).rejects.toThrow("BigInt");
+    await expect(call("set", "bad", { number: 1n })).rejects.toThrow('"number" is a bigint');
     await call("clear");
     expect(await call("get", "browser")).toBe(null);
   });

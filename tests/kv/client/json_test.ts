@@ -89,7 +89,7 @@ Deno.test("toJson and sessionToJson refuse an object whose contents JSON would l
   ];
   for (const [part, what] of cases) {
     const message = `"part" is ${what}, which JSON cannot represent`;
-    assertThrows(() => toJson("k", { part }), ClerkError, message);
+    assertThrows(() => toJson("k", { part }), ClerkError, message, message);
     assertThrows(() => sessionToJson({ part }), TypeError, message);
   }
 });

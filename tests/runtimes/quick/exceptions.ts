@@ -54,7 +54,7 @@ const onBun: readonly Exception[] = [
     dependsOnTiming: true,
   },
   {
-    test: /toJson warns once for each type/,
+    test: /toJson and sessionToJson refuse an object/,
     error: /is an instance of Headers/,
     reason: "Bun's Headers have toJSON, so nothing is dropped",
   },
