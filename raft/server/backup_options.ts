@@ -5,7 +5,7 @@
  */
 import type { BackupSchedule } from "../backup/scheduler.ts";
 import { type Kind, OptionsCheck } from "../common/arguments.ts";
-import { invalidNodeOption, NodeOptionsError } from "./options.ts";
+import { invalidNodeOption, NodeOptionsError, validateDirectory } from "./options.ts";
 
 /** The option `backups` of a `RaftServer` or a `ReplicatedStateMachine`. */
 export interface BackupOptions {
@@ -26,6 +26,7 @@ export function validateSchedule({ directory, everyMs = 1_000, keep = 1 }: Backu
     throw new NodeOptionsError(`Cannot save backups: ${text}`);
   };
   if (directory === "") fail("`backups.directory` is empty; set it to a path");
+  validateDirectory("backups.directory", directory);
   if (!(everyMs >= 1_000 && everyMs < Infinity)) fail(`\`backups.everyMs\` is ${everyMs}; it must be 1000 or more`);
   if (!(Number.isInteger(keep) && keep >= 1)) fail(`\`backups.keep\` is ${keep}; it must be a positive integer`);
 }

@@ -6,17 +6,7 @@
  */
 import type { Flags } from "../../raft/internal.ts";
 
-export {
-  bytes,
-  dashed,
-  days,
-  Flags,
-  mebibytes,
-  milliseconds,
-  readAmount,
-  type Scale,
-  seconds,
-} from "../../raft/internal.ts";
+export { bytes, dashed, days, Flags, mebibytes, milliseconds, readAmount, type Scale } from "../../raft/internal.ts";
 
 /** An option. It consists of a definition, such as `--limit <count:integer>`, a description and optional settings. */
 export type Option = readonly [

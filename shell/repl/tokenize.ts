@@ -4,7 +4,8 @@
  * - Spaces and tabs separate words. A line that begins with `#` is a comment.
  * - A quote opens a quoted string only at the start of a word or an option's value: `--prefix="my keys"`. Within single
  *   quotes, every character is literal. Within double quotes, `\"`, `\\`, `\n`, `\r` and `\t` stand for a quote, a
- *   backslash, a line feed, a carriage return and a tab. Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
+ *   backslash, a line feed, a carriage return and a tab, and `\u001b` for that UTF-16 code unit.
+ *   Adjacent quoted parts are joined: `'it'"'"'s'`, `'it'\''s'`.
  * - In an unquoted word, backslashes are escapes if every one of them precedes a space, a quote or a backslash.
  *   Otherwise the word is taken literally: `{"name":"Ada"}`, `C:\temp\new`, `\d+`.
  * - JSON may have spaces: `{"name": "Ada Lovelace"}` is one word.
@@ -101,21 +102,6 @@ export function onOneLine(command: string): string {
     words.push(hasQuotedBreak ? quoted(text) : written.replace(/\n\s*/g, " "));
   }
   return words.join(" ");
-}
-
-/**
- * Finds an escape that is taken literally, such as `\u001b`, in a string that looks like the output of `scan` or
- * `watch`. They quote a field as JSON if it has a line feed or a tab. `command` must be readable.
- */
-export function unreadJsonEscape(command: string): string | undefined {
-  for (const { written } of wordsOf(command)) {
-    if (!written.startsWith('"') || !isJson(written)) continue;
-    const all: readonly string[] = written.match(/\\(?:u00[01].|.)/g) ?? [];
-    if (!all.includes("\\n") && !all.includes("\\t")) continue;
-    const unread = all.find((escape) => /^\\(?:b|f|u00)/.test(escape));
-    if (unread !== undefined) return unread;
-  }
-  return undefined;
 }
 
 /** Yields each word of a readable command, and how it was written. */
@@ -354,8 +340,19 @@ function joinQuotedParts(line: string, start: number): Word {
 }
 
 function unescaped(content: string): string {
-  const text = content.replace(/\\(.)/g, (all, character) => escapes[character] ?? all);
-  if (!/^[a-z]:\\(?!\\)/i.test(content) || text === content) return text;
+  const isPath = /^[a-z]:\\(?!\\)/i.test(content);
+  const text = content.replace(/\\(u[\da-fA-F]{4}|.)/g, (all, escape: string) => {
+    if (escape.length > 1) return String.fromCharCode(parseInt(escape.slice(1), 16));
+    // The output of `scan` has these as control characters, whereas a pattern or a path has them as text.
+    if (!isPath && (escape === "b" || escape === "f")) {
+      const code = escape === "b" ? "\\u0008" : "\\u000c";
+      throw new Unreadable(
+        `${all} is ambiguous between double quotes; write ${code} for the control character, or \\${all} for the text`,
+      );
+    }
+    return escapes[escape] ?? all;
+  });
+  if (!isPath || text === content) return text;
   throw new Unreadable(
     `between double quotes, \\n, \\r and \\t are control characters; write '${content}' if this is a path, or else ${
       quoted(text)

@@ -74,9 +74,9 @@ Deno.test("mapreduce command: errors are reported with a non-zero exit code", as
     [[...run, "--input", "nothing/*.txt"], 1, 'no file matches "nothing/*.txt"'],
     [[...run, ...books, "--reduces", "0"], 2, "--reduces 0: it takes a whole number from 1 to 1024"],
     [[...run, ...books, "--parameter", "x"], 1, "write NAME=VALUE"],
-    [["worker", ...dead, ...access, "--give-up", "1"], 1, "Cannot reach a coordinator leader"],
+    [["worker", ...dead, ...access, "--give-up", "1s"], 1, "Cannot reach a coordinator leader"],
     [["worker", ...dead], 2, "give the input and job directories"],
-    [["status", ...dead, "--timeout", "500"], 1, `127.0.0.1:${port}`],
+    [["status", ...dead, "--timeout", "500ms"], 1, `127.0.0.1:${port}`],
     [[], 2, "use mapreduce run, coordinator, worker or status"],
   ];
   const ended = await Promise.all(cases.map(([words]) => mapreduce(...words)));

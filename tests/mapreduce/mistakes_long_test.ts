@@ -83,7 +83,7 @@ Deno.test("mistakes: a map that hangs is reported and retried, and its worker co
      }`,
   );
   const words = ["--job", job, "--input", `${directory.path}/books/*`, "--output", directory.output];
-  const ended = await mapreduce("run", ...words, "--workers", "1", "--lease", "1000");
+  const ended = await mapreduce("run", ...words, "--workers", "1", "--lease", "1s");
   assertEquals(ended.code, 0, ended.stderr);
   assertEquals(await directory.outputLines(), ["files\t3"]);
   assertMatch(ended.stderr, /map task 0, attempt 1 by w1-\d+: it has shown no progress for (1000 ms|3 s)/);

@@ -26,7 +26,7 @@ const requests: readonly (readonly [line: string, usage: string])[] = [
   ["shards put -h", "balsa shards put"],
   ["completions -h", "balsa completions"],
   ["node -h", "balsa node"],
-  ["get color --servers a:1 --help", "balsa get"],
+  ["get --servers a:1 --help", "balsa get"],
   ["--servers a:1 member add -h", "balsa member add"],
   ["help member add", "balsa member add"],
   ["help lease grant", "balsa lease"],
@@ -94,8 +94,8 @@ Deno.test("help: the list of commands fits in 80 columns", async () => {
   assertEquals(list.split("\n").filter((line) => line.trimEnd().length > 80), []);
 });
 
-Deno.test("help: put describes standard input, and the unit of a plain TTL", async () => {
-  assertMatch(await helpOf("put --help"), /standard\s+input[^]*milliseconds/);
+Deno.test("help: put describes standard input", async () => {
+  assertMatch(await helpOf("put --help"), /standard\s+input/);
 });
 
 Deno.test("help: a default or a requirement is shown once, in whole words", async () => {

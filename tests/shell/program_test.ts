@@ -91,14 +91,14 @@ Deno.test("--version prints the version in deno.json", async () => {
 });
 
 Deno.test("if no server can be reached, status lists the servers as down and fails", async () => {
-  const { exitCode, results, notes } = await run("status", "--servers", "127.0.0.1:1", "--timeout", "2000", "--json");
+  const { exitCode, results, notes } = await run("status", "--servers", "127.0.0.1:1", "--timeout", "2000ms", "--json");
   assertEquals(exitCode, 1);
   assertEquals(JSON.parse(results)[0].kind, "down");
   assertStringIncludes(notes, "no server answers");
 });
 
 Deno.test("get fails after its timeout, and names the key and the timeout", async () => {
-  const { exitCode, results, notes } = await run("get", "k", "--servers", "127.0.0.1:1", "--timeout", "300");
+  const { exitCode, results, notes } = await run("get", "k", "--servers", "127.0.0.1:1", "--timeout", "300ms");
   assertEquals({ exitCode, results }, { exitCode: 1, results: "" });
   assertStringIncludes(notes, 'Cannot get "k": no answer within 300 ms');
 });

@@ -103,8 +103,10 @@ export function dashed(name: string): string {
 export interface Scale {
   /** The size of each unit in the scale's smallest unit. For example, `s` is 1,000 in a scale of milliseconds. */
   readonly units: Readonly<Record<string, number>>;
-  /** The unit of a *plain number*, which is a number without a suffix. */
-  readonly plain: string;
+  /** The unit in which messages state a limit. */
+  readonly unit: string;
+  /** Whether a number may lack {@link unit}, because the flag's name states it, as in `--days 90`. */
+  readonly isUnitImplied?: boolean;
   /** Example amounts for error messages. */
   readonly examples: string;
 }
@@ -124,34 +126,30 @@ const sizes = {
   Gi: 1_024 ** 3,
 };
 
-/** Durations in milliseconds; a plain number means milliseconds. */
-export const milliseconds: Scale = { units: times, plain: "ms", examples: "500ms, 5s or 2m" };
-/**
- * Durations, converted to milliseconds. A plain number means seconds. Use this scale for options that must keep reading
- * plain numbers as seconds, for compatibility.
- */
-export const seconds: Scale = { units: times, plain: "s", examples: "30s or 2m" };
+/** Durations in milliseconds. */
+export const milliseconds: Scale = { units: times, unit: "ms", examples: "500ms, 5s or 2m" };
 /** Durations in days. */
-export const days: Scale = { units: { d: 1 }, plain: "d", examples: "90d" };
+export const days: Scale = { units: { d: 1 }, unit: "d", isUnitImplied: true, examples: "90d" };
 /** Sizes in bytes. */
-export const bytes: Scale = { units: sizes, plain: "B", examples: "500kB or 32MiB" };
-/** Sizes in bytes; a plain number means MiB. */
-export const mebibytes: Scale = { units: sizes, plain: "MiB", examples: "500MiB or 2GiB" };
+export const bytes: Scale = { units: sizes, unit: "B", examples: "500kB or 32MiB" };
+/** Sizes in bytes, with limits in MiB. */
+export const mebibytes: Scale = { units: sizes, unit: "MiB", examples: "500MiB or 2GiB" };
 
 /**
  * Parses an amount such as `5s`, and returns it in the scale's smallest unit. `what` is the name of the amount, for
- * error messages.
+ * error messages. Every number but 0 needs a unit, because other programs differ: `3600` is an hour in Redis.
  */
 export function readAmount(what: string, text: string, scale: Scale, min: number, max: number): number {
-  const { units, plain, examples } = scale;
+  const { units, unit, isUnitImplied, examples } = scale;
   const plainText = text.replace(/(?<=\d)_(?=\d)/g, "");
-  const [, digits = plainText, unit = ""] = /^(\d+(?:\.\d+)?)\s*([a-zA-Z]+)$/.exec(plainText) ?? [];
-  const factor = units[unit === "" ? plain : unit];
-  const amount = digits.trim() === "" || factor === undefined ? NaN : Math.round(Number(digits) * factor * 1e3) / 1e3;
+  const [, digits, suffix] = /^(\d+(?:\.\d+)?)\s*([a-zA-Z]+)?$/.exec(plainText) ?? [];
+  const number = Number(digits);
+  if (number > 0 && suffix === undefined && !isUnitImplied) {
+    throw new UsageError(`Cannot use ${what} ${text}: add a unit, as in ${examples}`);
+  }
+  const amount = Math.round(number * (units[suffix ?? unit] ?? NaN) * 1e3) / 1e3;
   if (Number.isInteger(amount) && amount >= min && amount <= max) return amount;
-  const limit = (amount: number): string => `${amount / (units[plain] ?? 1)}${plain}`;
+  const limit = (amount: number): string => `${amount / (units[unit] ?? 1)}${unit}`;
   const range = max >= 2 ** 31 - 1 ? `of ${limit(min)} or more` : `from ${limit(min)} to ${limit(max)}`;
-  throw new UsageError(
-    `Cannot use ${what} ${text}: write an amount ${range}, such as ${examples}; a plain number is in ${plain}`,
-  );
+  throw new UsageError(`Cannot use ${what} ${text}: write an amount ${range}, such as ${examples}`);
 }

@@ -34,7 +34,7 @@ class Job implements AsyncDisposable {
   }
 
   get #words(): string[] {
-    return [...balsa, "lock", "job", "--lease", `${leaseMs}`, ...this.machines.serversFlag("n1"), "--"];
+    return [...balsa, "lock", "job", "--lease", `${leaseMs}ms`, ...this.machines.serversFlag("n1"), "--"];
   }
 
   /**

@@ -248,7 +248,7 @@ Deno.test("api: a node with few descriptors keeps enough for its disk, however m
   const [address, api] = [freeAddress(), freeAddress()];
   const program = fileURLToPath(new URL("../../../shell/node_process.ts", import.meta.url));
   const flags = ["--id=n1", `--listen=${address}`, `--peers=n1=${address}`, `--api=${api}`, `--data=${dir}/n1`];
-  const node = [Deno.execPath(), "run", "--no-config", "-A", program, ...flags, "--max-raft-state=100000"];
+  const node = [Deno.execPath(), "run", "--no-config", "-A", program, ...flags, "--max-raft-state=100000B"];
   const args = ["-c", 'ulimit -n 256; exec "$@" >"$0/log" 2>&1', dir, ...node];
   cleanup.adopt(new Deno.Command("sh", { args, stdin: "null" }).spawn(), async (child) => {
     await Promise.try(() => child.kill("SIGKILL")).catch(() => {});

@@ -27,7 +27,7 @@ for (const { name, permissions, limit } of setups) {
     const flags = ["--id=n1", `--listen=${address}`, `--peers=n1=${address}`, `--http=127.0.0.1:${httpPort}`];
     const node = [Deno.execPath(), "run", "--no-config", ...permissions(dir), program, ...flags];
     const args = ["-c", `ulimit -n ${limit}; exec "$@" >"$0/log" 2>&1`, dir, ...node, `--data=${dir}/n1`];
-    const child = new Deno.Command("sh", { args: [...args, "--max-raft-state=100000"], stdin: "null" }).spawn();
+    const child = new Deno.Command("sh", { args: [...args, "--max-raft-state=100000B"], stdin: "null" }).spawn();
     cleanup.defer(async () => {
       await Promise.try(() => child.kill("SIGKILL")).catch(() => {});
       await child.status;

@@ -29,7 +29,7 @@ Deno.test("if two of three machines are lost, new empty nodes wait until the ope
     "--consistency",
     "stale",
     "--timeout",
-    "1500",
+    "1500ms",
     ...machines.serversFlag("n3", "n4"),
   );
   assertEquals([stale.code, stale.out], [1, ""], "an empty value must not be returned as the result");
@@ -104,7 +104,7 @@ Deno.test("a removed node that is restarted waits to be added again, and redirec
   machines.start("n3");
   await machines.untilLogged("n3", /n3 waits: .*does not know n3; run: balsa member add n3 /);
   // n3 rejects the read and redirects the client to the members.
-  const stale = ["--consistency", "stale", "--timeout", "15000"];
+  const stale = ["--consistency", "stale", "--timeout", "15000ms"];
   assertEquals(await machines.balsaOk("get", "color", ...stale, ...machines.serversFlag("n3")), "green");
   const last = await machines.balsa("member", "remove", "n2", ...machines.serversFlag("n1"));
   assertEquals(last.code, 0, last.err);

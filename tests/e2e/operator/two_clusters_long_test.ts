@@ -41,7 +41,7 @@ Deno.test("two clusters: after a recovery, the old nodes stop serving, even whil
     "n1",
     /waiting: n1 waits: its cluster, \w+, was succeeded by cluster \w+, whose nodes do not answer/,
   );
-  const failed = await machines.balsa("get", "color", "--timeout", "2000", ...machines.serversFlag(...names));
+  const failed = await machines.balsa("get", "color", "--timeout", "2000ms", ...machines.serversFlag(...names));
   assertEquals([failed.code, failed.out], [1, ""]);
   machines.start("n3");
   assertEquals(await clerk.get("color"), "green");

@@ -64,7 +64,7 @@ Deno.test("access: the refusal of a token command says how to replace a lost tok
   await using nodes = ProcessCluster.start({ count: 1, commandLine });
   const addAdmin = async (name, ...flags) => {
     const output = new RecordedOutput();
-    const words = ["token", "add", name, "--admin", `--servers=${nodes.addresses}`, "--timeout=30000", ...flags];
+    const words = ["token", "add", name, "--admin", `--servers=${nodes.addresses}`, "--timeout=30000ms", ...flags];
     const code = await runProgram(words, output, { variable: () => undefined, readFile: () => "" });
     return { code, result: output.results.join("\n"), note: output.notes.join("\n") };
   };

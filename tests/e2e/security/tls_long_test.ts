@@ -64,11 +64,11 @@ Deno.test("balsa node: reads its settings from a config file and environment var
   };
   const lines = Object.entries(settings).map(([name, value]) => `${name} = ${value}\n`);
   await Deno.writeTextFile(`${directory}/balsa.conf`, lines.join(""));
-  const env = { BALSA_CONFIG: `${directory}/balsa.conf`, BALSA_MAX_RAFT_STATE: "1000000", NO_COLOR: "1" };
+  const env = { BALSA_CONFIG: `${directory}/balsa.conf`, BALSA_MAX_RAFT_STATE: "1000000B", NO_COLOR: "1" };
   const node = (await balsa(["node"], env)).spawn();
   try {
     const text = new TextDecoder();
-    const put = await (await balsa(["put", "color", "blue", "--timeout", "30000"], env)).output();
+    const put = await (await balsa(["put", "color", "blue", "--timeout", "30000ms"], env)).output();
     assertEquals(put.code, 0, text.decode(put.stderr));
     assertEquals(text.decode((await (await balsa(["get", "color"], env)).output()).stdout), "blue\n");
   } finally {

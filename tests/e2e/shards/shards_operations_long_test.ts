@@ -54,7 +54,7 @@ Deno.test("shards: a controller restored from an older backup catches up with it
   await store.untilListening("c");
   // The restored controller must first learn the newest shard configuration from the groups. Group 2 may be the only
   // group that has it, so the controller accepts no change while group 2 is down.
-  const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000");
+  const early = await store.run("join", "3", machines.peers.d ?? "", "--timeout", "4000ms");
   assertEquals(early.code === 0, false);
   assertMatch(early.err, /was restored or recovered.*waiting for group 2/s);
   assertEquals((await store.run("status")).code, 1);

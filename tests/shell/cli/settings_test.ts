@@ -122,30 +122,26 @@ Deno.test("settings: detects a directory whose name contains quotes or a comment
   }
 });
 
-Deno.test("settings: a misspelt variable is reported, and unrelated ones are ignored", async () => {
+Deno.test("settings: a misspelt variable is refused, and unrelated ones are ignored", async () => {
   const output = new RecordedOutput();
   const variables = [
-    "BALSA_SERVRS",
     "BALSA_PORT_7001_TCP",
     "BALSA_SERVICE_HOST",
     "BALSA_HOME_PAGE",
     "BALSA_TOKEN",
     "PATH",
+    "BALSA_SERVRS",
   ];
   const sources = { variable: () => undefined, variables: () => variables, readFile: () => "" };
-  await runProgram(["get", "k", "--servers", "nowhere"], output, sources);
-  assertEquals(output.notes.slice(0, -1), [
-    'balsa: The variable BALSA_SERVRS is not a setting and has no effect; did you mean "BALSA_SERVERS"?',
-  ]);
+  assertEquals(await runProgram(["get", "k", "--servers", "nowhere"], output, sources), 2);
+  assertStringIncludes(output.notes.join(), 'BALSA_SERVRS is not a setting; did you mean "BALSA_SERVERS"?');
 });
 
 Deno.test("settings: a client command tells a node's variable from a misspelling of it", async () => {
   const output = new RecordedOutput();
   const sources = { variable: () => undefined, variables: () => ["BALSA_LISTEN", "BALSA_LISTN"], readFile: () => "" };
-  await runProgram(["get", "k", "--servers", "nowhere"], output, sources);
-  assertEquals(output.notes.slice(0, -1), [
-    'balsa: The variable BALSA_LISTN is not a setting and has no effect; did you mean "BALSA_LISTEN"?',
-  ]);
+  assertEquals(await runProgram(["get", "k", "--servers", "nowhere"], output, sources), 2);
+  assertStringIncludes(output.notes.join(), 'BALSA_LISTN is not a setting; did you mean "BALSA_LISTEN"?');
 });
 
 Deno.test("settings: a directory path with an unexpanded tilde or variable is rejected", async () => {

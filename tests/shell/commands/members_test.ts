@@ -117,7 +117,7 @@ slow.test("members: add, move and remove work on real nodes; invalid changes hav
       [["member", "move", "n3", nowhere], "the cluster has no member n3; its members are n1, n2"],
       [["member", "remove", "n3"], "the cluster has no member n3; its members are n1, n2"],
       [["leader", "transfer", "n3"], "n3 is not a voter; the voters are n1, n2"],
-      [["member", "list", "--cluster", "other", "--timeout", "50"], `this is cluster "balsa", not "other"`],
+      [["member", "list", "--cluster", "other", "--timeout", "50ms"], `this is cluster "balsa", not "other"`],
     ];
     for (const [words, reason] of refused) {
       const { exitCode, results, notes } = await balsa(...words, ...servers);

@@ -31,7 +31,7 @@ Deno.test("one-shot: key commands work outside the REPL, on a real server", asyn
   await using server = await startServer(dataDir);
   const run = (command: string, ...words: string[]) => runOnce(command, "--servers", server.address, ...words);
   assertEquals(await run("cas", "--absent", "k", "-1"), { code: 0, results: [], notes: "" });
-  assertEquals((await run("incr", "k", "--timeout", "60000")).results, ["0"]);
+  assertEquals((await run("incr", "k", "--timeout", "60000ms")).results, ["0"]);
   assertEquals((await run("scan", "--json")).results, ['{"key":"k","value":"0","version":2}']);
   assertEquals((await run("txn", '{"then":[{"kind":"delete","key":"k"}]}')).results, ["then"]);
   assertEquals((await run("del", "k", "--json")).results, ['{"deleted":0}']);
@@ -64,7 +64,7 @@ Deno.test("lock runs a program under the lock, passes it the fencing token, and 
     // While another client holds the lock, the wait times out.
     await using clerk = server.clerk();
     await using _held = await clerk.lock("l");
-    const late = await run("Deno.exit(0)", "--timeout", "400");
+    const late = await run("Deno.exit(0)", "--timeout", "400ms");
     assertEquals(late.code, 1);
     assertStringIncludes(late.notes, "no answer within 400 ms");
   }

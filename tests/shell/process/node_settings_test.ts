@@ -67,7 +67,7 @@ const usageErrors: readonly (readonly [args: string, message: string])[] = [
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --tls-key k", "without --tls-cert and --tls-ca"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backup-keep 7", "--backups is missing"],
   ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-keep 0", 'Cannot read --backup-keep "0"'],
-  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-every 5", "of 1000ms or more"],
+  ["--id n1 --listen 127.0.0.1:1 --data d --join a:1 --backups b --backup-every 5ms", "of 1000ms or more"],
   [
     "--id n1 --listen 127.0.0.1:1 --data d --join a:1 --max-raft-state 0",
     "Cannot use --max-raft-state 0: write an amount of 1B or more",

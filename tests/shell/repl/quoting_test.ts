@@ -115,20 +115,21 @@ Deno.test("a rejected line whose quotes are closed does not continue", async () 
   }
 });
 
-Deno.test("an escape that scan prints but the prompt does not read is kept, with one warning", async () => {
-  for (const [character, escape] of [["\x1b", "\\u001b"], ["\b", "\\b"], ["\f", "\\f"]]) {
-    const printed = renderField(`one\n${character}`, /\n/);
-    const { exitCode, values, notes } = await run(`put a ${printed}\nput a ${printed}`);
-    assertEquals([exitCode, values, notes.length], [0, [["a", `one\n${escape}`]], 1]);
-    assertStringIncludes(notes.join(), `line 1: ${escape} is taken literally`);
+Deno.test("an escape that scan prints is read, or refused with advice that works", async () => {
+  const line = (character: string) => `put a ${renderField(`one\n${character}`, /\n/)}`;
+  assertEquals((await run(line("\x1b"))).values, [["a", "one\n\x1b"]]);
+  for (const [character = "", escape = ""] of [["\b", "\\b"], ["\f", "\\f"]]) {
+    const { exitCode, values, notes } = await run(line(character));
+    assertEquals([exitCode, values], [1, []]);
+    const [, control, text] = /write (\S+) for the control character, or (\S+) for/.exec(notes.join()) ?? [];
+    assertEquals((await run(`put a "${control}"\nput b "${text}"`)).values, [["a", character], ["b", escape]]);
   }
 });
 
-Deno.test("paths, patterns and JSON cause no warning about escapes", async () => {
-  for (
-    const value of ['"C:\\foo\\bar"', '"\\bword\\b"', '"\\n\\\\b"', "'\\n\\u001b'", '["\\n\\u001b"]', '"\\n\\b\\d"']
-  ) {
-    assertEquals((await run(`put a ${value}`)).notes, [], value);
+Deno.test("paths, single quotes and JSON keep their backslashes", async () => {
+  const cases = { '"C:\\foo\\bar"': "C:\\foo\\bar", "'\\b\\u001b'": "\\b\\u001b", '["\\b\\u001b"]': '["\\b\\u001b"]' };
+  for (const [written, value] of Object.entries(cases)) {
+    assertEquals((await run(`put a ${written}`)).values, [["a", value]]);
   }
 });
 

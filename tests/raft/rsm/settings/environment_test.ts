@@ -1,6 +1,5 @@
 /** Tests `nodeFromEnv()`. */
-import { assertEquals, assertStringIncludes, assertThrows } from "@std/assert";
-import { stub } from "@std/testing/mock";
+import { assertEquals, assertThrows } from "@std/assert";
 import { nodeFromEnv, NodeOptionsError, replicate } from "../../../../mod.ts";
 import { variableOf } from "../../../../raft/rsm/settings/environment.ts";
 import { dashed } from "../../../../raft/rsm/settings/flags.ts";
@@ -60,29 +59,23 @@ Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
   assertEquals(flags.sort(), [...settingNames.map(dashed), ...switchNames.map(dashed), "token", ...commandOnly].sort());
 });
 
-Deno.test("nodeFromEnv: a warning names each variable of balsa node that is ignored, whatever its value", () => {
+Deno.test("nodeFromEnv: refuses each variable of balsa node that it cannot apply, whatever its value", () => {
   const read = [...settingNames, ...switchNames, "token"].map(dashed);
   const ignored = [...nodeCommand.options ?? [], ...identityOptions, configOption]
     .map(([flag]) => flag.slice(2).split(" ")[0] ?? "")
     .filter((name) => name !== "check" && !read.includes(name));
   assertEquals(ignored.length, 5);
   for (const variable of ignored.map(variableOf)) {
-    const warnings: string[] = [];
-    using _warn = stub(console, "warn", (text) => void warnings.push(text));
     assertEquals(nodeFromEnv({ ...env, [variable]: " " }), node);
-    assertEquals(nodeFromEnv({ ...env, [variable]: '"open' }), node);
-    assertEquals(warnings.map((text) => text.match(/BALSA_\w+/g)), [[variable]]);
+    assertThrows(() => nodeFromEnv({ ...env, [variable]: '"open' }), NodeOptionsError, `Cannot use ${variable},`);
   }
 });
 
-Deno.test("nodeFromEnv: the warning also comes if the ignored file has the missing settings", () => {
-  const warnings: string[] = [];
-  using _warn = stub(console, "warn", (text) => void warnings.push(text));
-  assertThrows(() => nodeFromEnv({ BALSA_CONFIG: "node.toml" }), NodeOptionsError, "set BALSA_ID");
-  assertStringIncludes(warnings.join(), "ignores BALSA_CONFIG");
+Deno.test("nodeFromEnv: a settings file is refused before the settings that it would supply are missed", () => {
+  assertThrows(() => nodeFromEnv({ BALSA_CONFIG: "node.toml" }), NodeOptionsError, "Cannot use BALSA_CONFIG");
 });
 
-slow.test("nodeFromEnv: needs no permission for the variables that it ignores", async () => {
+slow.test("nodeFromEnv: needs no permission for the variables that it refuses", async () => {
   const allowed = [...settingNames, ...switchNames, "token"].map(dashed).map(variableOf);
   const module = new URL("../../../../raft/rsm/settings/environment.ts", import.meta.url);
   const script = `import { nodeFromEnv } from "${module}"; console.log(nodeFromEnv().dataDir);`;
@@ -90,14 +83,12 @@ slow.test("nodeFromEnv: needs no permission for the variables that it ignores", 
     args: [
       "run",
       "--no-config",
-      `--allow-env=${allowed},BALSA_CONFIG`,
+      `--allow-env=${allowed}`,
       `data:text/javascript,${encodeURIComponent(script)}`,
     ],
     env: { ...env, BALSA_API: "127.0.0.1:2", BALSA_CONFIG: "node.toml" },
   }).output();
-  const warnings = new TextDecoder().decode(stderr);
-  assertEquals(new TextDecoder().decode(stdout), "data\n", warnings);
-  assertEquals(warnings.match(/BALSA_\w+/g), ["BALSA_CONFIG"]);
+  assertEquals(new TextDecoder().decode(stdout), "data\n", new TextDecoder().decode(stderr));
 });
 
 Deno.test("nodeFromEnv: an error names the variable", () => {
