@@ -4,7 +4,6 @@
  * @module
  */
 import { type Kinds, OptionsCheck } from "../../raft/common/arguments.ts";
-import { quote } from "../../raft/common/encoding/truncate.ts";
 import { shareAcrossCopies } from "../../raft/common/errors/errors.ts";
 
 /** Something that a schema has found wrong. */
@@ -51,14 +50,9 @@ export const invalid = (message: string): CollectionError => new CollectionError
 /** The kinds of a call's limits. */
 export const limitKinds = { timeoutMs: "number", signal: "signal" } as const;
 
-/** Returns a check that refuses every unknown option: a misspelled `equals` would list all tenants. */
-export function strictCheck(kinds: Kinds<Record<string, unknown>>): (call: string, options: object) => void {
-  const check = new OptionsCheck<Record<string, unknown>>(invalid, kinds);
-  return (call, options) => {
-    for (const [name, value] of Object.entries(Object(options))) {
-      if (value === undefined || Object.hasOwn(kinds, name)) continue;
-      throw invalid(`Cannot call ${call}: the option ${quote(name)} is unknown; use ${Object.keys(kinds).join(", ")}`);
-    }
-    check.assert(call, options);
-  };
+/** Returns the check of a call's options. Its errors list the options that exist. */
+export function checkOf(kinds: Kinds<Record<string, unknown>>): (call: string, options: object) => void {
+  const advice = `use ${Object.keys(kinds).join(", ")}`;
+  const check = new OptionsCheck<Record<string, unknown>>(invalid, kinds, { advice });
+  return (call, options) => check.assert(call, options);
 }

@@ -35,7 +35,7 @@ const fillKeys = 1000;
 
 /** Fills the log of a stopped node, with one put per entry. */
 async function fillLog(settings: NodeSettings, entries: number): Promise<void> {
-  const { isInsecure: insecure, log: _log, shards: _shards, ...options } = settings;
+  const { isInsecure: insecure, log: _log, shards: _shards, api: _api, ...options } = settings;
   await using server = await KvServer.start({ ...options, insecure });
   await until("a leader", () => server.status().role === "leader");
   let serial = 0;

@@ -2,7 +2,6 @@
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
 import { Barrier, Clerk, ClerkError, Election, KvServer, Lock, ShardClerk } from "../../../kv/mod.ts";
 import { settle } from "../../support/manual_clock.ts";
-import { captureWarnings } from "../../support/warnings.ts";
 import { FakeCluster } from "../fake_cluster.ts";
 
 /** Casts any value to the expected type, to imitate an unchecked value such as the result of `request.json()`. */
@@ -47,7 +46,7 @@ const calls: readonly [name: string, invalidValues: readonly unknown[], call: (c
       });
     }],
     ["transaction kind", [42, undefined, "putIfVersion", "get"], (clerk, it) => {
-      return clerk.transaction({ then: [{ kind: it, key: "k", value: "v" }] });
+      return clerk.transaction({ then: [{ kind: it, key: "k" }] });
     }],
     ["get", [...nonStrings, ""], (clerk, it) => clerk.get(it)],
     ["getBytes", [...nonStrings, ""], (clerk, it) => clerk.getBytes(it)],
@@ -56,11 +55,11 @@ const calls: readonly [name: string, invalidValues: readonly unknown[], call: (c
     ["range prefix", [42, null, {}], (clerk, it) => clerk.range({ prefix: it })],
     ["range from", [42, null, {}], (clerk, it) => clerk.range({ from: it })],
     ["range to", [42, {}], (clerk, it) => clerk.range({ to: it })],
-    ["range cursor", [42, {}], (clerk, it) => clerk.range({ cursor: it })],
+    ["range cursor", [42, {}], (clerk, it) => clerk.range({ prefix: "", cursor: it })],
     ["range limit", [...nonCounts, 0, 10_001], (clerk, it) => clerk.range({ limit: it })],
     ["range reverse", ["yes", 1, null, () => {}], (clerk, it) => clerk.range({ reverse: it })],
     ["keys limit", [...nonCounts, 0], (clerk, it) => clerk.keys({ limit: it })],
-    ["scan limit", [...nonCounts, 0], (clerk, it) => clerk.scan({ limit: it }).next()],
+    ["scan pageSize", [...nonCounts, 0], (clerk, it) => clerk.scan({ pageSize: it }).next()],
     ["count prefix", [42, null, {}], (clerk, it) => clerk.count({ prefix: it })],
     ["watch target", [42, null, "k", {}], (clerk, it) => clerk.watch(it).next()],
     ["watch key", [...nonStrings, ""], (clerk, it) => clerk.watch({ key: it }).next()],
@@ -157,7 +156,7 @@ Deno.test("Clerk: the constructor rejects a server list that is not a non-empty 
   }
 });
 
-Deno.test("a client's option for a key prefix warns that all keys are shared", async () => {
+Deno.test("a client's option for a key prefix is refused, because all keys are shared", async () => {
   await using server = await KvServer.inMemory();
   const clients = [
     (options: object) => server.clerk(options),
@@ -166,11 +165,7 @@ Deno.test("a client's option for a key prefix warns that all keys are shared", a
   ];
   for (const name of ["keyPrefix", "prefix", "namespace"]) {
     for (const create of clients) {
-      using warnings = captureWarnings();
-      // The harmless mistake of a call must not use up the one warning.
-      await server.clerk().get("a", { [name]: "ada/" });
-      await create({ [name]: "ada/" }).close();
-      assertMatch(warnings.lines.at(-1)!, new RegExp(`"${name}"; keys get no prefix, so all clients .* share them`));
+      assertThrows(() => create({ [name]: "ada/" }), ClerkError, `"${name}" is unknown; keys get no prefix`);
     }
   }
 });

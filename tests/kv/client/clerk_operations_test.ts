@@ -80,7 +80,7 @@ Deno.test("Clerk: range, keys, scan and count respect prefixes, bounds, limits a
     ]);
     assertEquals([await clerk.count(), await clerk.count({ prefix: "b" }), await clerk.count({ to: "b2" })], [6, 4, 2]);
     const scanned: string[] = [];
-    for await (const { key } of clerk.scan({ limit: 2, reverse: true })) scanned.push(key);
+    for await (const { key } of clerk.scan({ pageSize: 2, reverse: true })) scanned.push(key);
     assertEquals(scanned, ["c", "bytes", "b3", "b2", "b1", "a"]);
   });
 });

@@ -18,7 +18,7 @@ Deno.test("http: a watch resumes after each event with exactly the next one, als
     await clerk.put("a", "line\n\nevent: delete");
     await clerk.transaction({ then: ["b", "c", "d"].map((key) => ({ kind: "put", key, value: key })) });
     cluster.kill(cluster.leader() ?? "");
-    await clerk.deletePrefix("");
+    await clerk.deletePrefix("", { all: true });
     const line = `GET /v1/watch?after=${index}`;
     const all = await take(await client.open(line), 9);
     assertEquals(all.map(({ event, data }) => `${event} ${data.key ?? ""}`.trim()), [

@@ -7,8 +7,7 @@ import { until } from "../../support/until.ts";
 import { slow } from "../../support/slow.ts";
 
 /** Returns the options of a single-node cluster in memory. Only its HTTP port is real. */
-function options() {
-  const events: NodeEvent[] = [];
+function options(events: NodeEvent[] = []) {
   const [port] = freePorts(1);
   const http = `127.0.0.1:${port}`;
   return {
@@ -18,7 +17,6 @@ function options() {
     dataDir: "d",
     platform: new MemoryPlatform(),
     http,
-    events,
     onEvent: (event: NodeEvent) => void events.push(event),
   };
 }
@@ -36,7 +34,8 @@ async function metricsOf(http: string): Promise<string> {
 }
 
 Deno.test("monitor: a key/value server reports the size of the store and the duration of commands", async () => {
-  const given = options();
+  const events: NodeEvent[] = [];
+  const given = options(events);
   await using server = await KvServer.start(given);
   await using clerk = server.clerk();
   await clerk.put("color", "blue");
@@ -46,7 +45,7 @@ Deno.test("monitor: a key/value server reports the size of the store and the dur
     assertStringIncludes(text, `\n${line}\n`);
   }
   assertMatch(text, /^balsa_command_duration_seconds_count [1-9]/m);
-  assertEquals(given.events.map(({ level, event }) => `${level} ${event}`), [
+  assertEquals(events.map(({ level, event }) => `${level} ${event}`), [
     "info httpListening",
     "warn founded",
     "info leaderChanged",
@@ -126,7 +125,8 @@ Deno.test("monitor: a node whose HTTP port is in use does not start, and leaves 
 });
 
 Deno.test("monitor: a nearly full disk is reported", async () => {
-  const { http: _http, ...given } = options();
+  const events: NodeEvent[] = [];
+  const { http: _http, ...given } = options(events);
   const platform = {
     clock: given.platform.clock,
     random: given.platform.random,
@@ -137,5 +137,5 @@ Deno.test("monitor: a nearly full disk is reported", async () => {
       }),
   };
   await using _server = await KvServer.start({ ...given, platform });
-  await until("the event", () => given.events.some(({ event }) => event === "diskNearlyFull"));
+  await until("the event", () => events.some(({ event }) => event === "diskNearlyFull"));
 });

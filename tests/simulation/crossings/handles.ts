@@ -100,7 +100,7 @@ const kinds: readonly HandleKind[] = [
     name: "scan",
     isClosable: false,
     codes: [],
-    use: ({ clerk, signal }) => Array.fromAsync(clerk.scan({ prefix: busyPrefix, limit: 2, signal })),
+    use: ({ clerk, signal }) => Array.fromAsync(clerk.scan({ prefix: busyPrefix, pageSize: 2, signal })),
   },
   {
     name: "update",

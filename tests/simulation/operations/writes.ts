@@ -223,7 +223,7 @@ export const clerkWrites = {
   deletePrefix(client) {
     const prefix = client.random.chance(0.3) ? client.args.prefix() : client.args.ownKey();
     const operation = { kind: "deletePrefix", prefix, limit: deletedKeysPerCommand } as const;
-    return client.write(operation, () => client.clerk.deletePrefix(prefix));
+    return client.write(operation, () => client.clerk.deletePrefix(prefix, { all: prefix === "" }));
   },
   increment(client) {
     const step = client.random.pick([draw.increment, draw.incrementWithTtl])(client);

@@ -88,7 +88,7 @@ export class ShardSurveys {
 
   async #export(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
     const { ended } = this.#clients.ledger;
-    const options = { limit: this.#random.pick([1, 3, 1_000]), reverse: this.#random.chance(0.3), signal };
+    const options = { pageSize: this.#random.pick([1, 3, 1_000]), reverse: this.#random.chance(0.3), signal };
     const entries = await Array.fromAsync(clerk.scan(options));
     const keys = entries.map(({ key }) => key);
     const sorted = [...new Set(keys)].sort();

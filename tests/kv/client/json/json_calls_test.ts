@@ -16,7 +16,7 @@ const closed = { done: true, value: undefined } as const;
 const reads: Record<string, (clerk: KeyCalls) => Promise<readonly { value: User | null; version: number }[]>> = {
   getWithVersion: (clerk) => Promise.all(keys.map((key) => clerk.getWithVersionJson<User>(key))),
   getMany: (clerk) => clerk.getManyJson<User>(keys),
-  scan: (clerk) => Array.fromAsync(clerk.scanJson<User>({ prefix, limit: 2 })),
+  scan: (clerk) => Array.fromAsync(clerk.scanJson<User>({ prefix, pageSize: 2 })),
   async range(clerk) {
     const first = await clerk.rangeJson<User>({ prefix, limit: 2 });
     const second = await clerk.rangeJson<User>({ prefix, cursor: first.cursor });

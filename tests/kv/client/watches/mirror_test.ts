@@ -51,7 +51,7 @@ Deno.test("mirror: fails without a cluster or a prefix, and ends with its Clerk"
   inCluster(async (cluster) => {
     const clerk = cluster.client();
     assertEquals((await assertRejects(() => clerk.mirror({ prefix: "" }), ClerkError, "10000 ms")).code, "timeout");
-    await assertRejects(() => clerk.mirror({ key: "k" } as never), ClerkError, "prefix is missing");
+    await assertRejects(() => clerk.mirror({} as never), ClerkError, "prefix is missing");
     await cluster.startAll();
     const mirror = await clerk.mirror({ prefix: "" });
     await clerk.close();

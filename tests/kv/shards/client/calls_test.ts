@@ -60,7 +60,7 @@ slow.test("shards: a range in a transaction needs a hash tag; getMany and list c
     assertEquals(error.code, "crossShard");
     assertEquals((await clerk.getMany([...all, "missing", "b"])).map(({ value }) => value), [...all, "", "b"]);
     const first = await clerk.list({ limit: 3 });
-    const second = await clerk.list({ limit: 3, cursor: first.cursor });
+    const second = await clerk.list({ prefix: "", limit: 3, cursor: first.cursor });
     assertEquals(
       [first, second].map(({ folders, entries, cursor }) => [folders, entries.map(({ key }) => key), cursor]),
       [[["a/", "c/"], ["b"], "c/"], [["{t}/"], ["d"], null]],

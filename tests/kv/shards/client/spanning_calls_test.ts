@@ -15,7 +15,7 @@ Deno.test("shards: ranges, counts and prefix deletes span all shards; a transact
     for (const key of keys) await clerk.put(key, key);
     await clerk.put("other", "1");
     const scanned: string[] = [];
-    for await (const { key, value } of clerk.scan({ prefix: "key", limit: 4 })) scanned.push(`${key}=${value}`);
+    for await (const { key, value } of clerk.scan({ prefix: "key", pageSize: 4 })) scanned.push(`${key}=${value}`);
     assertEquals(scanned, sorted.map((key) => `${key}=${key}`));
     const back = await clerk.keys({ reverse: true, limit: 3, to: "other" });
     assertEquals(back.entries.map(({ key }) => key), sorted.toReversed().slice(0, 3));

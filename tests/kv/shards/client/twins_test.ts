@@ -22,7 +22,7 @@ const pageOf = ({ entries, index: _, ...rest }: Page<Entry>) => ({ ...rest, entr
 
 const calls: Record<string, (clerk: AnyClerk) => Promise<unknown>> = {
   "range": (clerk) => clerk.range().then(pageOf),
-  "range, backwards": (clerk) => clerk.range({ reverse: true, limit: 10, cursor: "docs/200" }).then(pageOf),
+  "range, backwards": (clerk) => clerk.range({ prefix: "", reverse: true, limit: 10, cursor: "docs/200" }).then(pageOf),
   "range, between keys": (clerk) => clerk.range({ from: "docs/105", to: "docs/125" }).then(pageOf),
   "range, empty": (clerk) => clerk.range({ prefix: "none" }).then(pageOf),
   "range, invalid limit": (clerk) => clerk.range({ limit: 20_000 }).catch(String),
@@ -79,7 +79,7 @@ slow.test("shards: a scan of large values misses no key while all shards move", 
       await controller.settled();
       isMoving = false;
     })();
-    while (isMoving) assertEquals(await Array.fromAsync(clerk.scan({ limit: 30 }), ({ key }) => key), keys);
+    while (isMoving) assertEquals(await Array.fromAsync(clerk.scan({ pageSize: 30 }), ({ key }) => key), keys);
     await moved;
   });
 });

@@ -103,7 +103,7 @@ Deno.test("access: a token that is restricted to a prefix allows no calls on oth
     () => clerk.range({ from: "app/", to: "app0" }),
     () => clerk.count({}),
     () => clerk.rename("app/a", "b"),
-    () => clerk.deletePrefix(""),
+    () => clerk.deletePrefix("", { all: true }),
     () => clerk.transaction({ compare: [{ key: "b", version: 0 }], then: [{ kind: "delete", key: "app/a" }] }),
     () => clerk.transaction({ then: [{ kind: "put", key: "b", value: "" }] }),
     () => clerk.grantLease(1000),
