@@ -67,6 +67,8 @@ export class Caller extends Budget {
   constructor(clerk: Clerk | ShardClerk, all: Usage) {
     super(all);
     this.clerk = clerk;
+    // Concurrent requests have no order to keep, and must not wait for each other.
+    clerk["order"].disable();
   }
 
   /** Ends its watches, and each later one as soon as it has started. Other requests still work. */

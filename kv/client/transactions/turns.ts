@@ -5,17 +5,21 @@
  * A turn passes the key's value on to the next, so a busy key takes one round trip for each update. If calls come
  * faster than that, the excess times out in the queue, unexecuted.
  *
+ * A turn also keeps its call's place among the Clerk's other calls on the key.
+ *
  * @module
  */
 import type { CallOptions } from "../options.ts";
+import { keyClaims } from "../ordering.ts";
 import type { SharedDeadline } from "../shared_time.ts";
 import type { ReadResult } from "../../state/store.ts";
 import { type Clock, sleep } from "../../../raft/common/ports/clock.ts";
+import type { CallOrder, Place } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { within } from "../../../raft/common/async/waiting.ts";
 
 /**
  * A call is *late* if it has used half of its timeout, and has less time left than this many updates take. Late calls
- * go last. Otherwise, under overload, each call would get its turn just in time to send a write and miss the answer.
+ * fail if another can go instead. Otherwise, under overload, each call would get its turn just in time to send a write and miss the answer.
  */
 const marginUpdates = 4;
 
@@ -46,6 +50,11 @@ interface Queue {
 /** A queue for each key that is being updated. */
 export class Turns {
   readonly #queues = new Map<string, Queue>();
+  readonly #order: CallOrder;
+
+  constructor(order: CallOrder) {
+    this.#order = order;
+  }
 
   /** Joins the queue of a key. The caller must end the turn. */
   join(key: string, clock: Clock, limits: SharedDeadline<CallOptions>): Turn {
@@ -60,20 +69,24 @@ export class Turns {
       onEmpty: () => this.#queues.delete(key),
     };
     this.#queues.set(key, queue);
-    return new Turn(queue, clock, limits);
+    return new Turn(queue, this.#order.take(keyClaims("write", key)), clock, limits);
   }
 }
 
 /** One call's place in a queue. */
 export class Turn {
+  /** The place of the call's requests, until the turn ends. */
+  readonly place: Place;
   readonly #queue: Queue;
   readonly #clock: Clock;
   readonly #limits: SharedDeadline<CallOptions>;
   readonly #arrival: number;
   #startedMs = 0;
   #wake: (() => void) | null = null;
+  #isSkipped = false;
 
-  constructor(queue: Queue, clock: Clock, limits: SharedDeadline<CallOptions>) {
+  constructor(queue: Queue, place: Place, clock: Clock, limits: SharedDeadline<CallOptions>) {
+    this.place = place;
     this.#queue = queue;
     this.#clock = clock;
     this.#limits = limits;
@@ -85,6 +98,11 @@ export class Turn {
 
   get isWaiting(): boolean {
     return this.#queue.waiting.has(this);
+  }
+
+  /** Whether the call was late, and a later one has gone ahead. It must not write any more. */
+  get isSkipped(): boolean {
+    return this.#isSkipped;
   }
 
   get isNext(): boolean {
@@ -148,11 +166,18 @@ export class Turn {
   end({ yields = false } = {}): void {
     const { waiting, running, onEmpty } = this.#queue;
     waiting.delete(this);
+    this.place[Symbol.dispose]();
     if (running !== this) return;
     this.#queue.running = null;
     const [oldest] = waiting;
     const next = waiting.values().find((turn) => !turn.#isLate) ?? oldest;
     if (next === undefined) return onEmpty();
+    for (const turn of waiting) {
+      if (turn === next) break;
+      turn.#isSkipped = true;
+      turn.end();
+      turn.#wake?.();
+    }
     next.#start();
     if (yields) this.#clock.after(0, () => next.#wake?.());
     else next.#wake?.();
@@ -161,6 +186,8 @@ export class Turn {
   #start(): void {
     this.#queue.waiting.delete(this);
     this.#queue.running = this;
+    // Another call comes first, and may change the key.
+    if (!this.place.isClear) this.#queue.known = null;
     this.#startedMs = this.#clock.monotonicMs();
   }
 

@@ -13,10 +13,28 @@ import { ShapeError } from "../../../../common/encoding/fields.ts";
 import type { Consistency } from "../../../machine/replicated_state_machine.ts";
 import type { RefusalCode } from "../../../../common/encoding/wire_messages.ts";
 import { CallError, type CallErrorReason, withRefusal } from "../contracts/call_error.ts";
+import { clientLimits } from "../contracts/options.ts";
 import type { PollSearch } from "./poll_search.ts";
 
+/** A call's position among the other calls on its keys; see `../order/call_order.ts`. */
+export interface OrderedCall {
+  /** Whether it has not yet entered the send queue. */
+  readonly isHeld: boolean;
+  /** Whether an earlier call that it must follow has no outcome yet. */
+  readonly awaitsEarlierCall: boolean;
+  /** Whether a query waits for its outcome. */
+  readonly holdsBackQuery: boolean;
+}
+
 /** One call, until its outcome is known. */
-export class Call {
+export class Call implements Linked<Call> {
+  /** Neighbours among the held calls. */
+  previous: Call | null = null;
+  next: Call | null = null;
+  /** Null if the call is not ordered. */
+  ticket: OrderedCall | null = null;
+  /** What `DirectReads.callStarted` has returned; null if it was not called. */
+  commandsAtStart: number | null = null;
   /** The command or query, for use in error messages. */
   readonly item: unknown;
   /** How long the call may take, in milliseconds; may be Infinity. */
@@ -131,6 +149,7 @@ export class Batch implements Linked<Batch> {
   #session = 0;
   #firstSerial = 0;
   #isComplete = false;
+  #isSplitOff = false;
 
   /** Creates an empty batch. */
   constructor(kind: BatchKind, isUrgent = false, writer: CborWriter = new CborWriter(128)) {
@@ -188,6 +207,17 @@ export class Batch implements Linked<Batch> {
   /** Whether the client is finished with this batch, so that the cluster may discard the batch's results. */
   get isComplete(): boolean {
     return this.#isComplete;
+  }
+
+  /** Whether another call fits. */
+  get hasSpace(): boolean {
+    return this.calls.length < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
+  }
+
+  /** Whether the batch is a part of a {@link split}, and must wait for another part with a call on the same key. */
+  get awaitsEarlierPart(): boolean {
+    if (!this.#isSplitOff) return false;
+    return this.calls.some((call) => !call.isSettled && call.ticket?.awaitsEarlierCall);
   }
 
   /** Lets the server hold the batch's long-poll query for this many milliseconds. */
@@ -311,18 +341,27 @@ export class Batch implements Linked<Batch> {
   /** Returns a batch with the calls in [from, to). They keep their serial numbers. */
   part(from: number, to: number): Batch {
     const part = new Batch(this.kind, this.isUrgent);
-    const bytes = this.writer.view();
-    for (const call of this.calls.slice(from, to)) {
-      const begin = part.writer.length;
-      part.writer.raw(bytes.subarray(call.begin, call.end));
-      call.begin = begin;
-      call.end = part.writer.length;
-      call.batch = part;
-      part.calls.push(call);
-    }
+    for (const call of this.calls.slice(from, to)) part.adopt(call);
     part.#mayHaveRun = this.#mayHaveRun;
     part.#session = this.#session;
     part.#firstSerial = this.#firstSerial + from;
     return part;
+  }
+
+  /** Returns a batch for each call. */
+  split(): Batch[] {
+    const parts = this.calls.map((_, at) => this.part(at, at + 1));
+    for (const part of parts) part.#isSplitOff = true;
+    return parts;
+  }
+
+  /** Takes over a call, with its bytes, from a batch that will not be sent. */
+  adopt(call: Call): void {
+    const begin = this.writer.length;
+    this.writer.raw(call.batch.writer.view().subarray(call.begin, call.end));
+    call.begin = begin;
+    call.end = this.writer.length;
+    call.batch = this;
+    this.calls.push(call);
   }
 }

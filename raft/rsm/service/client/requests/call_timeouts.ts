@@ -17,6 +17,8 @@ import { scanTimesOf, TimeoutScanner } from "../calls/timeout_scanner.ts";
 /** The error message of a call that is shed. */
 const overloadedMessage = "the cluster is overloaded, and would not answer in time; send fewer calls, or retry later";
 
+const heldMessage = "it was still waiting for an earlier call on the same key";
+
 /** A scan of this many calls delays the next one by a millisecond, so that scans take a small share of the time. */
 const callsPerScanMs = 500;
 
@@ -54,7 +56,7 @@ export class CallTimeouts {
     }
     const { channel } = this.#route;
     const cause = this.#settings.unavailableReason?.() || call.lastRefusal ||
-      channel.waiting.timeoutDetail(channel.current);
+      channel.waiting.timeoutDetail(channel.current) || (call.ticket?.isHeld ? heldMessage : "");
     const within = `no answer within ${Math.round(call.timeoutMs)} ms`;
     const failure = this.#settings.ownNode?.failure;
     if (failure) {
@@ -74,6 +76,15 @@ export class CallTimeouts {
     call.abandon(this.#overloaded);
   }
 
+  /**
+   * Fails a call that was held for so long that it would miss its answer, and so get an unknown outcome. That does not
+   * throttle the client, because only this call's key is overloaded.
+   */
+  shedIfLate(call: Call, nowMs: number): void {
+    const isLate = this.#pending.flows[call.batch.lane].hasNoTimeFor(call, nowMs);
+    if (isLate && this.#isAnswering(call, nowMs)) call.fail("overloaded", overloadedMessage);
+  }
+
   /** After a server has refused a query, sets the deadline by which `count` other servers must answer it. */
   setRefusalDeadline(call: Call, fromMs: number, count = 1): void {
     call.timeoutMs = fromMs - call.startedMs + count * this.#settings.attemptTimeoutMs;
@@ -86,10 +97,13 @@ export class CallTimeouts {
     if (batch.isInFlight || batch.mayHaveRun || batch.isUrgent) return false;
     if (this.#route.current === null) return false;
     if (call.shortage === "overloaded") return true;
-    // If the cluster has answered nothing since the call began, or for long, it is unavailable.
+    return this.#isAnswering(call, nowMs) && this.#pending.flows[batch.lane].isBacklogged;
+  }
+
+  /** If the cluster has answered nothing since the call began, or for long, it is unavailable. */
+  #isAnswering(call: Call, nowMs: number): boolean {
     const recentMs = nowMs - Math.max(this.#settings.attemptTimeoutMs, call.timeoutMs / 2);
-    const isAnswering = this.#pending.lastProgressMs > Math.max(call.startedMs, recentMs);
-    return isAnswering && this.#pending.flows[batch.lane].isBacklogged;
+    return this.#pending.lastProgressMs > Math.max(call.startedMs, recentMs);
   }
 
   /** The periodic scan: fails calls that have timed out, and disconnects from unresponsive servers. */

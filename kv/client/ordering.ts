@@ -1,0 +1,130 @@
+/**
+ * What the store's operations and queries read and write, so that a Clerk can keep the order of its calls on a key. See
+ * `raft/rsm/service/client/order/call_order.ts`.
+ *
+ * A comparison is a read. Locks and leases have claims of their own. Renewals have none, and so never wait. The keys
+ * that `revokeLease` deletes are unknown here, so it is ordered only with the calls that name its lease.
+ *
+ * @module
+ */
+import { type Operation, unwrapped } from "../operations/mod.ts";
+import { boundsOf, type KeySelection } from "../operations/pages.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import type { Step } from "../operations/steps.ts";
+import type { Branches } from "../operations/transaction.ts";
+import type { ReadResult } from "../state/store.ts";
+import type { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
+import { type Access, Claim } from "../../raft/rsm/service/client/order/claims.ts";
+import type { Ordering } from "../../raft/rsm/service/client/order/gate.ts";
+
+/** Returns the rules for the client of one store or shard. Different shards use the same ids for their leases. */
+export function orderingOf(order: CallOrder, shard: number): Ordering<Operation | KvQuery> {
+  return {
+    order,
+    claimsOf: (item, kind) =>
+      kind === "commands"
+        ? claimsOf(item as Operation, shard)
+        : claimsOfQuery(item as KvQuery, kind === "stale", shard),
+    // The caller may change an array of bytes after the call.
+    sizeOfPut: (item) => isPlainPut(item) && typeof item.value === "string" ? item.value.length : null,
+    canRide: ({ kind }) => kind === "get",
+    answerAfter: (put, version): ReadResult | null =>
+      typeof version === "number" && isPlainPut(put) ? { value: put.value as string, version } : null,
+  };
+}
+
+function isPlainPut(item: Operation | KvQuery): item is Extract<Operation, { kind: "put" | "putWithTtl" }> {
+  return item.kind === "put" || item.kind === "putWithTtl";
+}
+
+/** Returns the claims of an operation. */
+export function claimsOf(keyed: Operation, shard = 0): Claim[] {
+  const operation = unwrapped(keyed);
+  switch (operation.kind) {
+    case "transaction":
+    case "txn":
+      return claimsOfTransaction(operation, shard);
+    case "deletePrefix":
+      return rangeClaims("write", { prefix: operation.prefix });
+    case "rename":
+      return [...keyClaims("write", operation.key), ...keyClaims("write", operation.to)];
+    case "acquireLock":
+    case "releaseLock":
+    case "enqueueLock":
+    case "dequeueLock":
+      return lockClaims("write", operation.name);
+    case "revokeLease":
+      return leaseClaims("write", operation.lease, shard);
+    case "putWithLease":
+      return claimsOfStep(operation, shard);
+    default:
+      return "key" in operation ? keyClaims("write", operation.key) : [];
+  }
+}
+
+/** Returns the claims of a query. */
+export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Claim[] {
+  switch (query.kind) {
+    case "get":
+    case "ttl":
+      // A stale read must not wait for a read that needs a leader.
+      return keyClaims(isStale ? "read" : "get", query.key);
+    case "getMany":
+      return query.keys.flatMap(({ key }) => keyClaims("read", key));
+    case "range":
+    case "rangeWithTtls":
+    case "count":
+      return rangeClaims("read", query);
+    case "list":
+    case "sizes":
+      return rangeClaims("read", { prefix: query.prefix });
+    case "lock":
+      return lockClaims("read", query.name);
+    case "lease":
+      return leaseClaims("read", query.lease, shard);
+    default:
+      return [];
+  }
+}
+
+function claimsOfTransaction({ comparisons, then, else: otherwise }: Branches<Step>, shard: number): Claim[] {
+  const claims: Claim[] = [];
+  for (const step of then) claims.push(...claimsOfStep(step, shard));
+  for (const step of otherwise) claims.push(...claimsOfStep(step, shard));
+  for (const it of comparisons) {
+    claims.push(...it.kind === "lock" ? lockClaims("read", it.lock) : keyClaims("read", it.key));
+  }
+  return claims;
+}
+
+function claimsOfStep(step: Step, shard: number): Claim[] {
+  if (step.kind === "range") return rangeClaims("read", step);
+  const claims = keyClaims(step.kind === "get" ? "read" : "write", step.key);
+  return step.kind === "putWithLease" ? [...claims, ...leaseClaims("read", step.lease, shard)] : claims;
+}
+
+/** Returns the claim on a key. Here and below, an invalid argument has none: its call fails when it is encoded. */
+export function keyClaims(access: Access, key: string): Claim[] {
+  return typeof key === "string" ? [new Claim(access, "key", key)] : [];
+}
+
+/** The keys that a range, a count or one of their pages selects. */
+export type Selected = Partial<KeySelection> & { readonly cursor?: string | null; readonly reverse?: boolean };
+
+/** Returns the claim on a range, from its cursor onwards. */
+export function rangeClaims(access: Access, selected: Selected): Claim[] {
+  const { prefix = "", from = "", to = null, cursor = null, reverse } = selected;
+  if (![prefix, from, to ?? "", cursor ?? ""].every((bound) => typeof bound === "string")) return [];
+  let [start, end] = boundsOf({ prefix, from, to });
+  if (cursor && reverse && (end === undefined || cursor < end)) end = cursor;
+  if (cursor && !reverse && cursor >= start) start = `${cursor}\0`;
+  return [new Claim(access, "range", start, end)];
+}
+
+function lockClaims(access: Access, name: string): Claim[] {
+  return typeof name === "string" ? [new Claim(access, "name", `lock ${name}`)] : [];
+}
+
+function leaseClaims(access: Access, lease: number, shard: number): Claim[] {
+  return typeof lease === "number" ? [new Claim(access, "name", `lease ${shard} ${lease}`)] : [];
+}

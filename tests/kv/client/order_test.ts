@@ -1,0 +1,191 @@
+/** Calls that nobody awaits give the results that they would give one after the other, on a Clerk and a ShardClerk. */
+import { assert, assertEquals } from "@std/assert";
+import type { Clerk, ShardClerk } from "../../../kv/mod.ts";
+import { Simulation } from "../../../raft/testing/mod.ts";
+import { KvCluster } from "../../support/simulated_cluster.ts";
+import { slow } from "../../support/slow.ts";
+import { inWorld } from "../shards/in_world.ts";
+
+type AnyClerk = Clerk | ShardClerk;
+
+interface Store {
+  readonly simulation: Simulation;
+  newClerk(): AnyClerk;
+  /** Kills a leader, and moves all shards if there are any. */
+  disrupt(): Promise<unknown>;
+}
+
+const stores: Record<string, (size: number, run: (store: Store) => Promise<void>) => Promise<void>> = {
+  async Clerk(size, run) {
+    using simulation = new Simulation({ seed: 1 });
+    await simulation.run(async () => {
+      const cluster = new KvCluster(simulation, { size });
+      await cluster.startAll();
+      const newClerk = () => cluster.client("client", { timeoutMs: 60_000 });
+      await run({ simulation, newClerk, disrupt: () => Promise.resolve(cluster.kill(cluster.leader() ?? "")) });
+    }, { timeoutMs: 300_000 });
+  },
+  ShardClerk: (servers, run) =>
+    inWorld({ groups: [1, 2], servers, shardCount: 4, hashTags: true }, async (world, simulation) => {
+      await using controller = world.controller();
+      await controller.join(world.groups(1));
+      const disrupt = async (): Promise<void> => {
+        world.kill(world.leaderOf(1) ?? "");
+        await controller.join(world.groups(2));
+        await controller.leave([1]);
+      };
+      await run({ simulation, newClerk: () => world.clerk(60_000), disrupt });
+    }),
+};
+
+/** The arguments of a call. `key` and `twin` share a shard. The value is a number that no other call has. */
+interface Given {
+  readonly prefix: string;
+  readonly key: string;
+  readonly twin: string;
+  readonly value: string;
+  readonly lease: number;
+}
+type Call = (clerk: AnyClerk, given: Given) => Promise<unknown>;
+
+const valuesOf = (entries: readonly { readonly value?: unknown }[]) => entries.map(({ value }) => value);
+
+const writes: Record<string, Call> = {
+  put: (clerk, { key, value }) => clerk.put(key, value),
+  putWithTtl: (clerk, { key, value }) => clerk.put(key, value, { ttlMs: 3_600_000 }),
+  putWithLease: (clerk, { key, value, lease }) => clerk.put(key, value, { lease }),
+  putOnce: (clerk, { key, value, prefix }) => clerk.put(key, value, { idempotencyKey: prefix + value }),
+  putJson: (clerk, { key, value }) => clerk.putJson(key, Number(value)),
+  increment: (clerk, { key }) => clerk.increment(key),
+  delete: (clerk, { key }) => clerk.delete(key),
+  rename: (clerk, { key, twin }) => clerk.rename(twin, key),
+  claim: (clerk, { key, twin, value }) =>
+    clerk.transaction({ compare: [{ key: twin, absent: true }], then: [{ kind: "put", key, value }] }),
+  txn: (clerk, { key, twin }) =>
+    clerk.txn({ then: [{ kind: "increment", key, by: 7 }, { kind: "get", key: twin }] })
+      .then(({ results }) => results.map((result) => "value" in result && result.value)),
+  update: (clerk, { key }) => clerk.update(key, (value) => String(Number(value) % 1000 * 3 + 1)),
+  deletePrefix: (clerk, { prefix }) => clerk.deletePrefix(prefix),
+};
+
+const reads: Record<string, Call> = {
+  get: (clerk, { key }) => clerk.get(key),
+  staleGet: (clerk, { key }) => clerk.get(key, { consistency: "stale" }),
+  getJson: (clerk, { key }) => clerk.getJson(key),
+  ttl: (clerk, { key }) => clerk.ttl(key).then((ms) => ms === null),
+  getMany: (clerk, { key, twin }) => clerk.getMany([key, twin]).then(valuesOf),
+  range: (clerk, { prefix }) => clerk.range({ prefix }).then(({ entries }) => valuesOf(entries)),
+  first: (clerk, { prefix }) => clerk.range({ prefix, limit: 1 }).then(({ entries }) => valuesOf(entries)),
+  last: (clerk, { prefix }) =>
+    clerk.range({ prefix, limit: 1, reverse: true }).then(({ entries }) => valuesOf(entries)),
+  list: (clerk, { prefix }) => clerk.list({ prefix }).then(({ entries }) => valuesOf(entries)),
+  count: (clerk, { prefix }) => clerk.count({ prefix }),
+  sizes: (clerk, { prefix }) => clerk.sizes({ prefix }).then((sizes) => sizes[0]?.keys),
+};
+
+const calls = { ...writes, ...reads };
+
+/** A call's name, and the number of its key. */
+type Program = readonly (readonly [name: string, key: number])[];
+
+/** Runs a program on keys of its own. `between` runs after each call has begun. */
+async function resultsOf(
+  clerk: AnyClerk,
+  prefix: string,
+  program: Program,
+  between: (call: Promise<unknown>, at: number) => Promise<unknown> | void,
+): Promise<unknown[]> {
+  await using lease = program.some(([name]) => name === "putWithLease") ? await clerk.lease({ ttlMs: 600_000 }) : null;
+  const keyAt = (at: number): string => `${prefix}{${at >> 1}}${at}`;
+  const results: Promise<unknown>[] = [];
+  for (const [at, [name, key]] of program.entries()) {
+    const given = { prefix, key: keyAt(key), twin: keyAt(key ^ 1), value: String(at), lease: lease?.id ?? 0 };
+    const call = (calls[name] as Call)(clerk, given).then((result) => [at, name, result]);
+    results.push(call);
+    const pause = between(call, at);
+    if (pause) await pause;
+  }
+  return await Promise.all(results);
+}
+
+function randomProgram({ simulation }: Store, length: number, names: readonly string[]): Program {
+  const { random } = simulation.process(`program ${names.length}`).start();
+  const below = (count: number): number => Math.floor(random.next() * count);
+  return Array.from({ length }, () => [names[below(names.length)] as string, below(4)]);
+}
+
+for (const [kind, withStore] of Object.entries(stores)) {
+  Deno.test(`${kind}: the first calls of a new client keep their order`, () =>
+    withStore(1, async ({ newClerk }) => {
+      const names = ["put", "get", "count", "deletePrefix", "increment", "getMany", "update", "range", "put", "get"];
+      const program = names.map((name) => [name, 0] as const);
+      await using first = newClerk();
+      await using second = newClerk();
+      const expected = await resultsOf(first, "a/", program, (call) => call);
+      assertEquals(await resultsOf(second, "b/", program, () => {}), expected);
+    }));
+
+  slow.test(`${kind}: each read sees each write before it, and not the one after it`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      for (const write of Object.keys(writes)) {
+        const round = (read: string): Program => [["put", 0], [read, 0], [write, 0], [read, 0], ["delete", 0]];
+        const program = Object.keys(reads).flatMap(round);
+        const expected = await resultsOf(clerk, `a/${write}/`, program, (call) => call);
+        assertEquals(await resultsOf(clerk, `b/${write}/`, program, () => {}), expected, write);
+      }
+    }));
+
+  slow.test(`${kind}: calls keep their order through a failover and a move of shards`, () =>
+    withStore(3, async (store) => {
+      await using clerk = store.newClerk();
+      // A stale read need not see earlier writes while there is no leader.
+      const names = Object.keys(calls).filter((name) => name !== "staleGet");
+      const program = randomProgram(store, 150, [...names, ...names.flatMap(() => ["put", "get"])]);
+      const expected = await resultsOf(clerk, "a/", program, (call) => call);
+      let disrupted: Promise<unknown> | undefined;
+      const found = await resultsOf(clerk, "b/", program, (_, at) => {
+        if (at === 30) disrupted = store.disrupt();
+        return at % 3 === 0 ? store.simulation.sleep(at < 60 ? 1 : 40) : undefined;
+      });
+      await disrupted;
+      assertEquals(found, expected);
+    }));
+
+  Deno.test(`${kind}: the calls on a busy key share round trips`, () =>
+    withStore(1, async ({ simulation, newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("{0}", "");
+      const timeOf = async (names: readonly string[]): Promise<number> => {
+        const startMs = simulation.nowMs;
+        await resultsOf(clerk, "", names.map((name) => [name, 0]), () => {});
+        return simulation.nowMs - startMs;
+      };
+      let tenTripsMs = 0;
+      for (let trip = 0; trip < 10; trip++) tenTripsMs += await timeOf(["put"]);
+      for (const names of [["increment"], ["put", "get"], ["txn"], ["get"]]) {
+        const tookMs = await timeOf(Array.from({ length: 60 }, () => names).flat());
+        assert(tookMs < tenTripsMs, `60 times ${names} took ${tookMs} ms, and ten puts ${tenTripsMs} ms`);
+      }
+    }));
+
+  Deno.test(`${kind}: an update's function can read its own key, and sees a write between two updates`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("k", "a");
+      assertEquals(await clerk.update("k", async () => await clerk.get("k") + "b"), "ab");
+      const seen: (string | null)[] = [];
+      const note = (value: string | null): string => String(seen.push(value));
+      await Promise.all([clerk.update("k", note), clerk.put("k", "between"), clerk.update("k", note)]);
+      assertEquals(seen, ["ab", "between"]);
+    }));
+}
+
+Deno.test("Clerk: a snapshot contains the writes that were made before it", () =>
+  stores.Clerk!(1, async ({ newClerk }) => {
+    await using clerk = newClerk() as Clerk;
+    await clerk.put("k", "0");
+    const updates = Array.from({ length: 10 }, () => clerk.update("k", (value) => String(Number(value) + 1)));
+    assertEquals(valuesOf(await Array.fromAsync(clerk.snapshot())), ["10"]);
+    await Promise.all(updates);
+  }));

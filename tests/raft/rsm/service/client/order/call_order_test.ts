@@ -1,0 +1,79 @@
+/** The search for blockers, against a comparison of all pairs. */
+import { assert, assertEquals } from "@std/assert";
+import { CallOrder, type Place } from "../../../../../../raft/rsm/service/client/order/call_order.ts";
+import { Claim } from "../../../../../../raft/rsm/service/client/order/claims.ts";
+import { Simulation } from "../../../../../../raft/testing/mod.ts";
+
+const keys = ["a", "b", "c", "d", "e"];
+
+function covered(claim: Claim): string[] {
+  if (claim.kind === "range") return keys.filter((key) => claim.contains(key));
+  return [claim.kind === "name" ? `name ${claim.key}` : claim.key];
+}
+
+function conflict(one: Place, other: Place): boolean {
+  return one.claims.some((a) =>
+    other.claims.some((b) => {
+      const modes = [a.access, b.access];
+      const excludes = modes.includes("write") || modes.every((mode) => mode === "get");
+      return excludes && covered(a).some((key) => covered(b).includes(key));
+    })
+  );
+}
+
+Deno.test("call order: a place is blocked exactly while an earlier one conflicts with it, whichever ends first", () => {
+  using simulation = new Simulation({ seed: 1 });
+  const { random } = simulation.process("client").start();
+  const below = (count: number): number => Math.floor(random.next() * count);
+  const pick = <Item>(items: readonly Item[]): Item => items[below(items.length)] as Item;
+  const newClaim = (): Claim => {
+    const at = below(keys.length);
+    const key = keys[at] as string;
+    if (below(5) === 0) return new Claim(pick(["read", "read", "write"]), "range", key, keys[at + 1 + below(3)]);
+    return new Claim(pick(["read", "write"]), pick(["key", "key", "name"]), key);
+  };
+  const order = new CallOrder();
+  const places: Place[] = [];
+  for (let step = 0; step < 2_000; step++) {
+    if (below(12) < places.length) places.splice(below(places.length), 1)[0]?.[Symbol.dispose]();
+    else if (below(3) === 0) places.push(order.take([new Claim("get", "key", pick(keys))]));
+    else places.push(order.take(Array.from({ length: 1 + below(2) }, newClaim)));
+    for (const [at, place] of places.entries()) {
+      const blockers = places.slice(0, at).filter((other) => conflict(place, other));
+      const found = order.blockerOf(place, () => false);
+      assert(found === null ? blockers.length === 0 : blockers.includes(found), `step ${step}`);
+    }
+  }
+  for (const place of places) place[Symbol.dispose]();
+  assert(order.isIdle);
+});
+
+Deno.test("call order: each call of a burst searches for its blocker only a few times", () => {
+  const count = 6_000;
+  const bursts: Record<string, (at: number) => Claim> = {
+    "one key": () => new Claim("write", "key", "k"),
+    "reads between writes": (at) => new Claim(at % 1_000 === 0 ? "write" : "read", "key", "k"),
+    "writes before a range": (at) =>
+      at < count - 1 ? new Claim("write", "key", `k${at}`) : new Claim("read", "range", ""),
+    "more ranges than are listed": (at) => new Claim(at === 0 ? "write" : "read", "range", ""),
+  };
+  for (const [name, claimAt] of Object.entries(bursts)) {
+    const order = new CallOrder();
+    const clear: Place[] = [];
+    let searches = 0;
+    for (let at = 0; at < count; at++) {
+      const place = order.take([claimAt(at)], true);
+      const wake = (): void => {
+        searches++;
+        const blocker = order.blockerOf(place, () => false);
+        if (blocker === null) clear.push(place);
+        else order.wait(place, blocker);
+      };
+      place.occupant = { isQuery: false, wake };
+      wake();
+    }
+    for (const place of clear) place[Symbol.dispose]();
+    assertEquals(clear.length, count, name);
+    assert(searches <= 2 * count, `${name}: ${searches} searches`);
+  }
+});
