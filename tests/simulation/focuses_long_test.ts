@@ -41,6 +41,7 @@ Deno.test("a focused run injects the faults of its focus, and passes", async () 
     stops: "attempt handed back by a close",
     collections: "transaction completed a job",
     operations: "backup compared with the model",
+    order: "burst of calls in order",
     rebuilds: "cluster replaced under its clients",
     layers: "command forwarded",
     recoveries: "cluster recovered from a directory",

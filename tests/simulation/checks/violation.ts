@@ -12,6 +12,7 @@ export type EndCheckName =
   | "damage"
   | "foreign-files"
   | "linearizability"
+  | "call-order"
   | "acknowledged-writes"
   | "mutual-exclusion"
   | "lock-queue"

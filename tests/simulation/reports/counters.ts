@@ -194,6 +194,8 @@ export const rareNames = [
   "unfinished snapshot deleted",
   "spare refused for lack of space",
   "state salvaged from a spare",
+  "burst of calls in order",
+  "call of a burst refused as overloaded",
 ] as const;
 
 /** The name of a fault. */
