@@ -47,16 +47,6 @@ export interface ReassignOptions extends CallOptions {
   readonly force?: boolean;
 }
 
-/** Settings of a leave. */
-export interface LeaveOptions extends ReassignOptions {
-  /**
-   * Whether to refuse with "noGroups" if no other group remains to take the shards; false by default. If the last group
-   * leaves, no key can be read until another group joins. Until then, only the servers of the departed groups have the
-   * data.
-   */
-  readonly needsSuccessor?: boolean;
-}
-
 /** Settings of calls that wait for the groups. */
 export interface SettleOptions extends CallOptions {
   /** The shards to wait for; all by default. */
@@ -82,5 +72,4 @@ export const joinCheck = checkOf<JoinOptions>({
   onWaiting: "function",
 });
 export const reassignCheck = checkOf<ReassignOptions>({ ...callKinds, force: "boolean" }, shared);
-export const leaveCheck = checkOf<LeaveOptions>({ ...callKinds, force: "boolean", needsSuccessor: "boolean" }, shared);
 export const settleCheck = checkOf<SettleOptions>({ ...callKinds, shards: "array", onWaiting: "function" });

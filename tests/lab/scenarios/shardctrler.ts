@@ -19,6 +19,7 @@ import { LabKvCluster } from "../harness/kv_cluster.ts";
 import type { LabCase } from "../harness/lab_test_case.ts";
 import { demand, type LabWorld } from "../harness/world.ts";
 import { changed, checkEven, shardCount2024, shardCount2025 } from "./shard_checks.ts";
+import { leaveEvenLast } from "../../support/last_group.ts";
 
 const concurrentClients = 10;
 
@@ -89,7 +90,7 @@ class Controllers {
 
   async leave(client: ShardController, ...groups: readonly GroupId[]): Promise<ShardConfiguration> {
     this.operations++;
-    return changed(await client.leave(groups));
+    return changed(await leaveEvenLast(client, groups));
   }
 
   async checkNow(client: ShardController, ...groups: readonly GroupId[]): Promise<ShardConfiguration> {

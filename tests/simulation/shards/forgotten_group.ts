@@ -13,6 +13,7 @@ import { type GroupId, groupsOf, type ShardConfiguration } from "../../../kv/sha
 import { comeToRest, finalConfiguration, inOneStep, maxStepMs, type ShardHealingContext } from "./shard_healing.ts";
 import type { ShardOperators } from "./shard_operators.ts";
 import { Violation } from "../checks/violation.ts";
+import { leaveEvenLast } from "../../support/last_group.ts";
 
 interface ForgetfulContext extends ShardHealingContext {
   readonly operators: ShardOperators;
@@ -33,7 +34,8 @@ export async function giveUpNewOwner(context: ForgetfulContext, controller: Shar
   const group = random.pick(world.groupsInUse);
   const others = world.groupsInUse.filter((other) => other !== group);
   const join = (groups: GroupId[]) => inOneStep(simulation, "a join", controller.join(world.groups(...groups)));
-  const leave = (groups: GroupId[]) => inOneStep(simulation, "a leave", controller.leave(groups, { force: true }));
+  const leave = (groups: GroupId[]) =>
+    inOneStep(simulation, "a leave", leaveEvenLast(controller, groups, { force: true }));
   for (const other of others) if (!joined.includes(other)) await join([other]);
   if (joined.includes(group)) await leave([group]);
   await comeToRest(context, (await finalConfiguration(context, controller)).number);
@@ -76,7 +78,7 @@ export async function forgetGroup(context: ForgetfulContext, controller: ShardCo
   if (others.length === 0) return;
   const isMember = joined.includes(group) && random.chance(0.5);
   if (joined.includes(group) && !isMember) {
-    await inOneStep(simulation, "a leave", controller.leave([group], { force: true }));
+    await inOneStep(simulation, "a leave", leaveEvenLast(controller, [group], { force: true }));
   }
   const { shards } = await controller.settled(0, { timeoutMs: 4 * maxStepMs });
 

@@ -21,6 +21,7 @@ import { settlesWithin } from "../checks/healing_context.ts";
 import { maxRecoveryTimeouts } from "../faults/nemesis_context.ts";
 import type { ShardedWorld } from "../../support/sharded_world.ts";
 import { Violation } from "../checks/violation.ts";
+import { leaveEvenLast } from "../../support/last_group.ts";
 
 /**
  * Time limit for one step, in election timeouts. A step may first have to wait up to `maxRecoveryTimeouts` for a
@@ -89,7 +90,7 @@ export async function outliveDeadGroup(
   const [dead, leaving, staying] = groupsOf(before);
   if (dead === undefined || leaving === undefined || staying === undefined) return;
   world.turnOff(dead);
-  await inOneStep(simulation, "a leave", controller.leave([dead, leaving], { force: true }));
+  await inOneStep(simulation, "a leave", leaveEvenLast(controller, [dead, leaving], { force: true }));
   await inOneStep(simulation, "a return", controller.join(world.groups(leaving)));
   const living = [...shards.keys()].filter((shard) => before.shards[shard] !== dead);
   await controller.settled(0, { shards: living, timeoutMs: manyStepsMs });

@@ -20,6 +20,7 @@ import type { ShardClients } from "./shard_clients.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "../../support/sharded_world.ts";
 import { Violation } from "../checks/violation.ts";
+import { leaveEvenLast } from "../../support/last_group.ts";
 
 /** Timeouts for a configuration change and for the resulting shard moves, in milliseconds. */
 const changeTimeoutMs = 5_000;
@@ -168,7 +169,7 @@ export class ShardOperators {
       );
     }
     // Now and then the last group leaves, and the shards have no group for a while.
-    if (here.length > 1 || random.chance(0.2)) return await controller.leave([random.pick(here)], reassigning);
+    if (here.length > 1 || random.chance(0.2)) return await leaveEvenLast(controller, [random.pick(here)], reassigning);
     return null;
   }
 
@@ -238,7 +239,7 @@ export class ShardOperators {
 
   /** Removes the group cleanly, deletes its directories, and tries to rejoin it under the same number. */
   async #useNumberAgain(controller: ShardController, group: GroupId): Promise<void> {
-    const change = await controller.leave([group], { timeoutMs: changeTimeoutMs });
+    const change = await leaveEvenLast(controller, [group], { timeoutMs: changeTimeoutMs });
     // If the other groups have left in the meantime, the data stays with this group.
     if (change.kind !== "changed" || groupsOf(change.configuration).length === 0) return;
     await controller.settled(change.configuration.number, { timeoutMs: settleTimeoutMs });
@@ -310,7 +311,7 @@ export class ShardOperators {
     try {
       if (this.#random.chance(0.3)) {
         const { [group]: servers = [], ...others } = groups;
-        await controller.leave(groupsOf({ groups }), { timeoutMs: changeTimeoutMs });
+        await leaveEvenLast(controller, groupsOf({ groups }), { timeoutMs: changeTimeoutMs });
         await controller.join({ [group]: servers }, { timeoutMs: changeTimeoutMs });
         await this.#simulation.sleep(this.#random.between(0, 1_000));
         await controller.join(others, { timeoutMs: changeTimeoutMs });

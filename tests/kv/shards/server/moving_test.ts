@@ -4,21 +4,23 @@ import { ClerkError } from "../../../../kv/client/errors.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 import { slow } from "../../../support/slow.ts";
+import { leaveEvenLast } from "../../../support/last_group.ts";
 
 const keys = Array.from({ length: 30 }, (_, at) => `key ${at}`);
 
-slow.test("shards: when the last group leaves, its data goes to the next group that joins", async () => {
+slow.test("shards: the last group cannot leave; if it has, its data goes to the next group that joins", async () => {
   await inWorld({ groups: [1, 2], servers: 1 }, async (world) => {
     const controller = world.controller();
     await controller.join(world.groups(1));
     const clerk = world.clerk();
     for (const key of keys) await clerk.put(key, key);
-    await world.settled(numberOf(await controller.leave([1])), [1]);
+    assertEquals(await controller.leave([1], { force: true }), { kind: "noGroups" });
+    await world.settled(numberOf(await leaveEvenLast(controller, [1])), [1]);
     const error = await assertRejects(() => clerk.get("key 3", { timeoutMs: 1_000 }), ClerkError);
     assertEquals(error.code, "timeout");
     await controller.join(world.groups(1));
     assertEquals(await clerk.get("key 3"), "key 3");
-    await controller.leave([1]);
+    await leaveEvenLast(controller, [1]);
     const number = numberOf(await controller.join(world.groups(2)));
     for (const key of keys) assertEquals(await clerk.get(key), key);
     await world.settled(number, [1, 2]);
@@ -32,8 +34,8 @@ Deno.test("shards: when all groups leave in quick succession, settled() resolves
     await controller.join(world.groups(1, 2));
     const clerk = world.clerk();
     for (const key of keys) await clerk.put(key, key);
-    await controller.leave([1]);
-    const number = numberOf(await controller.leave([2]));
+    await leaveEvenLast(controller, [1]);
+    const number = numberOf(await leaveEvenLast(controller, [2]));
     await controller.settled(number, { timeoutMs: 10_000 });
     assertEquals(await controller.lossOf(1), []);
     world.turnOff(1);

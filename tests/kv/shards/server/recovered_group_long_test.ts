@@ -4,6 +4,7 @@ import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/rsm/a
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { inWorld, numberOf } from "../in_world.ts";
+import { leaveEvenLast } from "../../../support/last_group.ts";
 
 /** Fails the simulation as soon as the open leaders of two clusters execute commands for the only shard. */
 function forbidTwoOwners(world: ShardedWorld, simulation: Simulation): Disposable {
@@ -91,7 +92,7 @@ for (const group of [1, 2]) {
 
           world.kill(survivor);
           world.start(survivor);
-          await controller.settled(numberOf(await controller.leave([2])));
+          await controller.settled(numberOf(await leaveEvenLast(controller, [2])));
           await controller.passedOn(2);
           assertEquals(await world.clerk().get("key"), `${kept} new`);
           assertEquals((await world.saveShards()).offsets.size, 1);
@@ -108,7 +109,7 @@ Deno.test("an adopted group serves, cannot be given up, and rejoins after it was
     await world.runOffline("g1-1", adoptDataDirectory);
     await clerk.append("key", "b");
     assertEquals((await controller.giveUp(1)).kind, "livingGroup");
-    await world.settled(numberOf(await controller.leave([1])), [1]);
+    await world.settled(numberOf(await leaveEvenLast(controller, [1])), [1]);
     await world.runOffline("g1-1", adoptDataDirectory);
     await controller.settled(numberOf(await controller.join(world.groups(1))));
     assertEquals(await clerk.get("key"), "ab");
