@@ -2,7 +2,7 @@
  * What the store's operations and queries read and write, so that a Clerk can keep the order of its calls on a key. See
  * `raft/rsm/service/client/order/call_order.ts`.
  *
- * A comparison is a read. Locks and leases have claims of their own. Renewals have none, and so never wait. The keys
+ * A comparison is a read. Locks and leases have claims of their own. Renewals and the waiters of a lock have none, and so never wait. The keys
  * that `revokeLease` deletes are unknown here, so it is ordered only with the calls that name its lease.
  *
  * @module
@@ -50,8 +50,6 @@ export function claimsOf(keyed: Operation, shard = 0): Claim[] {
       return [...keyClaims("write", operation.key), ...keyClaims("write", operation.to)];
     case "acquireLock":
     case "releaseLock":
-    case "enqueueLock":
-    case "dequeueLock":
       return lockClaims("write", operation.name);
     case "revokeLease":
       return leaseClaims("write", operation.lease, shard);

@@ -186,8 +186,8 @@ export class Turn {
   #start(): void {
     this.#queue.waiting.delete(this);
     this.#queue.running = this;
-    // Another call comes first, and may change the key.
-    if (!this.place.isClear) this.#queue.known = null;
+    // Another write comes first, and may change the key.
+    if (!this.place.followsNoCommand) this.#queue.known = null;
     this.#startedMs = this.#clock.monotonicMs();
   }
 

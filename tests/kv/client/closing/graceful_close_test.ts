@@ -13,7 +13,8 @@ const codeOf = (call) => call.then(() => "ok", ({ code }) => code);
 async function close(world: World, options): Promise<number> {
   const startMs = world.simulation.nowMs;
   await world.clerkOn("w1").close(options);
-  return world.simulation.nowMs - startMs;
+  // The difference of two virtual times has a rounding error.
+  return Number((world.simulation.nowMs - startMs).toFixed(6));
 }
 
 /** Takes part in an election on "w1". Resolves once it leads. */

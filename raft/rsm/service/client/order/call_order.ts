@@ -2,7 +2,7 @@
  * Makes a client's calls on a key take effect in the order in which they were made.
  *
  * Each call takes a *place*, with *claims* on what it reads and writes. Two calls *conflict* if their claims overlap and
- * one of them writes, or if both are gets of the same key (`claims.ts`).
+ * one of them writes, or if both read the same single key and neither is stale (`claims.ts`).
  *
  * Invariants:
  * 1. A call enters the send queue only if each earlier call that conflicts with it has an outcome, or lies in the very
@@ -69,6 +69,11 @@ export class Place implements Claimant, Linked<Place>, Disposable {
   /** Whether every earlier call that conflicts with this one has ended. */
   get isClear(): boolean {
     return this.order.blockerOf(this, passesNone) === null;
+  }
+
+  /** The same, apart from queries. */
+  get followsNoCommand(): boolean {
+    return this.order.blockerOf(this, ({ occupant }) => occupant?.isQuery === true) === null;
   }
 
   [Symbol.dispose](): void {
