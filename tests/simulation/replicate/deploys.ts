@@ -235,6 +235,10 @@ class DeploysScenario implements Scenario {
     // started too early.
     const [found, form] = await app.read((state) => [state.orders.get(position)?.name, formOf(state)], {
       consistency: "stale",
+    }).catch((error) => {
+      const isTooNew = error instanceof StateError && !signal.aborted;
+      if (isTooNew) this.#fail("acknowledged-writes", `edition ${edition} has started a mail on a newer form`);
+      throw error;
     });
     if (found !== name) this.#fail("acknowledged-writes", `mail ${position} has started before its commit`);
     if (form !== versionOf(edition) && !signal.aborted) {

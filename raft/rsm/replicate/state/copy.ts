@@ -47,6 +47,11 @@ export class StateBrokenError extends Error {
 
 /** A collection that can be copied in constant time, however many entries it has. */
 export abstract class LargeCollection {
+  /** With a `handler`, the new collection is a proxy. A subclass then adds its private fields to that proxy. */
+  constructor(handler?: ProxyHandler<LargeCollection>) {
+    if (handler !== undefined) return new Proxy(this, handler);
+  }
+
   /** A 32-bit digest of the contents. Different contents collide with a probability of 2^-32. */
   abstract readonly digest: number;
   /** Number of entries. */
@@ -130,10 +135,8 @@ export interface View {
 
 /** A case in which a stored value behaves differently than it would in plain JavaScript; see `alterations.ts`. */
 export interface Alteration {
-  readonly kind: "alias" | "overlap" | "subclass" | "properties" | "mapProperties" | "reordered" | "reset";
+  readonly kind: "reordered" | "reset";
   readonly place: Place;
-  /** The other position of the same object. */
-  readonly other?: Place;
 }
 
 /** Is notified of each object that is copied. */
@@ -155,8 +158,8 @@ export interface Run {
   /** Looks up the members of `Object.prototype` that state objects inherit (`inherited.ts`); null if there are none. */
   readonly names: { lookUp(name: string): unknown } | null;
   /**
-   * Warns about values that are stored in encoded form: the values of a ReplicatedMap, and the arguments of timers and
-   * effects. Undefined if warnings are off.
+   * Checks the values that are only copied: results, the values of a ReplicatedMap, and the arguments of timers and
+   * effects. Undefined for a command of an old log entry.
    */
   readonly valueObserver: CopyObserver | undefined;
   /**

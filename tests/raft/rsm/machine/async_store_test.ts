@@ -73,18 +73,18 @@ Deno.test("an asynchronous store: a view that arrives after its release is relea
   assertEquals(calls, ["release"]);
 });
 
-for (const exclusiveQueries of [undefined, true]) {
-  test(`queries ${exclusiveQueries ? "can run alone" : "overlap by default"}`, async (start) => {
+for (const exclusiveQueries of [undefined, false]) {
+  test(`queries ${exclusiveQueries === false ? "can overlap" : "run alone by default"}`, async (start) => {
     const server = await start({ exclusiveQueries });
     await assertRejects(() => server.read(-1), RangeError);
     const read = (consistency) => times(5, () => server.read(7, { consistency }));
     await Promise.all([times(20, () => server.submit(2)), ...["linearizable", "lease", "stale"].map(read)]);
-    assertEquals(server.machine.overlaps === 0, exclusiveQueries === true);
+    assertEquals(server.machine.overlaps === 0, exclusiveQueries !== false);
   });
 }
 
 test("a read that waits for another query times out, or ends with the node", async (start) => {
-  const server = await start({ exclusiveQueries: true });
+  const server = await start({});
   void server.read(60_000);
   const [first, second] = [1_000, 9_000].map((timeoutMs) =>
     server.read(0, { timeoutMs }).catch(({ reason }) => reason)
@@ -107,7 +107,7 @@ async function race(server, simulation, queryMs) {
 }
 
 test("queries that run alone share the machine with commands", async (start, simulation) => {
-  const { tookMs, reads } = await race(await start({ exclusiveQueries: true }), simulation, 5);
+  const { tookMs, reads } = await race(await start({}), simulation, 5);
   assertLess(tookMs, 550);
   assertGreater(reads, 30);
 });
@@ -125,7 +125,7 @@ for (const queryMs of [3_000, 8_000]) {
     const peers = { n1: "127.0.0.1:1", n2: "127.0.0.1:2", n3: "127.0.0.1:3" };
     const options = { peers, forward: true, limits: { maxRetainedBytes: 0 } };
     const [n1, , n3] = await Promise.all(
-      Object.entries(peers).map(([id, listen]) => start({}, { ...options, id, listen })),
+      Object.entries(peers).map(([id, listen]) => start({ exclusiveQueries: false }, { ...options, id, listen })),
     );
     await n3.submit(0);
     simulation.network.partition([["n1", "n2"], ["n3"]]);

@@ -296,20 +296,53 @@ test("a first batch that crashes its node is named, and the old program takes ov
   assert(named.every(Boolean));
 });
 
-test("migrate covers the versions before the first step, and warns if it leaves work to timers", async (shops) => {
+test("migrate covers the versions before the first step, but may then leave no work to timers", async (shops) => {
   await shops.deploy(first);
   await shops.state();
-  await shops.deploy({
+  const withTimer = (hasTimer: boolean): Program => ({
     ...first,
     version: 2,
     migrate(state, from, context) {
       state.steps = [`from ${from}`];
-      context.after(60_000, "sell");
+      if (hasTimer) context.after(60_000, "sell");
     },
     migrations: { 2: (state) => void (state.steps as string[]).push("to 2") },
   });
+  await shops.deploy(withTimer(true), ["n1"]);
+  await shops.until(
+    "the refusal",
+    () => shops.hasEvent("migrate() schedules work that would run only after version 2"),
+  );
+  await shops.deploy(withTimer(false));
   assertEquals((await shops.state()).steps, ["from 0", "to 2"]);
-  assert(shops.hasEvent("migrationUnordered: The state goes from version 0 to 2"));
+});
+
+test("an old node reads until the state is migrated, and then refuses", async (shops) => {
+  await shops.deploy(first);
+  const old = shops.server("n3");
+  const prices = old.follow((state) => state.price);
+  assertEquals((await prices.next()).value, 1);
+  await shops.deploy(second, ["n1"]);
+  assertEquals((await shops.state("n3")).price, 1);
+  await shops.deploy(second, ["n2"]);
+  await new MembersClient(shops.addresses, shops.platform()).lead("n2");
+  assertEquals((await shops.state("n2")).cents, 100);
+  const refusal = "Cannot read: the state has version 2, but this node runs version 0";
+  await assertRejects(() => shops.state("n3"), StateError, refusal);
+  await assertRejects(() => old.read((state) => state.price, { consistency: "stale" }), StateError, refusal);
+  await assertRejects(() => prices.next(), StateError, refusal);
+});
+
+test("a deploy that restarts the leader last refuses no read", async (shops) => {
+  await shops.deploy(first);
+  await shops.state();
+  const leader = shops.leader();
+  const centsOf = (state: Shop): unknown => state.price === undefined ? state.cents : 100 * Number(state.price);
+  for (const next of shops.ids.toSorted((one, other) => Number(one === leader) - Number(other === leader))) {
+    await shops.deploy(second, [next]);
+    for (const id of shops.ids) assertEquals(await shops.server(id).read(centsOf), 100);
+  }
+  assertEquals((await shops.state()).from, [0]);
 });
 
 test("a new field whose initial value is no constant causes a warning", async (shops) => {

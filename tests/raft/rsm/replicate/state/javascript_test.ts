@@ -173,8 +173,7 @@ Deno.test("state: a change or value that cannot be stored is rejected with its p
   assertEquals(await node.run((s) => s), initial());
 });
 
-Deno.test("state: if storing a value alters it, one warning names the affected paths", async () => {
-  const own = { count: 0 };
+Deno.test("state: a value that a copy would alter is refused with its paths, and nothing changes", async () => {
   const cases: (readonly [Step, string])[] = [
     [(s) => void (s.a = s.user), "state.user and state.a are one object"],
     [(s) => void s.map.set(3, s.b = { n: 3 }), "state.b and state.map[3] are one object"],
@@ -183,6 +182,61 @@ Deno.test("state: if storing a value alters it, one warning names the affected p
     [(s) => void (s.e = s.bytes.subarray(1)), "state.bytes and state.e are views of the same bytes"],
     [(s) => void (s.f = Buffer.from("hi")), "state.f is a Buffer"],
     [(s) => void (s.g = /a/.exec("a")), "state.g is an array with named properties"],
+    [(s) => void (s.h = Object.assign(new Map(), { tea: 3 })), "state.h is a map or set with properties"],
+    [() => void new ReplicatedMap([[1, Buffer.from("hi")]]), "value is a Buffer"],
+    [(_, __, context) => void context.after(1, "run", Buffer.from("hi")), "argument is a Buffer"],
+    [() => ({ id: Buffer.from("hi") }), "result.id is a Buffer"],
+  ];
+  await using node = await start<Plain>(initial);
+  for (const [step, message] of cases) await assertRejects(() => node.run(step), StateError, message);
+  await assertRejects(() => node.run(() => {}, Buffer.from("hi")), StateError, "argument is a Buffer");
+  await assertRejects(() => node.read(() => /a/.exec("a")), StateError, "result is an array with named properties");
+  const call = node.app.call.run as (...values: unknown[]) => Promise<unknown>;
+  await assertRejects(() => call("ann", "bob"), Error, "options");
+  assertEquals(await node.read((s) => s), initial());
+  const own = { count: 0 };
+  const shared = () => ({ players: [own], current: own });
+  await assertRejects(() => start(shared), StateError, "state.players[0] and state.current are one object");
+});
+
+Deno.test("state: moving or copying an object is no sharing", async () => {
+  const frozen = Object.freeze({ n: 1 });
+  const steps: Step[] = [
+    (s) => s.user = s.user ?? {},
+    (s) => s.user = { ...s.user, name: "bob" },
+    (s) => s.a = structuredClone(s.user),
+    (s) => s.map.set(1, s.map.get(1)!),
+    (s) => [s.b = s.map.get(2), s.map.delete(2)],
+    (s) => [s.b = { inner: s.b }, s.b = [s.b], s.b ??= {}],
+    (s) => [s.c = s.bytes, s.bytes = new Uint8Array(1), s.d = new Uint8Array(Buffer.from("hi"))],
+    (s) => s.e = [frozen, frozen],
+    (s) => s.f = [{ n: 2 }, { n: 1 }, { n: 3 }],
+    (s) => (s.f as object[]).push((s.f as object[]).shift()!),
+    (s) => [(s.f as object[]).unshift({ n: 4 }), (s.f as object[]).reverse(), s.f = (s.f as object[]).slice(1)],
+  ];
+  const plain = initial();
+  await using node = await start<Plain>(initial);
+  for (const step of steps) {
+    await node.run(step);
+    step(plain, undefined, null as never);
+    assertEquals(await node.read((s) => s), plain, String(step));
+  }
+});
+
+Deno.test("state: an entry of a ReplicatedMap is refused as a property", async () => {
+  await using node = await start(() => ({ big: new ReplicatedMap<number | string, number>([[7, 1], ["then", 2]]) }));
+  const uses = { get: Reflect.get, has: Reflect.has, delete: Reflect.deleteProperty };
+  for (const [method, use] of Object.entries(uses)) {
+    await assertRejects(() => node.run((s) => use(s.big, 7)), StateError, `write ${method}(7)`);
+    await assertRejects(() => node.read((s) => use(s.big, "then")), StateError, `write ${method}("then")`);
+    assertEquals(await node.run((s) => use(s.big, 8)), use({}, 8));
+  }
+  assertEquals([...await node.read((s) => s.big) as Iterable<unknown>], [[7, 1], ["then", 2]]);
+});
+
+Deno.test("state: if storing a value alters it without a loss, one warning names its path", async () => {
+  const own = { count: 0 };
+  const cases: (readonly [Step, string])[] = [
     [
       (s) => void [Object.assign(s.user, { name: undefined }), s.user.name = "bob"],
       "state.user.name was set to undefined",
@@ -204,8 +258,6 @@ Deno.test("state: if storing a value alters it, one warning names the affected p
     assertStringIncludes(warnings.pop() ?? "", message);
   }
   assertEquals(own, { count: 0 });
-  await using shared = await start(() => ({ players: [own], current: own }));
-  assertStringIncludes(shared.warnings.join(), "state.players[0] and state.current are one object");
 });
 
 Deno.test("state: changes to a Set, a Date or bytes in a ReplicatedMap are stored, unless the command throws", async () => {

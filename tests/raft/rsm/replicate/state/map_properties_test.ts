@@ -2,6 +2,7 @@
 import { assertEquals, assertThrows } from "@std/assert";
 import { ReplicatedMap, StateError } from "../../../../../mod.ts";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
+import { ObjectMachine } from "../../../../../raft/rsm/replicate/object_machine.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 
 type State = { map: object; other?: object };
@@ -31,11 +32,11 @@ for (const [name, targetOf] of Object.entries(targets)) {
   });
 }
 
-Deno.test("a property of a map in the initial state causes a warning", () => {
+Deno.test("a property of a map in the initial state is rejected", () => {
   for (const map of [new ReplicatedMap(), new Map(), new Set()]) {
-    const kinds: string[] = [];
-    new PlainState({ map }, ({ kind }) => kinds.push(kind));
-    new PlainState({ map: Object.assign(map, { ann: 1 }) }, ({ kind }) => kinds.push(kind));
-    assertEquals(kinds, ["mapProperties"]);
+    const start = () => new ObjectMachine({ map }, {});
+    start();
+    Object.assign(map, { ann: 1 });
+    assertThrows(start, StateError, "state.map is a map or set with properties");
   }
 });

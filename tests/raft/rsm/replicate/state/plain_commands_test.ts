@@ -50,7 +50,7 @@ Deno.test("replicate: a command can use the clock, randomness, its program's var
   assertEquals(await app.read(({ ids, atMs }) => [ids.length, atMs >= beforeMs]), [3, true]);
 });
 
-Deno.test("replicate: changes to an object are kept after a command has also stored it elsewhere", async () => {
+Deno.test("replicate: changes to an object are kept after a command has stored it elsewhere", async () => {
   await using app = await replicate({
     ...node(),
     state: () => ({
@@ -67,6 +67,8 @@ Deno.test("replicate: changes to an object are kept after a command has also sto
         state.due.setTime(5000);
         state.bytes[0] = 7;
         state.orders.set(1, "tea");
+        // Only a Date may stay in both places.
+        [state.bytes, state.orders] = [new Uint8Array(2), new ReplicatedMap()];
       },
     },
   });
@@ -75,7 +77,7 @@ Deno.test("replicate: changes to an object are kept after a command has also sto
     await app.read((
       { due, last, bytes, copy, orders, archive },
     ) => [due.getTime(), last.getTime(), bytes[0], copy[0], [...orders.values()], [...archive.values()]]),
-    [5000, 5000, 7, 7, ["tea"], ["tea"]],
+    [5000, 5000, 0, 7, [], ["tea"]],
   );
 });
 
@@ -228,4 +230,22 @@ Deno.test("replicate: a command that assigns to a destructured variable instead 
     ({ visits }: State) => `/items?visits=${visits}`,
   ];
   for (const command of right) assertEquals(assignedVariable(String(command)), null);
+  const doubtful = [
+    "({ id }) => { for (let id = 0; id < 3; id++) log(id); }",
+    "({ id }) => { { let first = f(1), id = 2; } }",
+    "({ id }) => { { const { id = 2 } = other; } }",
+    "({ id }) => list.map((id) => id += 1)",
+    "({ id }) => list.map(id => id++)",
+    "({ id }) => list.map(function (id = 1) { return id; })",
+    "({ id }, url) => /[?&]id=(.*)/.test(url) && id",
+    "({visits:e},t)=>(e=e.get(t),e+1)",
+  ];
+  for (const source of doubtful) assertEquals(assignedVariable(source), null, source);
+  assertEquals(assignedVariable("({ id }) => { const next = id + 1; if (id > 0) { id = next; } }"), "id");
+});
+
+Deno.test("replicate refuses a command that assigns to a destructured field", async () => {
+  const commands = { visit: ({ visits }: { visits: number }) => visits += 1 };
+  const options = { dataDir: "data", platform: new MemoryPlatform(), state: () => ({ visits: 0 }), commands };
+  await assertRejects(() => replicate(options), StateError, "assign to state.visits");
 });
