@@ -4,6 +4,7 @@
  * @module
  */
 import type * as Balsa from "../../../mod.ts";
+import { reportRegularly } from "./report.ts";
 
 /** A range of keys, and the size of each value. */
 interface Batch {
@@ -36,7 +37,4 @@ export const app = await replicate({
   },
 });
 
-setInterval(() => {
-  const { term, lastApplied } = app.status();
-  console.log(JSON.stringify({ term, lastApplied, residentBytes: Deno.memoryUsage().rss }));
-}, 200);
+reportRegularly(app);
