@@ -74,7 +74,8 @@ export async function runBacklogTrial(plan: BacklogPlan): Promise<string> {
   await using client = clientOf(plan, nodes.addresses);
   const step = <Result>(name: string, work: () => Promise<Result>): Promise<Result> =>
     Promise.race([work(), nodes.crash.promise]).catch((cause) => {
-      throw new Error(`${name} failed: ${cause.message}`, { cause });
+      const progress = `applied up to ${nodes.latest("lastApplied")}, in term ${nodes.latest("term")}`;
+      throw new Error(`${name} failed, ${progress}: ${cause.message}`, { cause });
     });
   const restart = async (overrides: { readonly maxRaftState?: number }): Promise<void> => {
     for (const at of [0, 1]) await nodes.kill(at);

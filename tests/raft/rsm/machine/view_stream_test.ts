@@ -197,3 +197,19 @@ for (const kind of ["store", "replicate()"] as const) {
     });
   });
 }
+
+slow.test("two voters whose logs exceed every bound restart, and commit although the leader changes at once", async () => {
+  await run("replicate()", 2, async (bench) => {
+    const { cluster } = bench.app;
+    await bench.write(2);
+    for (const id of cluster.ids) cluster.kill(id);
+    await cluster.startAll(snapshotting);
+    await cluster.until("a view is open", () => bench.openViews > 0);
+    const { term } = cluster;
+    bench.simulation.network.partition(cluster.ids.map((id) => [id]));
+    await cluster.until("the leader has stepped down", () => cluster.leader() === null);
+    bench.simulation.network.heal();
+    await bench.app.put("last", "<<0>>");
+    assert(cluster.term > term);
+  });
+});
