@@ -13,7 +13,7 @@
 import { callListener } from "../../../common/monitoring/events.ts";
 import { NotDoneError } from "../../../node/pending/errors.ts";
 import { isOutage } from "../../service/client/contracts/call_error.ts";
-import { StateError } from "../state/copy.ts";
+import { OutdatedProgramError, StateError } from "../state/copy.ts";
 import { type Selector, Viewer, type Viewers } from "./viewers.ts";
 import { OptionsCheck } from "../../../common/arguments.ts";
 import { invalidCall } from "../../service/client/contracts/options.ts";
@@ -25,7 +25,7 @@ export interface FollowOptions {
   /**
    * If this callback is set, the iteration continues after an outage of the cluster. The callback is called once per
    * outage, with the error that would otherwise end the iteration. When the cluster is back, the iterator yields the
-   * current answer, even if the answer has not changed.
+   * current answer, even if the answer has not changed. On a node whose program is older than the state, the outage lasts.
    */
   readonly onStale?: ((error: Error) => void) | undefined;
 }
@@ -92,7 +92,8 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
       if (outcome.kind === "ended" || viewer.isEnded) return { done: true, value: undefined };
       if (outcome.kind === "value") return { done: false, value: outcome.value as Answer };
       const { kind, error } = outcome;
-      if (kind === "threw" || onStale === undefined || !isTemporary(error)) throw error;
+      const isSelectorError = kind === "threw" && !(error instanceof OutdatedProgramError);
+      if (isSelectorError || onStale === undefined || !isTemporary(error)) throw error;
       if (!isStale) callListener("onStale", () => onStale(error), () => `follow() is stale: ${error.message}`);
       this.#ready = viewers.catchUp(viewer, retryMs);
     }
@@ -118,5 +119,5 @@ export class Follow<Answer> implements AsyncIterableIterator<Answer, undefined>,
 /** Whether an error may go away by itself. A missing access token or a stopped node is a permanent error. */
 function isTemporary(error: unknown): error is Error {
   if (error instanceof NotDoneError) return error.reason !== "stopped";
-  return isOutage(error);
+  return error instanceof OutdatedProgramError || isOutage(error);
 }

@@ -34,6 +34,9 @@ export function fullError(message: string): StateError {
   return Object.assign(new StateError(message), { code: stateFull });
 }
 
+/** A read on a node whose program is older than the state. Like an outage, it ends when the node is redeployed. */
+export class OutdatedProgramError extends StateError {}
+
 /** The errors that reject a function as a value. */
 export const rejectedFunctions: WeakSet<StateError> = new WeakSet();
 

@@ -322,6 +322,10 @@ test("an old node reads until the state is migrated, and then refuses", async (s
   const old = shops.server("n3");
   const prices = old.follow((state) => state.price);
   assertEquals((await prices.next()).value, 1);
+  const outages: Error[] = [];
+  const patient = old.follow((state) => state.price, { onStale: (error) => outages.push(error) });
+  await patient.next();
+  const pending = patient.next();
   await shops.deploy(second, ["n1"]);
   assertEquals((await shops.state("n3")).price, 1);
   await shops.deploy(second, ["n2"]);
@@ -331,6 +335,9 @@ test("an old node reads until the state is migrated, and then refuses", async (s
   await assertRejects(() => shops.state("n3"), StateError, refusal);
   await assertRejects(() => old.read((state) => state.price, { consistency: "stale" }), StateError, refusal);
   await assertRejects(() => prices.next(), StateError, refusal);
+  await shops.simulation.sleep(2_000);
+  await shops.stop("n3");
+  assertEquals([(await pending).done, outages.map(({ name }) => name)], [true, ["StateError"]]);
 });
 
 test("a deploy that restarts the leader last refuses no read", async (shops) => {
