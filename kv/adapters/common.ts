@@ -44,3 +44,11 @@ export async function write(clerk: KeyCalls, key: string, value: Value, ttlMs?: 
   else if (ttlMs <= 0) await clerk.delete(key);
   else await clerk.put(key, value, { ttlMs: validTtl(ttlMs) });
 }
+
+/** Deletes an adapter's keys. Without a prefix, they cannot be distinguished from the other keys of the store. */
+export async function clear(clerk: KeyCalls, prefix: string): Promise<number> {
+  if (prefix !== "") return await clerk.deletePrefix(prefix);
+  throw new TypeError(
+    "Cannot clear the adapter: its prefix is empty, so all keys would be deleted; give it a prefix",
+  );
+}

@@ -57,6 +57,7 @@ export class CoordinatorClient implements AsyncDisposable {
     this.#signal = signal;
     this.#client = new ServiceClient(addresses, coordinatorProtocol, {
       ...options,
+      isWrapped: true,
       timeoutMs,
       network,
       onWaiting: ({ server, detail }) => {

@@ -6,6 +6,7 @@
 import type { Clock, Timer } from "../common/ports/clock.ts";
 import type { Incarnation } from "./incarnation.ts";
 import type { Scheduler } from "./scheduler.ts";
+import { checks } from "./checks.ts";
 
 /** The wall time at virtual time 0: 2026-01-01T00:00:00Z, in milliseconds since the Unix epoch. */
 export const simulationEpochMs = 1_767_225_600_000;
@@ -29,6 +30,7 @@ export class SimulatedTime {
    * how far the wall clock is ahead of the correct time.
    */
   constructor(scheduler: Scheduler, options: { readonly rate?: number; readonly wallOffsetMs?: number } = {}) {
+    checks.time.assert("new SimulatedTime()", options);
     this.#scheduler = scheduler;
     this.#anchorVirtualMs = scheduler.nowMs;
     this.#anchorLocalMs = scheduler.nowMs;

@@ -15,6 +15,7 @@ import type { Incarnation } from "./incarnation.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import type { Trace } from "./trace.ts";
+import { checks } from "./checks.ts";
 
 /** An operation of a disk. */
 export type DiskOperation = "read" | "write" | "truncate" | "sync" | "metadata" | "syncDirectory";
@@ -125,6 +126,7 @@ export class DiskFaultPlan {
 
   /** Adds a fault. */
   add(fault: DiskFault): void {
+    checks.fault.assert("add() or inject()", fault);
     this.#waiting.push({ fault, toSkip: fault.skip ?? 0, toHit: fault.times ?? 1 });
   }
 
@@ -201,6 +203,7 @@ export class SimulatedDisk {
     number: number,
     profile: Partial<DiskProfile> = {},
   ) {
+    checks.disk.assert("new SimulatedDisk()", profile);
     this.#scheduler = scheduler;
     this.#trace = trace;
     this.#random = random;

@@ -31,6 +31,7 @@ import type { Scheduler } from "./scheduler.ts";
 import type { SeededRandom } from "./seeded_random.ts";
 import { ConnectAttempt, type ListeningPort, type PortDirectory } from "./simulated_socket.ts";
 import type { Trace } from "./trace.ts";
+import { checks } from "./checks.ts";
 
 /** The first ephemeral port. Ephemeral ports are assigned to outgoing connections and to listeners on port 0. */
 const firstEphemeralPort = 49_152;
@@ -44,6 +45,7 @@ export class SimulatedNetwork implements PortDirectory {
 
   /** Creates a fully connected network. */
   constructor(scheduler: Scheduler, trace: Trace, random: SeededRandom, profile: Partial<NetworkProfile> = {}) {
+    checks.network.assert("new SimulatedNetwork()", profile);
     this.#core = new NetworkCore(scheduler, trace, random, { ...defaultNetworkProfile, ...profile });
   }
 

@@ -22,6 +22,7 @@ import { type DiskProfile, SimulatedDisk } from "./simulated_disk.ts";
 import { SimulatedFileSystem } from "./simulated_file_system.ts";
 import { SimulatedNetwork } from "./simulated_network.ts";
 import { Trace } from "./trace.ts";
+import { checks } from "./checks.ts";
 
 /** Options of a {@link Simulation}. */
 export interface SimulationOptions {
@@ -70,6 +71,7 @@ export class Simulation implements SimulatedWorld, Disposable {
 
   /** Starts at time 0, without machines. */
   constructor(options: SimulationOptions) {
+    checks.simulation.assert("new Simulation()", options);
     this.seed = options.seed;
     this.cost = options.cost;
     this.trace = new Trace({ record: options.record === true });
@@ -97,6 +99,7 @@ export class Simulation implements SimulatedWorld, Disposable {
 
   /** Returns the machine with that name, creating it with `profile` on first use. */
   process(name: string, profile: MachineProfile = {}): SimulatedProcess {
+    checks.machine.assert("process()", profile);
     let process = this.#processes.get(name);
     if (process === undefined) {
       const merged = { ...profile, disk: { ...this.#disk, ...profile.disk } };
@@ -116,6 +119,7 @@ export class Simulation implements SimulatedWorld, Disposable {
    * {@link SimulationError} after `timeoutMs` of virtual time (an hour by default), or if no event is left.
    */
   async run<T>(main: () => Promise<T>, options: { readonly timeoutMs?: number } = {}): Promise<T> {
+    checks.run.assert("run()", options);
     const timeoutMs = options.timeoutMs ?? 3_600_000;
     // The result is wrapped in an object. TypeScript ignores assignments in callbacks, so it would narrow a plain
     // variable to null.
@@ -279,6 +283,7 @@ export class SimulatedProcess {
    * promises stay pending. Does nothing if it is already dead.
    */
   kill(options: KillOptions = { kind: "process" }): void {
+    checks.kill.assert("kill()", options);
     if (!this.isAlive) return;
     this.#note(`kill (${options.kind})`);
     this.#incarnation?.kill(options.kind);

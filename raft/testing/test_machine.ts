@@ -31,6 +31,7 @@ import { plainNode, type StateMachineTest } from "./plain_nodes.ts";
 import { type MachineTest, replicatedNodes } from "./replicated_nodes.ts";
 import { type ServedMachineTest, servedNodes } from "./served_nodes.ts";
 import type { StartNode } from "./tested_node.ts";
+import { checks } from "./checks.ts";
 
 /**
  * Runs your state machine under power failures, killed processes and partitions, and compares the replicas after each
@@ -61,6 +62,7 @@ export async function testMachine<
     | ServedMachineTest<Command, Result, Query, Answer, Machine>
     | StateMachineTest<Command, Machine>,
 ): Promise<void> {
+  checks.test.assert("testMachine()", test);
   const { seeds = 20, firstSeed = 1 } = test;
   const versions = "state" in test.machine
     ? versionsOf(test as MachineTest<State, Commands>)
@@ -86,5 +88,6 @@ function versionsOf<State extends object, Commands extends Record<string, Replic
   test: MachineTest<State, Commands>,
 ): StartNode[] {
   const previous = test.previous as MachineTest<State, Commands> | undefined;
+  if (previous !== undefined) checks.test.assert("testMachine()", previous);
   return [...previous === undefined ? [] : versionsOf(previous), replicatedNodes(test)];
 }

@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { checks } from "./checks.ts";
 
 /** A hash of all events, and optionally a readable record. */
 export class Trace {
@@ -16,6 +17,7 @@ export class Trace {
 
   /** Creates an empty trace. If `record` is true, the trace keeps at least the last `maxLines` lines. */
   constructor(options: { readonly record?: boolean; readonly maxLines?: number } = {}) {
+    checks.trace.assert("new Trace()", options);
     this.#lines = options.record === true ? [] : null;
     this.#maxLines = options.maxLines ?? 100_000;
   }

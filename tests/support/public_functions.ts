@@ -1,22 +1,31 @@
 /**
- * Lists the public functions that have parameters, from the output of `deno doc`.
+ * Lists the public functions that take options, from the output of `deno doc`.
  *
  * @module
  */
+import { configFlags } from "./deno_config.ts";
+
 const root = new URL("../../", import.meta.url);
+
+interface Parameter {
+  readonly name?: string;
+  readonly tsType?: { readonly repr?: string };
+  /** The parameter itself, if it has a default. */
+  readonly left?: Parameter;
+}
 
 interface Member {
   readonly name: string;
   readonly kind?: string;
   readonly accessibility?: string;
   readonly jsDoc?: { readonly tags?: readonly { readonly kind: string }[] };
-  readonly params?: readonly unknown[];
-  readonly functionDef?: { readonly params?: readonly unknown[] };
+  readonly params?: readonly Parameter[];
+  readonly functionDef?: { readonly params?: readonly Parameter[] };
 }
 
 /** A function, class or interface. */
 interface Definition {
-  readonly params?: readonly unknown[];
+  readonly params?: readonly Parameter[];
   readonly constructors?: readonly Member[];
   readonly methods?: readonly Member[];
   /** The base class, or the base interfaces. */
@@ -28,17 +37,21 @@ interface DocSymbol {
   readonly declarations: readonly { readonly def?: Definition }[];
 }
 
+function isOptions({ name = "", tsType, left }: Parameter): boolean {
+  if (left !== undefined && isOptions(left)) return true;
+  return /options$|^profile$/i.test(name) || /(?:Options|Writes|Test|Fault|Description)$/.test(tsType?.repr ?? "");
+}
+
 function isListed({ kind, accessibility = "public", jsDoc, params, functionDef }: Member): boolean {
   const isPublic = accessibility === "public" && !jsDoc?.tags?.some((tag) => tag.kind === "internal");
-  return isPublic && kind !== "setter" && (params ?? functionDef?.params ?? []).length > 0;
+  return isPublic && kind !== "setter" && (params ?? functionDef?.params ?? []).some(isOptions);
 }
 
 /**
- * Returns names such as "connect", "new Clerk" and "Clerk.put", inherited methods included. `owners` names the
- * functions, classes and interfaces to list. `modules` must declare them and their bases.
+ * Returns names such as "connect", "new Clerk" and "Clerk.put", for all that `modules` export, inherited methods included.
  */
-export async function publicFunctions(modules: readonly string[], owners: readonly string[]): Promise<string[]> {
-  const args = ["doc", "--json", ...modules];
+export async function functionsWithOptions(modules: readonly string[]): Promise<string[]> {
+  const args = ["doc", "--json", ...await configFlags(), ...modules];
   const { stdout } = await new Deno.Command(Deno.execPath(), { args, cwd: root, stderr: "inherit" }).output();
   const nodes: Record<string, { symbols: DocSymbol[] }> = JSON.parse(new TextDecoder().decode(stdout)).nodes;
   const symbols = Map.groupBy(Object.values(nodes).flatMap((node) => node.symbols), ({ name }) => name);
@@ -48,9 +61,9 @@ export async function publicFunctions(modules: readonly string[], owners: readon
     const names = typeof bases === "string" ? [bases] : bases.map(({ value }) => value?.typeName ?? "");
     return [...methods, ...names.flatMap(definitionsOf).flatMap(methodsOf)];
   };
-  const names = owners.flatMap((owner) =>
+  const names = [...symbols.keys()].flatMap((owner) =>
     definitionsOf(owner).flatMap((definition) => [
-      ...definition.params?.length ? [owner] : [],
+      ...definition.params?.some(isOptions) ? [owner] : [],
       ...definition.constructors?.some(isListed) ? [`new ${owner}`] : [],
       ...methodsOf(definition).filter(isListed).map(({ name }) => `${owner}.${name}`),
     ])

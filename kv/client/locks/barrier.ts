@@ -16,12 +16,13 @@
  */
 import { assertClerk, checks } from "../checks.ts";
 import type { Clerk } from "../clerk.ts";
-import { ClerkError } from "../errors.ts";
+import { ClerkError, invalidArgument } from "../errors.ts";
 import type { CallOptions } from "../options.ts";
 import { poll } from "../shared_time.ts";
 import { key as keyLimits } from "../../operations/operation.ts";
 import { textProblem } from "../../../raft/common/encoding/fields.ts";
 import { quote } from "../../../raft/common/encoding/truncate.ts";
+import { refuseOptions } from "../../../raft/common/arguments.ts";
 
 /** Timeout, in milliseconds, for deleting the participant's key after {@link Barrier.enter} has failed. */
 const withdrawTimeoutMs = 5_000;
@@ -62,6 +63,7 @@ export class Barrier {
 
   /** Creates a participant of the barrier `name`. The barrier opens when `participants` participants have entered. */
   constructor(clerk: Clerk, name: string, participants: number) {
+    refuseOptions("new Barrier()", arguments[3], invalidArgument);
     assertClerk("new Barrier()", clerk);
     const problem = textProblem(name, { ...keyLimits, name: "the name" });
     if (problem !== null) throw new ClerkError("invalid", `Cannot create a barrier: ${problem}`);

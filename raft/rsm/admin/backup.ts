@@ -17,7 +17,7 @@ import type { Network } from "../../common/ports/network.ts";
 import { networkWith } from "../../common/platform/tls_network.ts";
 import { isError } from "../../common/errors/errors.ts";
 import { realPlatform } from "../../server/open.ts";
-import { validateNodeOptions } from "../../server/options.ts";
+import { invalidNodeOption, validateNodeOptions } from "../../server/options.ts";
 import type { Platform } from "../../server/platform.ts";
 import { isNodeFile, restoringName } from "../../storage/file_names.ts";
 import type { ServiceClientOptions } from "../service/client/contracts/options.ts";
@@ -25,6 +25,7 @@ import { FetchError, fetchView } from "../service/client/view_fetch.ts";
 import { sequenceAfterLoss } from "../service/sequence.ts";
 import { withSequenceGap } from "../service/session_snapshot.ts";
 import { realDisk } from "./disk.ts";
+import { OptionsCheck, tlsKind } from "../../common/arguments.ts";
 
 export { backupIn, clusterIdOfBackup, type HeldBackup, holdBackup, openBackup, syncNameOf } from "../../backup/file.ts";
 export { type Backup, BackupError, type BackupInfo, layerOf, type SavedState };
@@ -40,6 +41,14 @@ export interface SaveBackupOptions extends Pick<ServiceClientOptions, "clusterNa
   readonly onProgress?: (bytes: number) => void;
 }
 
+const saveCheck = new OptionsCheck<SaveBackupOptions>(TypeError, {
+  clusterName: "string",
+  tls: tlsKind,
+  token: "string",
+  signal: "signal",
+  onProgress: "function",
+});
+
 /**
  * Saves a point-in-time copy of a running cluster's state to the file `path`. If that file exists, it is overwritten.
  * Works for any replicated state machine. `addresses` are the `HOST:PORT` addresses of nodes of the cluster. The state
@@ -50,7 +59,7 @@ export function saveBackup(
   addresses: readonly string[],
   options: SaveBackupOptions = {},
 ): Promise<BackupInfo & { readonly node: string }> {
-  return saveBackupOver(realPlatform.network, path, addresses, options);
+  return saveCheck.rejection("saveBackup()", options) ?? saveBackupOver(realPlatform.network, path, addresses, options);
 }
 
 /** Like {@link saveBackup}, but reaches the nodes over `network`. */
@@ -103,11 +112,20 @@ export interface RestoreOptions {
   readonly platform?: Platform;
 }
 
+const restoreCheck = new OptionsCheck<RestoreOptions>(invalidNodeOption, {
+  id: "unchecked",
+  peers: "unchecked",
+  dataDir: "unchecked",
+  clusterName: "unchecked",
+  platform: "object",
+});
+
 /**
  * Creates the data directory of a new cluster's first node. On failure it throws a {@link BackupError} and changes
  * nothing.
  */
 export async function restoreBackup({ info, chunks }: Backup, options: RestoreOptions): Promise<void> {
+  restoreCheck.assert("restoreBackup()", options);
   const { id, peers, dataDir, clusterName = "balsa", platform = realDisk } = options;
   validateNodeOptions({ ...options, listen: "127.0.0.1:0" });
   const { random, clock } = platform;

@@ -62,7 +62,10 @@ export function restore({ backup }: Deployment, machine: Machine, id: string): P
   machine.moveAside();
   const fitsUsualSettings = machine.name === "n1" && id === "n1";
   if (!fitsUsualSettings) machine.overrideSettings(separateSettings(machine, id));
-  return machine.command((platform) => restoreBackup(backup, asFirstNode(machine, platform)));
+  return machine.command((platform) => {
+    const { listen: _listen, ...options } = asFirstNode(machine, platform);
+    return restoreBackup(backup, options);
+  });
 }
 
 /** Returns settings that name no other machine. In place of several `peers`, they have one that does not exist. */

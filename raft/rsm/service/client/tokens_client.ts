@@ -11,7 +11,7 @@ import { CallError } from "./contracts/call_error.ts";
 import { ServiceClient } from "./client.ts";
 import {
   invalidCall,
-  serviceCallKinds,
+  serviceCallCheck,
   type ServiceCallOptions,
   serviceClientCheck,
   type ServiceClientOptions,
@@ -41,9 +41,8 @@ export const tokensProtocol: Protocol<TokenCommand, TokensResult, never, never> 
 /** Options of a {@link TokensClient}; all have defaults. */
 export type TokensClientOptions = Partial<Omit<ServiceClientOptions, "sessions" | "explain">>;
 
-const callCheck = new OptionsCheck<ServiceCallOptions>(invalidCall, serviceCallKinds, { ignored: ["consistency"] });
-
-const tokenKind = new OptionsCheck<Token>(
+/** The kind of the description of an access token. */
+export const tokenKind: OptionsCheck<Token> = new OptionsCheck<Token>(
   invalidCall,
   { name: "string", read: "boolean", write: "boolean", admin: "boolean", prefix: "string" },
   { required: ["name"], rejected: { ttlMs: "a token does not expire; remove it when it is no longer needed" } },
@@ -89,6 +88,7 @@ export class TokensClient implements AsyncDisposable {
       network: options.network ?? realNetwork,
       sessions: false,
       sendsTokenCommands: true,
+      isWrapped: true,
     });
     this.#addresses = [...addresses];
   }
@@ -99,7 +99,7 @@ export class TokensClient implements AsyncDisposable {
    * `secret` holds the string.
    */
   async add(token: Token, options: ServiceCallOptions = {}): Promise<string> {
-    callCheck.assert("add()", options, { token: [token, tokenKind] });
+    serviceCallCheck.assert("add()", options, { token: [token, tokenKind] });
     const attempt = `Cannot add the token ${quote(token.name)}`;
     // A caller without type checks may omit members. A forgotten prefix must not grant access to all keys.
     const { name, read = false, write = false, admin = false, prefix = null } = token;
@@ -133,13 +133,13 @@ export class TokensClient implements AsyncDisposable {
    * connections.
    */
   async remove(name: string, options: ServiceCallOptions = {}): Promise<readonly Token[]> {
-    callCheck.assert("remove()", options, { name: [name, "string"] });
+    serviceCallCheck.assert("remove()", options, { name: [name, "string"] });
     return await this.#execute(`Cannot remove the token ${quote(name)}`, { kind: "remove", name }, options);
   }
 
   /** Returns the tokens in the order in which they were added. */
   async list(options: ServiceCallOptions = {}): Promise<readonly Token[]> {
-    callCheck.assert("list()", options);
+    serviceCallCheck.assert("list()", options);
     return await this.#execute("Cannot list the tokens", { kind: "list" }, options);
   }
 
