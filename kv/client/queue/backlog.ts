@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { pause, type WorkerContext } from "./context.ts";
+import { backgroundRead, pause, type WorkerContext } from "./context.ts";
 import type { Marker } from "./layout.ts";
 import type { Peers } from "./peers.ts";
 import { maxPageKeys } from "../../limits.ts";
@@ -85,7 +85,7 @@ export class Backlog {
   async read(isExcluded: (job: Marker) => boolean): Promise<boolean> {
     const { clerk, keys, settings } = this.#context;
     const limit = Math.min(this.#peers.count * Math.max(jobsPerSlot * settings.concurrency, minShareJobs), maxPageKeys);
-    const options = { limit, signal: this.#signal, timeoutMs: Infinity };
+    const options = { limit, signal: this.#signal, ...backgroundRead };
     this.#dueBound = keys.dueBound(clerk.clock.wallMs());
     const [ready, due] = await Promise.all([
       clerk.range({ ...options, prefix: keys.lane("ready") }),
@@ -105,7 +105,7 @@ export class Backlog {
     const { clerk, keys } = this.#context;
     const { clock } = clerk;
     if (!this.#isWatching) void this.#watch();
-    const options = { limit: 1, signal: this.#signal, timeoutMs: Infinity };
+    const options = { limit: 1, signal: this.#signal, ...backgroundRead };
     const { entries: [next] } = await clerk.keys({ ...options, prefix: keys.lane("later"), from: this.#dueBound });
     const stamp = next === undefined ? 0 : keys.stampOf(next.key);
     const dueInMs = stamp === 0 ? Infinity : Math.floor(stamp / 1000) - clock.wallMs();
