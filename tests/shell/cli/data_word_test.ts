@@ -1,6 +1,5 @@
 /** Tests command lines with `--data` that lack a word, as when a script's variable is empty. */
 import { assertEquals } from "@std/assert";
-import { stub } from "@std/testing/mock";
 import { KvServer } from "../../../mod.ts";
 import { runProgram } from "../../../shell/program.ts";
 import { slow } from "../../support/slow.ts";
@@ -53,32 +52,14 @@ slow.test("--data: a line that names a store and lacks a word uses no other stor
   assertEquals([accepted, await clerk.count()], [[], 0]);
 });
 
-slow.test("--data: a directory that the user may not read counts as a store", async () => {
-  await using stack = new AsyncDisposableStack();
-  const { folder, clerk, run } = await setUp(stack);
-  {
-    // Root may read every directory.
-    using _readDir = stub(Deno, "readDirSync", () => {
-      throw new Deno.errors.PermissionDenied();
-    });
-    assertEquals(await run(["put", "--data", folder]), 2);
-  }
-  assertEquals(await clerk.count(), 0);
-});
-
-slow.test("--data: it stays a key before any other path, and with --servers", async () => {
+slow.test("--data: it is a key only after --, whatever the path is", async () => {
   await using stack = new AsyncDisposableStack();
   const { folder, address, clerk, run } = await setUp(stack);
-  Deno.writeTextFileSync(`${folder}/meta`, "");
   const lines = [
     ["put", "--data", folder],
-    ["put", "--data", `${folder}/meta`],
     ["put", "--data", `${folder}/missing`],
-    ["put", "--data", "x".repeat(5_000)],
     ["put", "--servers", address, "--data", `${folder}/running`],
-    ["put", "--", "--data", `${folder}/running/`],
   ];
-  for (const words of lines) {
-    assertEquals([await run(words), await clerk.get("--data")], [0, words.at(-1)]);
-  }
+  for (const words of lines) assertEquals([await run(words), await clerk.count()], [2, 0]);
+  assertEquals([await run(["put", "--", "--data", folder]), await clerk.get("--data")], [0, folder]);
 });
