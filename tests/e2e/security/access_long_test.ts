@@ -18,7 +18,7 @@ Deno.test("access: over TLS, a call whose token lacks the required right gets a 
   const balsa = async (token: string, ...words: string[]): Promise<{ code: number; result: string; note: string }> => {
     const output = new RecordedOutput();
     const flags = { servers: nodes.addresses.join(","), "tls-cert": tls.cert, "tls-key": tls.key, "tls-ca": tls.ca };
-    const all = [...words, ...Object.entries({ ...flags, timeout: "30000" }).map((pair) => `--${pair.join("=")}`)];
+    const all = [...words, ...Object.entries({ ...flags, timeout: "30s" }).map((pair) => `--${pair.join("=")}`)];
     const variable = (name: string): string | undefined => name === "BALSA_TOKEN" ? token : undefined;
     const code = await runProgram(all, output, { variable, readFile: () => "" });
     return { code, result: output.results.join("\n"), note: output.notes.join("\n") };
