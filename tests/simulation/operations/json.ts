@@ -13,13 +13,13 @@ export async function jsonCalls(client: Client): Promise<void> {
   const key = args.ownKey();
   const record = { id: client.unique() };
   await execute(client, { kind: "put", key, value: JSON.stringify(record) });
-  const first = { prefix, from: key, limit: 1 };
+  const selection = { prefix, from: key };
   await using watch = clerk.watchJson({ key }, { snapshot: "first" });
   const found = await Promise.all([
     clerk.getWithVersionJson(key),
     clerk.getManyJson([key]).then(([result]) => result),
-    clerk.rangeJson(first).then(({ entries }) => entries[0]),
-    clerk.scanJson(first).next().then(({ value }) => value),
+    clerk.rangeJson({ ...selection, limit: 1 }).then(({ entries }) => entries[0]),
+    clerk.scanJson({ ...selection, pageSize: 1 }).next().then(({ value }) => value),
     watch.next().then(({ value: event }) => event?.kind === "snapshot" ? event.entries[0] : undefined),
   ]);
   for (const result of found) {
