@@ -155,7 +155,8 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
   const issued = await stage.nextNumber(world);
   const uninformed = await world.witness();
   await using running = world.clerk();
-  const lease = await running.lease({ ttlMs: 600_000 });
+  // Its holder notices at the next renewal, after a third of this time.
+  const lease = await running.lease({ ttlMs: 15_000 });
   await stage.step("a put", running.put("key", "old", { lease: lease.id }));
   const lock = await stage.step("a lock", running.acquireLock("held", 600_000));
   const [follower, watch] = [running.follow("key"), running.watch({ prefix: "" })];
@@ -174,6 +175,7 @@ export async function rebuildUnderClients(stage: Stage): Promise<void> {
     "the outcome of a write in flight is not reported as unknown",
   );
   await stage.until("a lease of the old store is reported lost", () => lease.signal.aborted);
+  expect(String(lease.signal.reason).includes("restart the client"), `a lease is lost with: ${lease.signal.reason}`);
   const token = lock.kind === "acquired" ? lock.token : 0;
   const calls = {
     "a watch": watched,
