@@ -71,7 +71,7 @@ Deno.test("selections: an adapter without a prefix clears nothing", async () => 
     clear(done: unknown): void;
   };
   const clears = [
-    async () => await unstorageDriver(clerk, options).clear(),
+    () => (unstorageDriver(clerk, options) as unknown as { clear(): Promise<unknown> }).clear(),
     () => new Promise((resolve, reject) => sessions.clear((error: unknown) => error ? reject(error) : resolve(null))),
   ];
   for (const clear of clears) await assertRejects(clear, TypeError, "give it a prefix");
