@@ -7,6 +7,7 @@ import type { Metrics } from "../cells.ts";
 import { addresses, Cluster, type Library, nodes } from "../cluster.ts";
 import { type Call, Load } from "../load.ts";
 import type { Scenario } from "./scenarios.ts";
+import { unordered } from "../../support/unordered.ts";
 
 type Clerk = InstanceType<Library["Clerk"]>;
 
@@ -61,7 +62,8 @@ function applyBottleneck(cluster: Cluster, scenario: Scenario): void {
 export function measureNearCapacity(trial: Trial, scenario: Scenario): Promise<Metrics> {
   const { valueBytes, putsPerSecond, fsync, imported = 0 } = scenario;
   return withClerks(trial, scenario, async (cluster, clerks) => {
-    const importer = await connect(cluster, "importer", 10_000);
+    const importer = unordered(await connect(cluster, "importer", 10_000));
+    clerks.forEach(unordered);
     // With requests always in progress, nobody can measure the new latency on an idle node.
     if (fsync) cluster.setFsync(40);
     const load = new Load(cluster, []);

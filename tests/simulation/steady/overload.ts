@@ -6,6 +6,7 @@
 import { type Clerk, ClerkError } from "../../../kv/mod.ts";
 import { Violation } from "../checks/violation.ts";
 import type { SteadyCase, SteadyWorld } from "./world.ts";
+import { unordered } from "../../support/unordered.ts";
 
 const value = "x".repeat(8_000);
 /** The puts per second that the links between the nodes can carry. */
@@ -17,7 +18,7 @@ export const overload: SteadyCase = {
   thresholds: { "window.initial": 128 * 1024, "client.bytesPerBatch": 16 * 1024 },
   async run(world) {
     // A burst that takes three quarters of its timeout succeeds.
-    const importer = world.cluster.client("importer", { timeoutMs: 2_000 });
+    const importer = unordered(world.cluster.client("importer", { timeoutMs: 2_000 }));
     const burst = Array.from({ length: 1.5 * capacity }, (_, n) => importer.put(`import/${n % 10}`, value));
     const failed = (await Promise.allSettled(burst)).filter(({ status }) => status === "rejected").length;
     if (failed > 0) throw new Violation("cost", `${failed} calls of a burst that fits its timeout have failed`);

@@ -2,6 +2,7 @@
 import { assertEquals, assertLess } from "@std/assert";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
+import { unordered } from "../../../support/unordered.ts";
 
 const names = ["n1", "n2", "n3"];
 const large = new Uint8Array(100_000);
@@ -37,14 +38,14 @@ function test(name: string, body: (cluster: KvCluster, simulation: Simulation) =
 }
 
 test("no put fails when the disks take most of its timeout", async (cluster, simulation) => {
-  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  const clerk = unordered(cluster.client("client", { timeoutMs: 1_000 }));
   await clerk.put("k", "");
   setFsync(simulation, 400);
   await times(600, (n) => simulation.sleep(10 * n).then(() => clerk.put("k", large.subarray(0, 8_000))));
 });
 
 test("no put fails when the disks slow down while the leader is never idle", async (cluster, simulation) => {
-  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  const clerk = unordered(cluster.client("client", { timeoutMs: 1_000 }));
   await clerk.put("k", "");
   setFsync(simulation, 20);
   simulation.clock.after(1_500, () => setFsync(simulation, 200));
@@ -52,7 +53,7 @@ test("no put fails when the disks slow down while the leader is never idle", asy
 });
 
 test("no backlog builds up when the disks become so slow that the window fills", async (cluster, simulation) => {
-  const clerk = cluster.client();
+  const clerk = unordered(cluster.client());
   setFsync(simulation, 40);
   simulation.clock.after(1_000, () => setFsync(simulation, 450));
   await times(300, async (n) => {
@@ -64,7 +65,7 @@ test("no backlog builds up when the disks become so slow that the window fills",
 });
 
 test("a stall neither blocks a writer's reads, nor reorders another client's writes", async (cluster, simulation) => {
-  const [importer, clerk] = [cluster.client(), cluster.client()];
+  const [importer, clerk] = [unordered(cluster.client()), unordered(cluster.client())];
   await Promise.all([importer.put("k", ""), clerk.put("k", "")]);
   setFsync(simulation, 1_500);
   const puts = times(12, () => importer.put("large", large));
@@ -76,7 +77,7 @@ test("a stall neither blocks a writer's reads, nor reorders another client's wri
 });
 
 test("the failures of a worker pool end soon after a stall", async (cluster, simulation) => {
-  const clerk = cluster.client("client", { timeoutMs: 2_000 });
+  const clerk = unordered(cluster.client("client", { timeoutMs: 2_000 }));
   setBandwidth(simulation, 500_000);
   let [failures, isOver] = [0, false];
   const pool = times(100, async () => {
@@ -96,7 +97,7 @@ test("the failures of a worker pool end soon after a stall", async (cluster, sim
 test("clients that wait for their turn for many seconds upload their puts once", async (cluster, simulation) => {
   // Only queued requests get progress notices, so the first window must take less than the 2 s of silence allowed.
   setBandwidth(simulation, 1_000_000);
-  const clerks = Array.from({ length: 200 }, () => cluster.client());
+  const clerks = Array.from({ length: 200 }, () => unordered(cluster.client()));
   await Promise.all(clerks.map((clerk) => clerk.put("k", "")));
   const before = simulation.network.counters.bytes;
   await Promise.all(clerks.map((clerk) => clerk.put("k", large.subarray(0, 32_000))));
@@ -105,7 +106,7 @@ test("clients that wait for their turn for many seconds upload their puts once",
 });
 
 test("a distant client's burst succeeds soon after one late reply", async (cluster, simulation) => {
-  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  const clerk = unordered(cluster.client("client", { timeoutMs: 1_000 }));
   await clerk.put("k", "");
   await times(100, async (n) => {
     await simulation.sleep(20 * n);
@@ -116,7 +117,7 @@ test("a distant client's burst succeeds soon after one late reply", async (clust
 });
 
 test("between distant nodes, a stale read does not make a hurried read fail", async (cluster, simulation) => {
-  const clerk = cluster.client("client", { timeoutMs: 1_000 });
+  const clerk = unordered(cluster.client("client", { timeoutMs: 1_000 }));
   await clerk.put("k", "");
   setLatency(simulation, names, 100);
   await Promise.all([
@@ -129,8 +130,8 @@ test("between distant nodes, a stale read does not make a hurried read fail", as
 });
 
 test("a put with a short timeout gets its turn among imports", async (cluster, simulation) => {
-  const clerk = cluster.client();
-  const importers = Array.from({ length: 6 }, () => cluster.client());
+  const clerk = unordered(cluster.client());
+  const importers = Array.from({ length: 6 }, () => unordered(cluster.client()));
   setFsync(simulation, 40);
   await Promise.all([clerk, ...importers].map((client) => client.put("k", "")));
   await Promise.all([

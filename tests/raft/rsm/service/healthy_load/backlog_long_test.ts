@@ -4,6 +4,7 @@ import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import type { Disks } from "./cells.ts";
 import { applyConditions } from "./run.ts";
+import { unordered } from "../../../../support/unordered.ts";
 
 async function onDisks(disks: Disks, test: (cluster: KvCluster) => Promise<void>): Promise<void> {
   using simulation = new Simulation({ seed: 1, network: { framing: false, fragmentProbability: 0 } });
@@ -31,7 +32,7 @@ for (const bytesPerMs of [400, 2_000]) {
   Deno.test(`backlog: disks of ${bytesPerMs} kB/s keep their throughput and a lock at three times that load`, async () => {
     await onDisks({ kind: "throttled", ms: 10, bytesPerMs }, async (cluster) => {
       const { simulation } = cluster;
-      const clerks = Array.from({ length: 8 }, () => cluster.client());
+      const clerks = Array.from({ length: 8 }, () => unordered(cluster.client()));
       await Promise.all(clerks.map((clerk) => clerk.put("key", "")));
       const lock = await cluster.client("holder").lock("lock");
       const value = new Uint8Array(40_000);
@@ -57,7 +58,7 @@ for (const [bytesPerMs, leaseMs] of [[400, 10_000], [1_000, 5_000], [2_000, 3_00
   Deno.test(`backlog: a sudden burst on disks of ${bytesPerMs} kB/s keeps a lock of ${leaseMs} ms`, async () => {
     await onDisks({ kind: "throttled", ms: 10, bytesPerMs }, async (cluster) => {
       const { simulation } = cluster;
-      const clerk = cluster.client();
+      const clerk = unordered(cluster.client());
       await clerk.put("key", "");
       const lock = await cluster.client("holder").lock("lock", { leaseMs });
       const value = new Uint8Array(50_000);

@@ -22,7 +22,7 @@ const clients = {
   async "a Clerk"(simulation, platform) {
     const clerk = new Clerk([listen], platform);
     await KvServer.start(nodeOn(simulation));
-    return () => clerk.increment("n");
+    return (key = "n") => clerk.increment(key);
   },
   async "a ShardClerk"(simulation, platform) {
     const controllers = ["127.0.0.1:7002"];
@@ -93,7 +93,9 @@ Deno.test("batches: a call waits for the other events, but not for the reply to 
   await simulation.run(async () => {
     const call = await clients["a Clerk"](simulation, simulation.process("client").start());
     await call();
-    const endsMs = await Promise.all([1, 2].map((ms) => simulation.sleep(ms).then(call).then(() => simulation.nowMs)));
+    const endsMs = await Promise.all(
+      [1, 2].map((ms) => simulation.sleep(ms).then(() => call(`key ${ms}`)).then(() => simulation.nowMs)),
+    );
     assertLess(endsMs[1] - endsMs[0], 10);
   });
 });
