@@ -48,6 +48,19 @@ Deno.test("call order: a place is blocked exactly while an earlier one conflicts
   assert(order.isIdle);
 });
 
+Deno.test("call order: a range does not visit every key of a burst of writes", () => {
+  const order = new CallOrder();
+  for (let at = 0; at < 1_000; at++) order.take([new Claim("write", "key", `k${at}`)]);
+  for (const [from, until] of [["", undefined], ["k0", "k1"]] as const) {
+    let visits = 0;
+    const range = new Claim("read", "range", from, until);
+    range.contains = (key) => ++visits > 0 && Claim.prototype.contains.call(range, key);
+    using place = order.take([range]);
+    assert(order.blockerOf(place, () => ++visits < 0) !== null);
+    assert(visits < 10, `${visits} visits from "${from}"`);
+  }
+});
+
 Deno.test("call order: each call of a burst searches for its blocker only a few times", () => {
   const count = 6_000;
   const bursts: Record<string, (at: number) => Claim> = {
