@@ -157,6 +157,8 @@ const backlogs: Record<string, (bench: Bench) => Promise<void>> = {
     const { cluster } = bench.app;
     await bench.write(2);
     await cluster.start("n4", { ...snapshotting, join: cluster.addresses });
+    // As after a partition: the new node must not get all entries before its snapshot begins.
+    bench.simulation.network.setLinkBandwidth(cluster.leader()!, "n4", 20_000_000);
     const operator = new MembersClient(cluster.addresses, cluster.platform("operator"));
     await operator.add("n4", cluster.address("n4"));
     await bench.settle("n4");
