@@ -166,11 +166,12 @@ export class CallOrder {
 
   /** Whether a query waits for a place, directly or behind other calls. */
   holdsBackQuery(place: Place): boolean {
-    const reached = [place.parent ?? place];
+    // A call is reached through each of its steps.
+    const reached = new Set([place.parent ?? place]);
     for (const { waiters } of reached) {
       for (const waiter of waiters ?? []) {
         if (waiter.occupant?.isQuery) return true;
-        reached.push(waiter.parent ?? waiter);
+        reached.add(waiter.parent ?? waiter);
       }
     }
     return false;

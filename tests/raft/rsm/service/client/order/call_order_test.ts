@@ -90,3 +90,42 @@ Deno.test("call order: each call of a burst searches for its blocker only a few 
     assert(searches <= 2 * count, `${name}: ${searches} searches`);
   }
 });
+
+Deno.test("call order: a range that reads visits no key of a burst of reads", () => {
+  const order = new CallOrder();
+  let visits = 0;
+  order.take([new Claim("write", "key", "other")]);
+  for (let at = 0; at < 1_000; at++) {
+    const get = () => {
+      visits++;
+      return "get";
+    };
+    order.take([Object.defineProperty(new Claim("get", "key", `k${at}`), "access", { get })]);
+  }
+  visits = 0;
+  const place = order.take([new Claim("read", "range", "k", "l")]);
+  assertEquals([place.isClear, order.nearestWrittenKey(place, false), visits], [true, null, 0]);
+});
+
+Deno.test("call order: the search for a waiting query visits a call of many steps once", () => {
+  const order = new CallOrder();
+  const first = order.take([new Claim("write", "key", "k")]);
+  let visits = 0;
+  const occupant = {
+    get isQuery(): boolean {
+      visits++;
+      return false;
+    },
+    wake(): void {},
+  };
+  for (let call = 0, blocker = first; call < 5; call++) {
+    const whole = order.take([new Claim("write", "range", "")]);
+    for (let shard = 0; shard < 4; shard++) {
+      const step = order.placeWithin(whole) as Place;
+      step.occupant = occupant;
+      order.wait(step, blocker);
+    }
+    blocker = whole;
+  }
+  assertEquals([order.holdsBackQuery(first), visits], [false, 20]);
+});
