@@ -26,13 +26,14 @@ function withoutLiterals(code: string): string {
  */
 export function assignedVariable(command: string): string | null {
   const source = withoutLiterals(command);
-  const [, names = ""] = /^[^(]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
+  // In `state => f({ id })`, the first parenthesis follows the arrow, and holds no parameters.
+  const [, names = ""] = /^[^(=]*\(\s*\{([^{}]*)\}/.exec(source) ?? [];
   for (const part of names.split(",")) {
     const [, key = "", variable = key] = /^\s*([\w$]+)\s*(?::\s*([\w$]+))?/.exec(part) ?? [];
     // A minifier gives variables short names, and may reuse them.
     const isMinified = variable !== key && variable.length <= 2;
     if (key === "" || isMinified) continue;
-    const name = `(?<![.#\\w$])${variable.replaceAll("$", "\\$")}(?![\\w$])`;
+    const name = `(?<![#\\w$]|\\.\\s*)${variable.replaceAll("$", "\\$")}(?![\\w$])`;
     const body = source.slice(source.indexOf("}") + 1);
     if (isAssigned(name, body) && !mayBeRedeclared(name, body)) return key;
   }

@@ -239,6 +239,9 @@ Deno.test("replicate: a command that assigns to a destructured variable instead 
     "({ id }) => list.map(function (id = 1) { return id; })",
     "({ id }, url) => /[?&]id=(.*)/.test(url) && id",
     "({visits:e},t)=>(e=e.get(t),e+1)",
+    "state => { let id = 0; state.log.push({ id }); id++; }",
+    "async s=>{let sum=0;s.log.push({total:sum}),sum+=1}",
+    "({ id }, order) => { order.\n  id = id; }",
   ];
   for (const source of doubtful) assertEquals(assignedVariable(source), null, source);
   assertEquals(assignedVariable("({ id }) => { const next = id + 1; if (id > 0) { id = next; } }"), "id");
