@@ -129,6 +129,10 @@ Deno.test("settings: a misspelt variable is refused, and unrelated ones are igno
     "BALSA_SERVICE_HOST",
     "BALSA_HOME_PAGE",
     "BALSA_TOKEN",
+    "BALSA_IP",
+    "BALSA_PID",
+    "BALSA_APP",
+    "BALSA_SERVERS_EU",
     "PATH",
     "BALSA_SERVRS",
   ];
