@@ -111,3 +111,7 @@ Deno.test("only a session may hold a Buffer or a function", () => {
   assertEquals(sessionToJson({ challenge, save() {} }), '{"challenge":{"type":"Buffer","data":[97]}}');
   assertThrows(() => toJson("k", { challenge }), ClerkError, '"challenge" is an instance of Buffer');
 });
+
+Deno.test("a session's array may hold undefined, such as a header that a request lacks", () => {
+  assertEquals(sessionToJson({ referrers: ["/", undefined] }), '{"referrers":["/",null]}');
+});
