@@ -42,6 +42,7 @@ async function assertSelections(clerk: Client): Promise<void> {
   }
 
   await assertInvalid(() => clerk.scan({ limit: 1 } as never).next(), '"pageSize"');
+  await assertInvalid(() => clerk.scan({ pageSize: 0 }).next(), "pageSize is 0");
   await assertInvalid(() => clerk.scanJson({ limit: 1 } as never).next(), '"pageSize"');
   assertEquals(await Array.fromAsync(clerk.scan({ pageSize: 1 }), ({ key }) => key), keys);
 
