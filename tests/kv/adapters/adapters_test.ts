@@ -16,6 +16,30 @@ Deno.test("unstorageDriver: getItem() returns a string, also for bytes", async (
   assertEquals(await Promise.all(["text", "bytes", "none"].map((key) => driver.getItem(key))), ["é", "é", null]);
 });
 
+Deno.test("sessionStore: a session that was loaded or saved is updated, but not saved again after a logout", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const sessionOf = (id: string) => Object.defineProperties({ visits: 0 }, { id: { value: id }, req: { value: {} } });
+  class Store {
+    createSession({ sessionID }: { sessionID: string }): object {
+      return sessionOf(sessionID);
+    }
+  }
+  const store = Object(sessionStore(clerk, { Store }));
+  await store.set("loaded", {});
+  const loaded = store.createSession({ sessionID: "loaded" }, {});
+  const saved = sessionOf("saved");
+  await store.set("saved", saved);
+  for (const session of [loaded, saved]) {
+    session.visits++;
+    await store.set(session.id, session);
+    assertEquals(await store.get(session.id), { visits: 1 });
+    await store.destroy(session.id);
+    await store.set(session.id, session);
+    assertEquals(await store.get(session.id), null, session.id);
+  }
+});
+
 slow.test("oncePerTick: early and late instances run a tick once, and a failed claim skips it", async () => {
   let nowMs = 59_700;
   await using server = await KvServer.inMemory({ clock: { ...realClock, wallMs: () => nowMs } });
