@@ -129,3 +129,12 @@ Deno.test("call order: the search for a waiting query visits a call of many step
   }
   assertEquals([order.holdsBackQuery(first), visits], [false, 20]);
 });
+
+Deno.test("call order: beyond 1,024 ranges, calls on any key wait until a range has ended", () => {
+  const order = new CallOrder();
+  const ranges = Array.from({ length: 1_024 }, () => order.take([new Claim("read", "range", "a", "b")]));
+  const write = order.take([new Claim("write", "key", "other")]);
+  assertEquals([ranges.at(-1)?.isClear, write.isClear], [true, false]);
+  ranges[0]?.[Symbol.dispose]();
+  assert(write.isClear);
+});

@@ -1,6 +1,9 @@
 /** Clients whose addresses are malformed, or belong to an HTTP server. */
 import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { Clerk, ClerkError, KvServer, MembersClient, MembersError, ShardClerk } from "../../../../../../mod.ts";
+import { WrongAddresses } from "../../../../../../raft/rsm/service/client/servers/wrong_addresses.ts";
+import type { HelloReply } from "../../../../../../raft/wire/hello.ts";
+import { RpcConnectError } from "../../../../../../raft/wire/rpc_client.ts";
 import { captureWarnings } from "../../../../../support/warnings.ts";
 import { inWorld } from "../../../../../kv/shards/in_world.ts";
 
@@ -58,3 +61,11 @@ Deno.test("a ShardClerk warns about a wrong controller address, and about nothin
     for (const key of "abcdefgh") await clerk.put(key, "1");
     assertEquals(warnings.lines.map((line) => /"[^"]*"/.exec(line)?.[0]), ['"controller"']);
   }));
+
+Deno.test("an address whose foreign node has stopped is not wrong, because the right node may start there", () => {
+  const wrong = new WrongAddresses(["a:1", "b:1"]);
+  const foreign = new RpcConnectError("unreachable", "foreign", false, { clusterId: "other" } as HelloReply);
+  const down = new RpcConnectError("unreachable", "down");
+  const dials = [["a:1", foreign], ["a:1", down], ["b:1", foreign], ["a:1", foreign]] as const;
+  assertEquals(dials.map(([address, error]) => wrong.failed(address, error)), [null, null, null, "foreign"]);
+});
