@@ -91,6 +91,13 @@ slow.test("nodeFromEnv: needs no permission for the variables that it refuses", 
   assertEquals(new TextDecoder().decode(stdout), "data\n", new TextDecoder().decode(stderr));
 });
 
+Deno.test("nodeFromEnv: an error asks for no contacts if one of their variables is set", () => {
+  for (const contacts of [{}, { BALSA_JOIN: "", BALSA_PEERS: "n1=a:1" }]) {
+    const { message } = assertThrows(() => nodeFromEnv({ ...env, ...contacts, BALSA_ID: "" }), NodeOptionsError);
+    assertEquals(message, "Cannot start a node: set BALSA_ID in the environment");
+  }
+});
+
 Deno.test("nodeFromEnv: an error names the variable", () => {
   const invalid: readonly (readonly [Record<string, string>, string])[] = [
     [{ BALSA_ID: "", BALSA_DATA: "" }, "set BALSA_ID, BALSA_DATA in the environment"],
