@@ -71,7 +71,7 @@ export const shellCommand: Command<Output> = {
     "and `\\f`: write `\\u0008` and `\\u000c`, or use single quotes for a pattern.",
     "",
     "Flags can come first, as in `put --ttl 1h a b`. A key or a value that looks",
-    'like a flag needs quotes, or `--` before it: `put a "--json"`.',
+    "like a flag needs `--` before it: `put -- a --json`.",
   ],
   options: [...targetOptions, dataOption],
   // Each command has the whole timeout, however long the shell has waited for a node.
