@@ -12,7 +12,7 @@ Deno.test("unstorageDriver: getItem() returns a string, also for bytes", async (
   await using clerk = server.clerk();
   const driver = unstorageDriver(clerk);
   await driver.setItem("text", "é");
-  await driver.setItemRaw("bytes", new TextEncoder().encode("é"));
+  await Object(driver).setItemRaw("bytes", new TextEncoder().encode("é"));
   assertEquals(await Promise.all(["text", "bytes", "none"].map((key) => driver.getItem(key))), ["é", "é", null]);
 });
 
