@@ -106,7 +106,7 @@ Deno.test("monitor: the status counts each answered read and write, also within 
   await clerk.put("a", "1");
   await clerk.get("a");
   const before = server.status().calls ?? NaN;
-  await Promise.all([clerk.put("b", "1"), clerk.put("c", "1"), clerk.get("a"), clerk.get("b"), clerk.get("c")]);
+  await Promise.all([clerk.put("b", "1"), clerk.put("c", "1"), clerk.get("a"), clerk.get("d"), clerk.get("e")]);
   assertEquals(server.status().calls, before + 5);
 });
 
