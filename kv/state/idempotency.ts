@@ -32,6 +32,7 @@ export class IdempotencyTable {
   /** The earliest expiry time. It is cached, because it is read after every command. */
   #firstExpiryMs = Infinity;
   #memoryBytes = 0;
+  #replacedBytes = 0;
 
   /** Number of keys. */
   get size(): number {
@@ -41,6 +42,11 @@ export class IdempotencyTable {
   /** The memory of the table, which counts towards the store's quota. */
   get memoryBytes(): number {
     return this.#memoryBytes;
+  }
+
+  /** The memory of all records that have expired so far. A view may still keep them. */
+  get replacedBytes(): number {
+    return this.#replacedBytes;
   }
 
   /** The cluster time at which the leader should remove expired keys; Infinity if there are no keys. */
@@ -65,7 +71,9 @@ export class IdempotencyTable {
     if (nowMs < this.#firstExpiryMs) return 0;
     const records = this.#records;
     for (const key of records.due(expiries, nowMs, limit).map(keyOfExpiry)) {
-      this.#memoryBytes -= idempotencyMemory(key, records.get(results + key)?.length ?? 0);
+      const bytes = idempotencyMemory(key, records.get(results + key)?.length ?? 0);
+      this.#memoryBytes -= bytes;
+      this.#replacedBytes += bytes;
     }
     const count = forgetExpired(records, nowMs, limit);
     const [first] = records.records(expiries);

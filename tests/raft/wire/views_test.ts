@@ -5,6 +5,7 @@ import { type ViewChunk, Views } from "../../../raft/wire/views.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 
+const mebibyte = 2 ** 20;
 const chunk = new Uint8Array(256 * 1024);
 const client = { isOpen: true };
 const gone = "this server no longer holds this snapshot; start over";
@@ -97,4 +98,57 @@ Deno.test("views: the snapshots of closed connections make way, and those of ope
   idOf(await views.first(undefined, client));
   assertEquals(snapshots.held, 2);
   assertEquals(idOf(await views.next(kept, undefined)), kept);
+});
+
+/** The state takes 8 of 10 MiB, unless a test changes that. */
+function setUpFull() {
+  const [clock, state] = [new ManualClock(), { stateBytes: 8 * mebibyte, replacedBytes: 0, isRestoring: false }];
+  const views = new Views<string>({
+    clock,
+    random: { next: seededRandom(1) },
+    take: () => ({ header: new Uint8Array(), source: { chunks: endless, release() {} } }),
+    memory: { capacityBytes: 10 * mebibyte, measure: () => state, isRestoring: () => state.isRestoring },
+  });
+  const open = async () => idOf(await views.first(undefined, client));
+  const survives = async (view: number) => {
+    clock.advanceNow(100);
+    return "view" in await views.next(view, undefined);
+  };
+  return { state, open, survives };
+}
+
+Deno.test("views: if two do not fit together, only the one that keeps more ends", async () => {
+  const { state, open, survives } = setUpFull();
+  const older = await open();
+  state.replacedBytes += mebibyte;
+  const newer = await open();
+  assert(await survives(older));
+  state.replacedBytes += 0.75 * mebibyte;
+  assertEquals([await survives(older), await survives(newer)], [false, true]);
+});
+
+Deno.test("views: what a view has sent no longer counts", async () => {
+  const { state, open, survives } = setUpFull();
+  const view = await open();
+  for (let count = 0; count < 24; count++) assert(await survives(view));
+  state.replacedBytes += 8 * mebibyte;
+  assert(await survives(view));
+});
+
+Deno.test("views: a state above the capacity can be read while a little of it changes", async () => {
+  const { state, open, survives } = setUpFull();
+  state.stateBytes = 16 * mebibyte;
+  const view = await open();
+  state.replacedBytes += mebibyte;
+  assert(await survives(view));
+});
+
+Deno.test("views: a restore ends a view only if two states do not fit", async () => {
+  for (const mebibytes of [4, 8]) {
+    const { state, open, survives } = setUpFull();
+    state.stateBytes = mebibytes * mebibyte;
+    const view = await open();
+    Object.assign(state, { stateBytes: 0, isRestoring: true });
+    assertEquals(await survives(view), mebibytes === 4);
+  }
 });
