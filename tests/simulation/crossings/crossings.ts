@@ -85,7 +85,7 @@ class Crossings implements Scenario, Disposable {
     await store.within("the creation of the store", store.create());
     this.#nonVoters.watch();
     await this.#nonVoters.settle();
-    await store.within("the start of the watches", this.#watchers.open(this.#clerk(machines[0])));
+    await this.#openWatches();
     if (this.#random.chance(0.3)) await this.#checkIdleClients();
     await this.#check();
     const outage = (): Promise<void> => this.#round(() => this.#nonVoters.disturbDuring(() => this.#outages.run()));
@@ -104,6 +104,10 @@ class Crossings implements Scenario, Disposable {
     const clerk = this.#clerks.get(machine) ?? this.#store.clerk(machine);
     this.#clerks.set(machine, clerk);
     return clerk;
+  }
+
+  #openWatches(): Promise<void> {
+    return this.#store.within("the start of the watches", this.#watchers.open(this.#clerk(machines[0])));
   }
 
   /** Lets the clients work before, during and after a disturbance, and then runs the checks. */
@@ -141,15 +145,32 @@ class Crossings implements Scenario, Disposable {
     const store = this.#store;
     const random = this.#random;
     const copies = copyDirectories(store);
-    for (let left = random.pick([1, 2, 2, 3]); left > 0; left--) {
-      await this.#round(async () => {
-        for (const node of this.names) store.cluster.kill(node);
-        this.#writers.acceptLoss();
-        const copy = random.pick(copies);
-        this.#nonVoters.expectRecovery(copy.node);
-        await store.within("the recovery", continueFrom(store, copy, random));
-      });
+    const recover = async (): Promise<void> => {
+      for (const node of this.names) store.cluster.kill(node);
+      this.#writers.acceptLoss();
+      const copy = random.pick(copies);
+      this.#nonVoters.expectRecovery(copy.node);
+      await store.within("the recovery", continueFrom(store, copy, random));
+    };
+    const repeats = random.pick([0, 1, 1, 2]);
+    await this.#round(recover);
+    for (let repeat = 0; repeat < repeats; repeat++) {
+      // The next cluster does not descend from the last. A `ShardClerk` stays with its store, whose controller has
+      // survived. A `Clerk` would fail with "replaced", which `rebuilds/` checks.
+      if (store.plan.isSharded) await this.#round(recover);
+      else await this.#restartClientsAfter(recover);
     }
+  }
+
+  /** Stops the clients for a disturbance, and lets new ones work after it. */
+  async #restartClientsAfter(disturb: () => Promise<void>): Promise<void> {
+    await this.#store.within("the end of the watches", this.#watchers.close());
+    for (const clerk of this.#clerks.values()) await clerk.close();
+    this.#clerks.clear();
+    await this.#outages.closeClient();
+    await disturb();
+    await this.#openWatches();
+    await this.#round(() => Promise.resolve());
   }
 
   async #moveShards(): Promise<void> {

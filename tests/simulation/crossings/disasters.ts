@@ -1,6 +1,7 @@
 /**
  * All nodes are lost while the clients keep running, and the operator continues from an outdated copy of a directory.
- * The operator may then discard that cluster too, and continue from another copy of the same age.
+ * The operator may then discard that cluster too, and continue from another copy of the same age, which a `Clerk` does
+ * not follow.
  *
  * @module
  */

@@ -44,6 +44,12 @@ export class Outages implements Disposable {
     await this.#store.within(`a majority could serve ${when}, but a write`, this.#write());
   }
 
+  /** Closes the client that probes the service. The next probe creates another. */
+  async closeClient(): Promise<void> {
+    await this.#probe?.close();
+    this.#probe = null;
+  }
+
   /** Runs one outage, and heals it. */
   async run(): Promise<void> {
     const { simulation, cluster, plan, leader = preferredNode } = this.#store;

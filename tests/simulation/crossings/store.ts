@@ -95,10 +95,7 @@ export class Store {
   /** Returns a new client of the application, which runs on `machine`. */
   clerk(machine: string): AnyClerk {
     const options = this.#connection(machine, this.#appToken);
-    if (this.plan.isSharded) return new ShardClerk(this.#controllers, options);
-    // A client follows a second recovery from copies of one age only if all its addresses lead to the new cluster. The
-    // address of a non-voter that has moved does not.
-    return new Clerk(this.plan.hasDisasters ? this.cluster.addresses : this.#addresses, options);
+    return this.plan.isSharded ? new ShardClerk(this.#controllers, options) : new Clerk(this.#addresses, options);
   }
 
   /** Returns an operator's client for the nodes that suffer the faults. */

@@ -1,5 +1,5 @@
 /**
- * A client whose watches stay open for the whole run. Whenever the writes pause, each must arrive at the store's state.
+ * A client whose watches stay open for as long as it runs. Whenever the writes pause, each must arrive at the store's state.
  *
  * @module
  */
@@ -20,6 +20,7 @@ export class Watchers {
   readonly #keys: readonly string[];
   /** What the consumer of each watch takes its keys to be. */
   readonly #views = new Map<WatchTarget, Entries>();
+  readonly #handles: AsyncDisposable[] = [];
   #changes = 0;
 
   constructor(store: Store) {
@@ -36,11 +37,19 @@ export class Watchers {
   async open(clerk: AnyClerk): Promise<void> {
     const random = this.#store.simulation.random.stream("watchers");
     const mirrored = { prefix: busyPrefix };
-    this.#views.set(mirrored, await clerk.mirror(mirrored));
+    const mirror = await clerk.mirror(mirrored);
+    this.#views.set(mirrored, mirror);
+    this.#handles.push(mirror);
     const ranges = prefixes.filter(() => random.chance(0.5)).map((prefix) => ({ prefix }));
     for (const target of random.shuffle([...ranges, ...this.#keys.map((key) => ({ key }))])) {
       this.#store.spawn(this.#consume(clerk, target));
     }
+  }
+
+  /** Closes the watches and the mirror. */
+  async close(): Promise<void> {
+    this.#views.clear();
+    for (const handle of this.#handles.splice(0)) await handle[Symbol.asyncDispose]();
   }
 
   /** Changes the quiet keys with another client, and waits until all views equal the store. */
@@ -68,7 +77,9 @@ export class Watchers {
   async #consume(clerk: AnyClerk, target: WatchTarget): Promise<void> {
     const view = new Map<string, Value>();
     this.#views.set(target, view);
-    for await (const event of clerk.watch(target, { snapshot: "first" })) {
+    const watch = clerk.watch(target, { snapshot: "first" });
+    this.#handles.push(watch);
+    for await (const event of watch) {
       if (event.kind === "put") view.set(event.key, event.value);
       if (event.kind === "delete") view.delete(event.key);
       if (event.kind !== "snapshot") continue;

@@ -1,5 +1,5 @@
 /**
- * Clients that append to keys and take locks, and outlive every recovery. An acknowledged append must be stored once,
+ * Clients that append to keys and take locks, before and after recoveries. An acknowledged append must be stored once,
  * unless a later disaster loses it. Fencing tokens must increase even then.
  *
  * @module
