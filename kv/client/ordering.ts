@@ -12,10 +12,14 @@ import { boundsOf, type KeySelection } from "../operations/pages.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Step } from "../operations/steps.ts";
 import type { Branches } from "../operations/transaction.ts";
-import type { ReadResult } from "../state/store.ts";
+import type { Outcome, ReadResult } from "../state/store.ts";
+import { copyOfValue } from "../values.ts";
 import type { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
 import { type Access, Claim } from "../../raft/rsm/service/client/order/claims.ts";
 import type { Ordering } from "../../raft/rsm/service/client/order/gate.ts";
+
+/** The proxies of one batch then keep about a megabyte in the session, which has at least four. */
+const maxProxiedLength = 16 * 1024;
 
 /** Returns the rules for the client of one store or shard. Different shards use the same ids for their leases. */
 export function orderingOf(order: CallOrder, shard: number): Ordering<Operation | KvQuery> {
@@ -28,9 +32,23 @@ export function orderingOf(order: CallOrder, shard: number): Ordering<Operation 
     // The caller may change an array of bytes after the call.
     sizeOfPut: (item) => isPlainPut(item) && typeof item.value === "string" ? item.value.length : null,
     canRide: ({ kind }) => kind === "get",
-    answerAfter: (put, version): ReadResult | null =>
-      typeof version === "number" && isPlainPut(put) ? { value: put.value as string, version } : null,
+    proxyOf: (get): Operation => {
+      const then = [get as Extract<KvQuery, { kind: "get" }>];
+      return { kind: "txn", comparisons: [], then, else: [], hasFallback: false };
+    },
+    isSmall: (answer) => (answer as ReadResult).value.length <= maxProxiedLength,
+    answerAfter: (command, outcome) => answerAfter(command as Operation, outcome as Outcome),
   };
+}
+
+function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
+  if (typeof outcome === "number") {
+    return isPlainPut(command) ? { value: command.value as string, version: outcome } : null;
+  }
+  const [read] = outcome.kind === "results" ? outcome.results : [];
+  if (read?.kind !== "get") return null;
+  // Several gets may ride on one proxy, and each caller owns its bytes.
+  return { value: copyOfValue(read.value), version: read.version };
 }
 
 function isPlainPut(item: Operation | KvQuery): item is Extract<Operation, { kind: "put" | "putWithTtl" }> {

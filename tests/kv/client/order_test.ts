@@ -167,6 +167,10 @@ for (const [kind, withStore] of Object.entries(stores)) {
         const tookMs = await timeOf(Array.from({ length: 60 }, () => names).flat());
         assert(tookMs < tenTripsMs, `60 times ${names} took ${tookMs} ms, and ten puts ${tenTripsMs} ms`);
       }
+      for (const names of [["increment", "get"], ["delete", "get", "get"], ["increment", "staleGet"]]) {
+        const tookMs = await timeOf(Array.from({ length: 40 }, () => names).flat());
+        assert(tookMs < tenTripsMs, `40 times ${names} took ${tookMs} ms, and ten puts ${tenTripsMs} ms`);
+      }
     }));
 
   Deno.test(`${kind}: an update's function can read its own key, and sees a write between two updates`, () =>

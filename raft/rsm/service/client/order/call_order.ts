@@ -34,6 +34,8 @@ const thresholds = defineThresholds("callOrder", {
 /** The request that occupies a place. */
 export interface Occupant {
   readonly isQuery: boolean;
+  /** Whether it is a command, or a query that a pending command reads for. */
+  readonly isSentAsCommand: boolean;
   /** Tries again to enter the send queue, because its blocker has ended or has entered it. */
   wake(): void;
 }
@@ -71,9 +73,9 @@ export class Place implements Claimant, Linked<Place>, Disposable {
     return this.order.blockerOf(this, passesNone) === null;
   }
 
-  /** The same, apart from queries. */
+  /** The same, apart from queries that are not sent as commands. */
   get followsNoCommand(): boolean {
-    return this.order.blockerOf(this, ({ occupant }) => occupant?.isQuery === true) === null;
+    return this.order.blockerOf(this, ({ occupant }) => occupant?.isSentAsCommand === false) === null;
   }
 
   [Symbol.dispose](): void {
@@ -122,7 +124,12 @@ export class CallOrder {
   placeWithin(given: Place): Place | null {
     // Options travel, for example to the client of a shard controller.
     if (given.order !== this || given.isGivenUp) return null;
-    return given.isForOneRequest ? given : new Place(this, given.serial, noClaims, given, true);
+    return given.isForOneRequest ? given : this.stepOf(given);
+  }
+
+  /** Returns the place for a further request of the call that has taken `place`. */
+  stepOf(place: Place): Place {
+    return new Place(this, place.serial, noClaims, place, true);
   }
 
   /** Returns a place that `place` must wait for, or null. It need not wait for a call that it `passes`. */
@@ -182,7 +189,7 @@ export class CallOrder {
     if (place.isGivenUp) return;
     place.isGivenUp = true;
     moveTo(null, place);
-    if (place.parent !== null) return;
+    if (place.parent !== null) return this.wakeWaitersOf(place);
     this.#count--;
     for (const claim of place.isListed ? place.claims : noClaims) this.#table.remove(claim);
     while (this.#unlisted.oldest !== null && this.#table.rangeCount < thresholds.ranges) {

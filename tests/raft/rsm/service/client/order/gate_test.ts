@@ -124,10 +124,11 @@ test("a graceful close waits for held calls", async (cluster, clerk) => {
 test("the excess of an overloaded key fails unexecuted", async (cluster, clerk) => {
   cluster.script = () => ({ kind: "serveAfter", delayMs: 100 });
   const options = { timeoutMs: 950 };
-  const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), clerk.get("k", options)]);
+  const count = () => clerk.count({ prefix: "k", ...options });
+  const pairs = Array.from({ length: 10 }, () => [clerk.increment("k", 1, options), count()]);
   const outcomes = await cluster.after(2_000, outcomesOf(...pairs.flat()));
   assertEquals(new Set(outcomes.slice(8)), new Set(["overloaded"]));
-  assertEquals([outcomes[7], cluster.value("k")], ["4", "4"]);
+  assertEquals([outcomes[7], cluster.value("k")], [1, "4"]);
 });
 
 test("a key stays readable while the disk is full", async (cluster, clerk) => {
@@ -180,6 +181,48 @@ test("a get between puts is answered although the store is full", async (cluster
   const get = () => clerk.get("k");
   const calls = outcomesOf(clerk.put("k", large), get(), clerk.put("k", large), get(), clerk.put("k", "1"), get());
   assertEquals(await cluster.after(1, calls), ["storeFull", "0", "storeFull", "0", undefined, "1"]);
+});
+
+/** Appends the digits to "k", and reads it after each. From the second on, the gets have proxies. */
+const appendAndGet = (clerk: Clerk, digits = "123"): Promise<unknown[]> =>
+  outcomesOf(...[...digits].flatMap((digit) => [clerk.append("k", digit), clerk.get("k")]));
+const proxiesIn = (seen: Seen): number => operationsIn(seen).filter((item) => item?.kind === "txn").length;
+const hasProxy = (seen: Seen): boolean => proxiesIn(seen) > 0;
+const appended = [undefined, "01", undefined, "012", undefined, "0123"];
+
+test("the gets between appends travel in their batch", async (cluster, clerk) => {
+  assertEquals(await appendAndGet(clerk), appended);
+  assertEquals(cluster.seen.map(proxiesIn), [0, 0, 2]);
+});
+
+test("gets share a proxy, but not its bytes", async (cluster, clerk) => {
+  const put = (byte: number) => clerk.put("k", Uint8Array.of(byte));
+  const get = () => clerk.getBytes("k");
+  const [, , , first, second] = await Promise.all([put(1), get(), put(2), get(), get(), put(3)]);
+  first.fill(0);
+  assertEquals([second, cluster.seen.map(proxiesIn)], [Uint8Array.of(2), [0, 0, 1]]);
+});
+
+test("a large value is not read through the session", async (cluster, clerk) => {
+  await clerk.put("k", "x".repeat(20_000));
+  const results = await appendAndGet(clerk);
+  assertEquals([(results.at(-1) as string).slice(-4), cluster.seen.some(hasProxy)], ["x123", false]);
+});
+
+test("a proxy keeps its place in a split batch", async (cluster, clerk) => {
+  script(cluster, hasProxy, refuse("badRequest"), refuse("overloaded"));
+  assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended);
+});
+
+test("a get whose proxy is refused fails rather than see a later write", async (cluster, clerk) => {
+  script(cluster, hasProxy, refuse("badRequest"), refuse("badRequest"), refuse("badRequest"));
+  assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended.with(3, "timeout"));
+});
+
+test("a get with a proxy is answered although the disk is full", async (cluster, clerk) => {
+  cluster.script = (seen) => isWrite(seen) && cluster.value("k") === "01" ? refuse("diskFull") : serve;
+  const results = await cluster.after(2_000, appendAndGet(clerk));
+  assertEquals(results, [undefined, "01", "diskFull", "01", "diskFull", "01"]);
 });
 
 test("a get fails rather than see a later put", async (cluster, clerk) => {
