@@ -16,6 +16,7 @@ const endChecks: Readonly<Record<EndCheckName, string | null>> = {
   "node-start": null,
   "damage": null,
   "linearizability": null,
+  "call-order": null,
   "acknowledged-writes": null,
   "mutual-exclusion": null,
   "lock-queue": null,
