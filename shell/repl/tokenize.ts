@@ -66,14 +66,17 @@ class Unreadable extends Error {
 
 const comment = /^\s*#/;
 
-/** Splits `line` into words. */
-export function tokenize(line: string): Tokens {
+/**
+ * Splits `line` into words. An unclosed bracket can start a JSON value that continues on the next line. With
+ * `isComplete`, as in the playground, there is no next line, so such a bracket is an ordinary character.
+ */
+export function tokenize(line: string, isComplete = false): Tokens {
   const words: string[] = [];
   if (comment.test(line)) return { kind: "words", words };
   try {
     const reader = new WordReader(line);
     while (!reader.isAtEnd) {
-      const depth = reader.openDepth();
+      const depth = isComplete ? 0 : reader.openDepth();
       if (depth > 0) return { kind: "unfinished", depth };
       words.push(reader.read().text);
     }

@@ -89,3 +89,8 @@ slow.test("tokenize stops searching for JSON after 16 lone brackets", () => {
   assertEquals(lastWord("[ ".repeat(16)), "2]");
   assertEquals(lastWord("[ ".repeat(10_000)), "2]");
 });
+
+Deno.test("tokenize: in a complete line, an unclosed bracket is text", () => {
+  assertEquals(tokenize("put key [1").kind, "unfinished");
+  assertEquals(tokenize("put key [1", true), { kind: "words", words: ["put", "key", "[1"] });
+});
