@@ -214,6 +214,27 @@ test("a proxy keeps its place in a split batch", async (cluster, clerk) => {
   assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended);
 });
 
+test("a shared proxy keeps its place in a split batch after its first get is aborted", async (cluster, clerk) => {
+  const controller = new AbortController();
+  script(cluster, hasProxy, { ...refuse("badRequest"), delayMs: 100 } as Action);
+  const split = cluster.script;
+  const isLoneAppend = (seen: Seen) => operationsIn(seen).length === 1 && !hasProxy(seen);
+  cluster.script = (seen) => isLoneAppend(seen) ? { kind: "serveAfter", delayMs: 10 } : split(seen);
+  const first = appendAndGet(clerk, "1");
+  const later = outcomesOf(clerk.append("k", "2"), clerk.get("k", { signal: controller.signal }), clerk.get("k"));
+  await cluster.after(50, first);
+  controller.abort();
+  assertEquals(await cluster.after(1_000, later), [undefined, "aborted", "012"]);
+});
+
+test("without sessions, a get sees no later write although a batch runs twice", async (cluster) => {
+  await using clerk = cluster.clerk({ sessions: false });
+  script(cluster, isWrite, serve, { kind: "serveAndHangUp" });
+  const put = (value: string) => clerk.put("k", value, { idempotencyKey: value });
+  const calls = outcomesOf(put("1"), clerk.get("k"), put("2"), clerk.get("k"), put("3"));
+  assertEquals(await cluster.after(1_000, calls), [undefined, "1", undefined, "2", undefined]);
+});
+
 test("a get whose proxy is refused fails rather than see a later write", async (cluster, clerk) => {
   script(cluster, hasProxy, refuse("badRequest"), refuse("badRequest"), refuse("badRequest"));
   assertEquals(await cluster.after(1_000, appendAndGet(clerk)), appended.with(3, "timeout"));
