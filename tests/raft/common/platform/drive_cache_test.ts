@@ -26,6 +26,7 @@ Deno.test("only Bun on macOS follows each sync with F_FULLFSYNC, and a failure f
   replace(stack, process, "getBuiltinModule", () => ({ dlopen: () => ({ symbols: { fcntl } }) }));
 
   replace(stack, process, "platform", "darwin");
+  replace(stack, process.versions, "bun", undefined);
   await file.sync();
   assertEquals(calls, []);
 
