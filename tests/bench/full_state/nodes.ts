@@ -53,7 +53,7 @@ export class Nodes implements AsyncDisposable {
     this.#running.set(at, node);
     void node.process.status.then(() => {
       if (this.#running.get(at) !== node) return;
-      const reason = /out of memory/i.exec(node.printed)?.[0] ?? node.printed.slice(-2000);
+      const reason = /^.*out of memory.*$/im.exec(node.printed)?.[0] ?? node.printed.slice(-2000);
       this.crash.reject(new Error(`n${at} has crashed: ${reason}`));
     });
   }
