@@ -172,7 +172,7 @@ async function paste(name: string, page: string, checksOutput: boolean, isExact:
   }
 }
 
-const guidesWithOutput = ["store", "locks", "queues", "timers", "migrations", "labs"];
+const guidesWithOutput = ["http", "store", "locks", "queues", "timers", "migrations", "labs"];
 const exactGuides = ["start", "cluster"];
 const guides = [
   "start",
