@@ -41,6 +41,8 @@ const reserveShare = 1 / 32;
 const unmeasuredShare = 1 / 16;
 /** The share of a node's capacity that the leader may hold twice. */
 const duplicateShare = 1 / 32;
+/** The share of a node's capacity that a restore puts on the heap. */
+const restoreHeapShare = 3 / 4;
 
 /** The options of a node that determine its limits. */
 export interface LimitOptions {
@@ -76,6 +78,11 @@ export class StateLimits {
    */
   get plainBytes(): number {
     return this.#node.isSoleVoter ? Infinity : this.#plainBytes;
+  }
+
+  /** How much of a state a restore puts on the heap; see `StateReader`. */
+  get restoreHeapBytes(): number {
+    return restoreHeapShare * this.fitBytes;
   }
 
   /** From now on, {@link plainBytes} follows the node's membership. */

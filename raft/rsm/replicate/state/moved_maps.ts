@@ -11,8 +11,9 @@
  */
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import type { Move } from "./changes.ts";
+import { textOfStored } from "./codec.ts";
 import type { LargeCollection } from "./copy.ts";
-import { encodedEntries, type ReplicatedMap } from "./replicated_map.ts";
+import { encodedEntries, type EncodedEntry, type ReplicatedMap } from "./replicated_map.ts";
 
 const thresholds = defineThresholds("movedMaps", {
   /** Smaller maps are logged whole, which is faster than searching the state for them. */
@@ -43,7 +44,7 @@ export function moveFinder({ before, originOf }: CommandMaps): (map: LargeCollec
   };
 }
 
-function entriesIn(map: LargeCollection): IterableIterator<readonly [string, string]> {
+function entriesIn(map: LargeCollection): IterableIterator<EncodedEntry> {
   return encodedEntries(map as ReplicatedMap<string, unknown>, "");
 }
 
@@ -62,7 +63,7 @@ function hasSameEntries(left: LargeCollection, right: LargeCollection): boolean 
   const others = entriesIn(right);
   for (const [key, value] of entriesIn(left)) {
     const other = others.next().value;
-    if (key !== other?.[0] || value !== other[1]) return false;
+    if (key !== other?.[0] || (value !== other[1] && textOfStored(value) !== textOfStored(other[1]))) return false;
   }
   return true;
 }
