@@ -1,5 +1,5 @@
 /** Members that are far away, or not there yet. */
-import { assertAlmostEquals, assertEquals, assertLess, assertRejects } from "@std/assert";
+import { assertAlmostEquals, assertEquals, assertRejects } from "@std/assert";
 import { MembersClient, MembersError } from "../../../../mod.ts";
 import { maxRoundTripMs } from "../../../../raft/wire/limits.ts";
 import { administerAtDistance, moveAway } from "../../../simulation/distances/distant_non_voter.ts";
@@ -55,10 +55,26 @@ slow(test)(
   },
 );
 
-test("add gives up on a silent host after one timeout", { size: 1 }, async (world, simulation) => {
+test("add waits for a node that is slow to answer", { size: 1 }, async (world, simulation) => {
+  await world.join("n2");
+  simulation.process("n2").pause();
+  const resuming = simulation.sleep(6_000).then(() => simulation.process("n2").resume());
+  await Promise.all([resuming, world.members().add("n2", world.address("n2"))]);
+  assertEquals(await world.roles(), "n1 n2");
+});
+
+test("add outlasts a lost connection attempt", { size: 1 }, async (world, simulation) => {
+  await world.join("n2");
+  simulation.network.block("n1", "n2");
+  const healing = simulation.sleep(1_500).then(() => simulation.network.heal());
+  await Promise.all([healing, world.members().add("n2", world.address("n2"))]);
+  assertEquals(await world.roles(), "n1 n2");
+});
+
+test("add gives up on a silent host 3 s after the first timeout", { size: 1 }, async (world, simulation) => {
   await world.join("n2");
   world.kill("n2", "power");
   const startedMs = simulation.nowMs;
   await assertRejects(() => world.members().add("n2", world.address("n2")), MembersError, "no answer within 900 ms");
-  assertLess(simulation.nowMs - startedMs, 1_000);
+  assertAlmostEquals(simulation.nowMs - startedMs, 4_400, 500);
 });
