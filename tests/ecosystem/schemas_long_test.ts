@@ -13,7 +13,12 @@ const schemas = {
       home: z.object({ city: z.string() }).optional(),
       tags: z.array(z.string()).default([]),
     });
-    const Strict = z.strictObject({ n: z.number() });`,
+    const Strict = z.strictObject({ n: z.number() });
+    const Order = z.object({ lines: z.array(z.object({ qty: z.number() })), notes: z.array(z.string()).default([]) });
+    const Cents = z.object({ price: z.number().transform((euros) => euros * 100) });
+    const Dated = z.object({ at: z.date() });
+    const id = z.string().startsWith("u");
+    const withIds = [z.object({ id }), z.object({ id: id.optional() }), z.strictObject({ id: id.optional() })];`,
   valibot: `import * as v from "valibot";
     const User = v.objectAsync({
       email: v.pipeAsync(v.string(), v.toLowerCase(), v.checkAsync(async (email) => email.includes("@"), "no address")),
@@ -22,7 +27,12 @@ const schemas = {
       home: v.optional(v.object({ city: v.string() })),
       tags: v.optional(v.array(v.string()), []),
     });
-    const Strict = v.strictObject({ n: v.number() });`,
+    const Strict = v.strictObject({ n: v.number() });
+    const Order = v.object({ lines: v.array(v.object({ qty: v.number() })), notes: v.optional(v.array(v.string()), []) });
+    const Cents = v.object({ price: v.pipe(v.number(), v.transform((euros) => euros * 100)) });
+    const Dated = v.object({ at: v.date() });
+    const id = v.pipe(v.string(), v.startsWith("u"));
+    const withIds = [v.object({ id }), v.object({ id: v.optional(id) }), v.strictObject({ id: v.optional(id) })];`,
 };
 
 const program = `
@@ -44,7 +54,17 @@ const program = `
   inserted satisfies { id: string; team: "red" | "blue"; tags: string[] };
   await users.update("ada", (old) => ({ ...old, home: { city: "Oslo" }, tags: [...old.tags, "ci"] }));
   await counters.insert({ id: "visits", n: 1 });
+  await collection(clerk, "orders").insert({ id: "1", lines: [{ qty: 1 }, { qty: 2, gift: true }] });
+  const codeOf = (write: Promise<unknown>) => write.then(() => "stored", (error) => error.code);
   console.log(JSON.stringify({
+    order: await collection(clerk, "orders", { schema: Order }).update("1", (old) =>
+      ({ lines: old.lines.slice(1).map((line) => ({ ...line, qty: 3 })), notes: [...old.notes, "late"] })),
+    unstable: [
+      await codeOf(collection(clerk, "items", { schema: Cents }).insert({ price: 5 })),
+      await codeOf(collection(clerk, "items", { schema: Dated }).insert({ at: new Date(0) })),
+    ],
+    ids: await Promise.all(withIds.flatMap((schema, at) =>
+      ["u", "x"].map((id) => codeOf(collection(clerk, "ids" + at, { schema }).insert({ id }))))),
     inserted,
     found: [
       (await users.getBy("email", "ada@x"))?.home?.city,
@@ -94,6 +114,9 @@ Deno.test("collections take the schemas of Zod and Valibot", async (test) => {
     writeFiles(cwd, { [file]: schema + program });
     await test.step(`${library} checks and completes the records`, async () => {
       assertEquals(JSON.parse(await run(file)), {
+        order: { id: "1", lines: [{ qty: 3, gift: true }], notes: ["late"] },
+        unstable: ["invalid", "invalid"],
+        ids: ["stored", "invalid", "stored", "invalid", "stored", "invalid"],
         inserted: { id: "ada", email: "ada@x", team: "red", age: 36, tags: [] },
         found: ["Oslo", 1, 1, 1],
         strict: { id: "visits", n: 2 },

@@ -1,0 +1,105 @@
+/** What a schema does to a write. tests/ecosystem/schemas_long_test.ts runs the real libraries. */
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { CollectionError, typed } from "../../../kv/collections/mod.ts";
+import { jsonToInsert, jsonToUpdate } from "../../../kv/collections/schema.ts";
+
+const schemaOf = (validate) => ({ "~standard": { validate } });
+const mapping = (transform) => schemaOf((given) => ({ value: transform(given) }));
+const rejection = (name) => ({ issues: [{ path: [name], message: "is wrong" }] });
+const inserted = (schema, given, id = "a") => JSON.parse(jsonToInsert(schema, id, given) as string);
+const updated = (schema, old, change) => JSON.parse(jsonToUpdate(schema, "a", JSON.stringify(old), change) as string);
+const assertRefused = (write, text) => assertThrows(write, CollectionError, text);
+
+Deno.test("schemas: one that would change or reject its own output is refused at the first write", () => {
+  const cents = mapping(({ price }) => ({ price: price * 100 }));
+  assertRefused(() => inserted(cents, { price: 5 }), 'at each update, the schema would change "price" again');
+  assertRefused(() => updated(cents, { price: 500 }, (old) => old), "convert such values before the call");
+  const dated = schemaOf((value) => value.at instanceof Date ? { value } : rejection("at"));
+  assertRefused(() => inserted(dated, { at: new Date(0) }), "would reject it (at: is wrong)");
+  const inPlace = mapping((given) => Object.assign(given, { n: given.n + 1 }));
+  assertRefused(() => inserted(inPlace, { n: 1 }), 'change "n" again');
+
+  const stable = mapping(({ at, home }) => ({
+    at: new Date(at),
+    home: Object.fromEntries(Object.entries(home).reverse()),
+  }));
+  assertEquals(inserted(stable, { at: 0, home: { a: 1, b: 2 } }), {
+    id: "a",
+    at: "1970-01-01T00:00:00.000Z",
+    home: { a: 1, b: 2 },
+  });
+});
+
+Deno.test("schemas: an update sees the defaults, and can repair a record that the schema rejects", async () => {
+  const validate = ({ n, lines }) =>
+    n < 0 ? rejection("n") : { value: { n, tags: [], lines: lines.map((line) => ({ qty: 1, ...line })) } };
+  for (const schema of [schemaOf(validate), schemaOf((given) => Promise.resolve(given).then(validate))]) {
+    const seen = [];
+    for (const old of [{ n: 1, lines: [{}], more: 1 }, { n: -1, lines: [] }, { n: 1 }]) {
+      await jsonToUpdate(schema, "a", JSON.stringify(old), (old) => seen.push(old) && { n: 2, lines: [] });
+    }
+    assertEquals(seen, [
+      { id: "a", n: 1, tags: [], lines: [{ qty: 1 }], more: 1 },
+      { id: "a", n: -1, lines: [] },
+      { id: "a", n: 1 },
+    ]);
+    await assertRejects(async () => await jsonToInsert(schema, "a", { n: 1 }), TypeError);
+  }
+});
+
+const linesOf = (lines) => lines.map(({ sku, parts }) => ({ sku, ...parts && { parts: linesOf(parts) } }));
+const orders = mapping(({ ship, lines }) => ({ ship: { city: ship.city }, lines: linesOf(lines) }));
+const [p, q, r] = [{ sku: "p", gift: 1 }, { sku: "q", gift: 2 }, { sku: "r" }];
+const order = { id: "a", ship: { city: "A", zip: "1" }, lines: [p, q, r] };
+
+Deno.test("schemas: an update keeps unknown fields at any depth, but takes no new value for them", () => {
+  assertEquals(updated(orders, order, (old) => old), order);
+  const inPlace = (old) => Object.assign(old.ship, { city: "B", zip: "unchecked", more: 1 }) && old;
+  assertEquals(updated(orders, order, inPlace).ship, { city: "B", zip: "1" });
+
+  const renamed = (line) => ({ ...line, sku: `${line.sku}2` });
+  const intruder = { sku: "x", gift: 1 };
+  const linesAfter = (lines, old = order.lines, schema = orders) =>
+    updated(schema, { ...order, lines: old }, (old) => ({ ...old, lines })).lines;
+  for (const lines of [[r, q, p], [q], [p, p], [r, q, p].map(renamed), [renamed(q)], []]) {
+    assertEquals(linesAfter(lines), lines);
+  }
+  assertEquals(linesAfter([intruder, p, q]), [{ sku: "x" }, p, q]);
+  assertEquals(linesAfter([{ ...q, more: 1 }]), [q]);
+  assertEquals(linesAfter([{ ...r, parts: [renamed(q)] }], [{ ...r, parts: [r, q] }]), [{ ...r, parts: [renamed(q)] }]);
+
+  const uncertain = 'the schema does not know "gift" in the elements of an array';
+  assertRefused(() => linesAfter([intruder, renamed(p)]), uncertain);
+  assertRefused(() => linesAfter([{ ...p, gift: 3 }]), uncertain);
+  const sorted = mapping(({ lines }) => ({ lines: linesOf(lines).sort((a, b) => a.sku.localeCompare(b.sku)) }));
+  assertEquals(linesAfter([p, q], order.lines, sorted), [p, q]);
+  assertRefused(() => linesAfter([q, p], order.lines, sorted), uncertain);
+  const lastTwo = mapping(({ lines }) => ({ lines: linesOf(lines).slice(-2) }));
+  assertRefused(() => linesAfter([r, r, q], order.lines, lastTwo), uncertain);
+});
+
+Deno.test("schemas: a rule for the id applies, and a strict schema needs none", () => {
+  const only = (...names) => (value) => Object.keys(value).find((name) => !names.includes(name));
+  const ruled = (unknownOf) =>
+    schemaOf((value) => value.id?.startsWith("x") ? rejection("id") : unknownOf(value) ? rejection("") : { value });
+  for (const schema of [ruled(() => null), ruled(only("id"))]) {
+    assertRefused(() => inserted(schema, {}, "x"), "id: is wrong");
+    assertEquals(inserted(schema, {}), { id: "a" });
+  }
+  assertRefused(() => inserted(mapping(({ id }) => ({ id: id?.toUpperCase() })), {}), "id: the schema would change it");
+
+  const strict = schemaOf((value) => only("n")(value) ? rejection(only("n")(value)) : { value });
+  assertEquals([inserted(strict, { n: 1 }), updated(strict, { id: "a", n: 1 }, (old) => old).n], [
+    { id: "a", n: 1 },
+    1,
+  ]);
+  assertRefused(() => inserted(strict, { m: 1 }), "m: is wrong");
+});
+
+Deno.test("schemas: only an async schema makes a write wait", async () => {
+  assertEquals(jsonToInsert(typed(), "a", { n: 1 }), '{"id":"a","n":1}');
+  assertEquals(jsonToUpdate(typed(), "a", '{"id":"b","n":1}', (old) => old), '{"id":"a","n":1}');
+  const pending = jsonToInsert(schemaOf((value) => Promise.resolve({ value })), "a", { n: 1 });
+  assert(pending instanceof Promise);
+  assertEquals(await pending, '{"id":"a","n":1}');
+});
