@@ -1,0 +1,197 @@
+/**
+ * The keys of a collection. Replicated, and **a stored format**, number 1: every later release must open it.
+ *
+ * ```text
+ * NAME/ID                 a record: a JSON object, whose key decides its id
+ * NAME@i/TAG/VALUES ID    an index entry, without the space; its value is the id. A unique one omits ID
+ * NAME@meta/catalog       the indexes; see `catalog.ts`
+ * NAME@meta/progress      only while an index is building
+ *
+ * NAME    1 to 512 bytes, without "@" or a final "/"        ID    1 to 512 bytes, without "/"
+ * VALUE   "-#" for null or a missing value | "b0#" | "b1#" | "n" HEX "#" | "s" TEXT "#"
+ * HEX     a big-endian float64 with its sign bit set, or all bits inverted if it is negative; without final zeros
+ * TEXT    UTF-16 units up to "%" are "%xx", and those from U+D7FF are U+D7FF and "xxxx"
+ * ```
+ *
+ * - Entries sort as their values do, because "#" sorts before every character of a value. No value can end its own
+ *   part of a key, and none leaves a lone surrogate, which a key may not have.
+ * - A record is a direct child of `NAME/`, and no other key of a collection or a queue is one. So "orgs" never takes a
+ *   key of "orgs/acme/users" for a record.
+ *
+ * @module
+ */
+import { maxKeyBytes, maxRecordEntries, maxRecordEntriesLength } from "../../limits.ts";
+import type { Value } from "../../values.ts";
+import { textProblem, utf8Bytes } from "../../../raft/common/encoding/fields.ts";
+
+/** An index is known by its definition. Its name exists only in the program. */
+export interface Definition {
+  /** Paths such as "home.city". One that ends with "[]" stands for each distinct element of an array. */
+  readonly fields: readonly string[];
+  readonly unique: boolean;
+}
+
+/** A definition, prepared for {@link entriesOf}. */
+export interface Indexer {
+  /** What the keys of its entries begin with. */
+  readonly prefix: string;
+  readonly paths: readonly { readonly names: readonly string[]; readonly isArray: boolean }[];
+  readonly unique: boolean;
+}
+
+/** A key of a record in an index. */
+export interface IndexEntry {
+  readonly key: string;
+  /** Whether no other record may have this key. As in SQL, values with a null need not be unique. */
+  readonly isUnique: boolean;
+}
+
+type JsonObject = Record<string, unknown>;
+
+/** With this limit, the keys of 1,000 records fit into a `getMany`. */
+const maxNameBytes = 512;
+
+/** Returns why a string is no name or id, or null. */
+export function nameProblem(name: "the name" | "the id", text: string): string | null {
+  const problem = textProblem(text, { name, min: 1, max: maxNameBytes });
+  if (problem !== null) return problem;
+  if (name === "the id") return text.includes("/") ? 'the id has a "/"; encode it, as encodeURIComponent does' : null;
+  return /@|\/$/.test(text) ? 'the name has an "@" or a final "/"; remove it' : null;
+}
+
+/** Whether the rest of a key, from `start` on, is an id. */
+export function endsWithId(key: string, start: number): boolean {
+  const length = key.length - start;
+  if (length <= 0 || key.includes("/", start)) return false;
+  return 3 * length <= maxNameBytes || utf8Bytes(key.slice(start)) <= maxNameBytes;
+}
+
+/** Names a definition in queries and comparisons. */
+export const specOf = ({ fields, unique }: Definition): string => JSON.stringify([unique, ...fields]);
+
+/** Without a prefix, the keys of the entries are those that the bounds and cursors of a query refer to. */
+export function indexerOf({ fields, unique }: Definition, prefix = ""): Indexer {
+  const paths = fields.map((field) => {
+    const isArray = field.endsWith("[]");
+    return { names: (isArray ? field.slice(0, -2) : field).split("."), isArray };
+  });
+  return { prefix, paths, unique };
+}
+
+/** Whether a parsed value is a JSON object. */
+export const isObject = (value: unknown): value is JsonObject =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** Returns undefined for anything but JSON. An error of the engine, such as a lack of memory, is thrown instead. */
+export function parseJson(stored: Value | null): unknown {
+  try {
+    return typeof stored === "string" ? JSON.parse(stored) : undefined;
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}
+
+/** Returns null for anything but a JSON object. */
+export function parseObject(stored: Value | null): JsonObject | null {
+  const parsed = parseJson(stored);
+  return isObject(parsed) ? parsed : null;
+}
+
+/**
+ * Returns a record's entries in each index. The result ends before the first index that cannot hold the record: a value
+ * is an object, a key is too long, or the entries up to there exceed the limits of one record.
+ */
+export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObject): IndexEntry[][] {
+  const all: IndexEntry[][] = [];
+  let freeEntries = maxRecordEntries;
+  let freeLength = maxRecordEntriesLength;
+  // Many indexes may share a long array.
+  let arrays: Map<unknown, readonly string[] | null> | undefined;
+  for (const { prefix, paths, unique } of indexes) {
+    let keys = [{ key: prefix, isUnique: unique }];
+    for (const { names, isArray } of paths) {
+      let value: unknown = doc;
+      for (const name of names) {
+        if (value === doc && name === "id") value = id;
+        else value = isObject(value) && Object.hasOwn(value, name) ? value[name] : null;
+      }
+      let parts: readonly string[] | null;
+      if (isArray && Array.isArray(value)) {
+        arrays ??= new Map();
+        parts = arrays.get(value) ?? encodeAll(new Set(value));
+        arrays.set(value, parts);
+      } else parts = isArray && value === null ? [] : encodeAll([value]);
+      if (parts === null || keys.length * parts.length > freeEntries) return all;
+      const longer: typeof keys = [];
+      for (const { key, isUnique } of keys) {
+        for (const part of parts) longer.push({ key: key + part, isUnique: isUnique && part !== encodedNull });
+      }
+      keys = longer;
+      if ((keys[0]?.key.length ?? 0) > maxKeyBytes) return all;
+    }
+    for (const entry of keys) {
+      if (!entry.isUnique) entry.key += id;
+      freeLength -= entry.key.length;
+      if (freeLength < 0 || isTooLong(entry.key)) return all;
+    }
+    freeEntries -= keys.length;
+    all.push(keys);
+  }
+  return all;
+}
+
+/** Whether a string is too long for a key. */
+export const isTooLong = (key: string): boolean => 3 * key.length > maxKeyBytes && utf8Bytes(key) > maxKeyBytes;
+
+function encodeAll(values: Iterable<unknown>): string[] | null {
+  const parts: string[] = [];
+  let length = 0;
+  for (const value of values) {
+    const part = encodeValue(value);
+    length += part?.length ?? Infinity;
+    if (part === null || parts.length === maxRecordEntries || length > maxRecordEntriesLength) return null;
+    parts.push(part);
+  }
+  return parts;
+}
+
+const encodedNull = "-#";
+
+/** Returns the part of a key for a value; null if no index can hold it. */
+export function encodeValue(value: unknown): string | null {
+  if (value === null) return encodedNull;
+  if (typeof value === "boolean") return value ? "b1#" : "b0#";
+  if (typeof value === "string") return value.length > maxKeyBytes ? null : `s${escaped(value)}#`;
+  return typeof value === "number" && !Number.isNaN(value) ? `n${sortableHex(value)}#` : null;
+}
+
+const hex = (value: number, digits: number): string => value.toString(16).padStart(digits, "0");
+
+function escaped(text: string): string {
+  let result = "";
+  let start = 0;
+  for (let at = 0; at < text.length; at++) {
+    const unit = text.charCodeAt(at);
+    if (unit > 0x25 && unit < 0xd7ff) continue;
+    result += text.slice(start, at) + (unit <= 0x25 ? `%${hex(unit, 2)}` : `\ud7ff${hex(unit, 4)}`);
+    start = at + 1;
+  }
+  return result + text.slice(start);
+}
+
+const float = new DataView(new ArrayBuffer(8));
+
+function sortableHex(value: number): string {
+  // Adding zero turns -0 into 0.
+  float.setFloat64(0, value + 0);
+  let high = float.getInt32(0) ^ (value < 0 ? -1 : 1 << 31);
+  let low = float.getInt32(4) ^ (value < 0 ? -1 : 0);
+  let text = "";
+  while (high !== 0 || low !== 0) {
+    text += "0123456789abcdef".charAt(high >>> 28);
+    high = high << 4 | low >>> 28;
+    low <<= 4;
+  }
+  return text;
+}
