@@ -21,6 +21,9 @@ import type { Ordering } from "../../raft/rsm/service/client/order/gate.ts";
 /** The proxies of one batch then keep about a megabyte in the session, which has at least four. */
 const maxProxiedLength = 16 * 1024;
 
+/** See {@link withFewRanges}. */
+const maxRangeClaims = 128;
+
 /** Returns the rules for the client of one store or shard. Different shards use the same ids for their leases. */
 export function orderingOf(order: CallOrder, shard: number): Ordering<Operation | KvQuery> {
   return {
@@ -110,7 +113,17 @@ function claimsOfTransaction({ comparisons, then, else: otherwise }: Branches<St
   for (const it of comparisons) {
     claims.push(...it.kind === "lock" ? lockClaims("read", it.lock) : keyClaims("read", it.key));
   }
-  return claims;
+  return claims.length > maxRangeClaims ? withFewRanges(claims) : claims;
+}
+
+/** Each write is compared with every pending range. So many ranges, which only read, become one that covers them all. */
+function withFewRanges(claims: Claim[]): Claim[] {
+  const ranges = claims.filter(({ kind }) => kind === "range");
+  if (ranges.length <= maxRangeClaims) return claims;
+  const from = ranges.map(({ key }) => key).sort()[0] as string;
+  // Undefined, which means no end, sorts last.
+  const until = ranges.map(({ until }) => until).sort().at(-1);
+  return [...claims.filter(({ kind }) => kind !== "range"), new Claim("read", "range", from, until)];
 }
 
 function claimsOfStep(step: Step, shard: number): Claim[] {

@@ -9,6 +9,7 @@ import {
   maxKeyBytes,
   maxResultBytes,
   maxResultEntries,
+  maxSmallTransactionOperations,
   maxTransactionOperations,
   maxValueBytes,
 } from "../limits.ts";
@@ -45,6 +46,9 @@ export interface TransactionResult {
   /** One result for each step of the branch that ran: `then` if the comparisons held, and `else` otherwise. */
   readonly results: readonly StepResult[];
 }
+
+/** Returns the number of keys that a `deletePrefix` has deleted. One that stops early adds its `limit` to the result. */
+export const deletedBy = (result: number, limit: number): number => result > limit ? result - limit : result;
 
 /** The outcomes that this file defines. */
 export type CallOutcome =
@@ -140,9 +144,13 @@ export const callOutcomes: readonly Definition<CallOutcome>[] = listOf<CallOutco
  */
 const elementBytes = 4 * 64;
 
+/** What each further step of a large transaction counts: its memory. Clients send few such transactions in one batch. */
+const furtherStepBytes = 64;
+
 /** Returns the approximate size of the results of a transaction, in bytes. Replicated: sessions are limited by it. */
 export function bytesOfResults(results: readonly StepResult[]): number {
-  let bytes = elementBytes * (results.length + 1);
+  const firstSteps = Math.min(results.length, maxSmallTransactionOperations);
+  let bytes = elementBytes * (firstSteps + 1) + furtherStepBytes * (results.length - firstSteps);
   for (const result of results) {
     if (result.kind === "get") bytes += result.value.length;
     if (result.kind !== "range") continue;

@@ -5,7 +5,7 @@ import { configFlags } from "../support/deno_config.ts";
 
 const root = new URL("../..", import.meta.url);
 
-Deno.test("put reads text or bytes from standard input, and rejects empty or oversized input", async () => {
+Deno.test("put and txn read standard input, and put rejects empty or oversized input", async () => {
   const dataDir = await Deno.makeTempDir();
   {
     await using server = await KvServer.start({
@@ -39,6 +39,11 @@ Deno.test("put reads text or bytes from standard input, and rejects empty or ove
     assertStringIncludes(await put(new Uint8Array(1024 * 1024 + 1), "put", "large"), "1 balsa: Cannot read the value");
     assertEquals([await clerk.get("text"), await clerk.getBytes("bytes")], ["grün\n", new Uint8Array([255, 0])]);
     assertEquals(await clerk.count(), 2);
+
+    // Too long for an argument, and for a value.
+    const then = Array.from({ length: 10_000 }, (_, at) => ({ kind: "put", key: `${at}`, value: "v".repeat(100) }));
+    assertEquals(await put(new TextEncoder().encode(JSON.stringify({ then })), "txn", "-"), "0 ");
+    assertEquals(await clerk.count(), 10_002);
   }
   await Deno.remove(dataDir, { recursive: true });
 });

@@ -10,6 +10,9 @@ import type { StepValue, Transaction, TransactionComparison, TransactionStep } f
 import type { TransactionResult } from "../../state/results.ts";
 import type { Value } from "../../values.ts";
 
+/** Maximum size of a transaction's JSON, in bytes. */
+export const maxTransactionJsonBytes: number = 2 * 1024 * 1024;
+
 const transactionExample =
   '{"compare":[{"key":"a","value":"1"}],"then":[{"kind":"put","key":"a","value":"2"}],"else":[]}';
 

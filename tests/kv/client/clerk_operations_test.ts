@@ -142,7 +142,7 @@ Deno.test("Clerk: failed writes reject with error codes, and invalid calls fail 
       () => clerk.deletePrefix("\ud800"),
       () => clerk.increment("k", 0.5),
       () => clerk.increment("k", 2 ** 49),
-      () => clerk.transaction({ then: Array.from({ length: 129 }, () => put) }),
+      () => clerk.transaction({ then: Array.from({ length: 10_001 }, () => put) }),
       () => clerk.transaction({ compare: [{ key: "", absent: true }] }),
       () => clerk.transaction({ compare: [{ key: "k", version: -1 }] }),
       () => clerk.transaction({ else: [{ ...put, value: "x".repeat(2 ** 20 + 1) }] }),

@@ -95,10 +95,10 @@ export const storeTrials: readonly Trial[] = [{
     const clerk = clerkOf(target);
     const put = (count: number, bytes: number) =>
       clerk.txn({ then: keysOf("{txn}/", count).map((key) => ({ kind: "put", key, value: "v".repeat(bytes) })) });
-    await times(32, 8, () => put(128, 10_200));
-    await assertRefused("invalid", put(129, 1));
-    await assertRefused("invalid", put(128, 10_240));
-    return "128 puts with 1.25 MiB, 8 calls at a time";
+    await times(32, 8, () => put(10_000, 112));
+    await assertRefused("invalid", put(10_001, 1));
+    await assertRefused("invalid", put(10_000, 132));
+    return "10,000 puts with 1.25 MiB, 8 calls at a time";
   },
 }, {
   name: "store/txn-reads",

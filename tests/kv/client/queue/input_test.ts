@@ -1,7 +1,8 @@
 /** Bad input is refused at the call, and input at the limits works. */
 import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ClerkError, type JobWrites, step } from "../../../../kv/mod.ts";
-import { fail, never, numbers, test, testBoth } from "./world.ts";
+import { fail, inQueueWorld, never, numbers, test, testBoth } from "./world.ts";
+import { slow } from "../../../support/slow.ts";
 
 const maxDataLength = 1024 * 1024 - 66;
 const writes = (count: number) => ({
@@ -27,7 +28,7 @@ test("bad data, ids and options change nothing", async ({ queue, clerk }) => {
   for (const [name, text] of Object.entries(advice)) {
     await assertRejects(() => queue.add(0, { [name]: 1 }), Error, text);
   }
-  await assertRejects(() => queue.add(0, writes(121)), ClerkError, "121 comparisons and writes; use at most 120");
+  await assertRejects(() => queue.add(0, writes(9_993)), ClerkError, "9993 comparisons and writes; use at most 9992");
   assertEquals(await clerk.count(), 0);
 });
 
@@ -52,7 +53,7 @@ test("bad names, and bad arguments of work() and complete()", async (world) => {
   await world.add("a");
   world.work(never);
   const { complete } = await world.started(1);
-  await assertRejects(() => complete(writes(121)), ClerkError, "Cannot complete the job: there are 121");
+  await assertRejects(() => complete(writes(9_993)), ClerkError, "Cannot complete the job: there are 9993");
   await assertRejects(() => complete({ else: [] } as never), Error, "result");
 });
 
@@ -63,18 +64,19 @@ test("each call obeys its signal", async ({ queue }) => {
   assertEquals(await Promise.all(codes), Array(5).fill("aborted"));
 });
 
-test("input at the limits works", async (world) => {
-  await world.store.cluster.stop("n1");
-  await world.store.cluster.start("n1", { quotaBytes: 2 ** 22 });
-  await world.simulation.sleep(2_000);
-  const queue = world.clerk.queue<string>("n".repeat(1_024));
-  await queue.add("x".repeat(maxDataLength), { id: "i".repeat(1_024), ...writes(120) });
-  await queue.add("", { delayMs: 315_360_000_000 });
-  const options = { concurrency: 10_000, attempts: 999_999, leaseMs: 3_600_000 };
-  queue.work(({ data, complete }) => data.length === maxDataLength && complete(writes(120)), options);
-  await world.until(async () => await world.clerk.get("count") === "238");
-  assertEquals(await queue.counts(), { waiting: 0, delayed: 1, running: 0, failed: 0 });
-});
+slow.test("queue: input at the limits works", () =>
+  inQueueWorld(async (world) => {
+    await world.store.cluster.stop("n1");
+    await world.store.cluster.start("n1", { quotaBytes: 2 ** 22 });
+    await world.simulation.sleep(2_000);
+    const queue = world.clerk.queue<string>("n".repeat(1_024));
+    await queue.add("x".repeat(maxDataLength), { id: "i".repeat(1_024), ...writes(9_992) });
+    await queue.add("", { delayMs: 315_360_000_000 });
+    const options = { concurrency: 10_000, attempts: 999_999, leaseMs: 3_600_000 };
+    queue.work(({ data, complete }) => data.length === maxDataLength && complete(writes(9_992)), options);
+    await world.until(async () => await world.clerk.get("count") === "19982");
+    assertEquals(await queue.counts(), { waiting: 0, delayed: 1, running: 0, failed: 0 });
+  }));
 
 testBoth("errors of add() and complete() give the position among the caller's writes", async (world) => {
   await world.add("a");

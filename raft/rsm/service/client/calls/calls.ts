@@ -54,6 +54,8 @@ export class Call implements Linked<Call> {
    * outcome "notDone", the caller relies on that. After "unknown", it saves work that nobody waits for.
    */
   isAbandoned = false;
+  /** See `Protocol.weightOf`. */
+  weight = 1;
   /** See `ServiceCallOptions`. */
   isBookkeeping = false;
   /** What the cluster lacked when it last refused the call, if anything. */
@@ -145,6 +147,7 @@ export class Batch implements Linked<Batch> {
   #sentAtMs = 0;
   #priorLatencyMs = 0;
   #load = 0;
+  #weight = 0;
   #waitMs = 0;
   #session = 0;
   #firstSerial = 0;
@@ -209,9 +212,14 @@ export class Batch implements Linked<Batch> {
     return this.#isComplete;
   }
 
+  /** The sum of the calls' weights. */
+  get weight(): number {
+    return this.#weight;
+  }
+
   /** Whether another call fits. */
   get hasSpace(): boolean {
-    return this.calls.length < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
+    return this.#weight < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
   }
 
   /** Whether the batch is a part of a {@link split}, and must wait for another part with a call on the same key. */
@@ -288,6 +296,7 @@ export class Batch implements Linked<Batch> {
     call.begin = begin;
     call.end = this.writer.length;
     this.calls.push(call);
+    this.#weight += call.weight;
     return null;
   }
 
@@ -363,5 +372,6 @@ export class Batch implements Linked<Batch> {
     call.end = this.writer.length;
     call.batch = this;
     this.calls.push(call);
+    this.#weight += call.weight;
   }
 }

@@ -53,6 +53,8 @@ export class Place implements Claimant, Linked<Place>, Disposable {
   /** Whether its claims are in the table, or are still waiting for the number of ranges to fall. */
   isListed = false;
   isGivenUp = false;
+  /** The claim that was last blocked. A search resumes there, or many claims with many blockers would take quadratic time. */
+  searchAt = 0;
   /** The places that wait for this one. */
   waiters: LinkedList<Place> | null = null;
   /** The list in which this place waits, and its neighbours there. */
@@ -137,9 +139,15 @@ export class CallOrder {
     if (place.isGivenUp) return null;
     if (place.parent !== null) return this.blockerOf(place.parent, passesNone);
     if (!place.isListed) return place;
-    for (const claim of place.claims) {
-      const blocker = this.#table.blockerOf(claim, place, passes as (other: Claimant) => boolean);
+    const { claims } = place;
+    for (let count = 0; count < claims.length; count++) {
+      const blocker = this.#table.blockerOf(
+        claims[place.searchAt] as Claim,
+        place,
+        passes as (other: Claimant) => boolean,
+      );
       if (blocker !== null) return blocker as Place;
+      if (++place.searchAt === claims.length) place.searchAt = 0;
     }
     return null;
   }
