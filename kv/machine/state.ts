@@ -38,6 +38,10 @@ export class State implements ReadableState {
   table = new ConnectTable();
   idempotency = new IdempotencyTable();
   clusterTimeMs = 0;
+  /** How far the times of a shard are ahead of its group's, and so of {@link clock}; see `HostedShard`. Otherwise 0. */
+  offsetMs = 0;
+  /** Whether the state is a frozen shard that only a group at cluster version 11 or later may take. */
+  isMarked = false;
   /**
    * When this replica applied the last command, in monotonic milliseconds. Updated only while there are locks, leases
    * or keys with a TTL.
@@ -66,7 +70,7 @@ export class State implements ReadableState {
   get nowMs(): number {
     if (this.clock === undefined) return this.clusterTimeMs;
     const measuredMs = this.clusterTimeMs + Math.floor(this.clock.monotonicMs() - this.#appliedAtMs);
-    return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs()));
+    return Math.max(this.clusterTimeMs, Math.min(measuredMs, this.clock.wallMs() + this.offsetMs));
   }
 
   get live(): ReadableKeys {
@@ -75,6 +79,7 @@ export class State implements ReadableState {
 
   get ttlNowMs(): number {
     if (this.clusterVersion < ttlsCountDowntimeSince) return this.nowMs;
-    return Math.max(this.clusterTimeMs, this.clock?.wallMs() ?? 0);
+    if (this.clock === undefined) return this.clusterTimeMs;
+    return Math.max(this.clusterTimeMs, this.clock.wallMs() + this.offsetMs);
   }
 }

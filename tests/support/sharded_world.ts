@@ -48,7 +48,7 @@ export interface ShardedWorldOptions {
   /** Returns the heap limit of a group's servers, in bytes; called at each start. */
   readonly heapLimitOf?: (group: GroupId) => number;
   /** See `ShardServerOptions.upgradeAfterMs`. */
-  readonly upgradeAfterMs?: number;
+  readonly upgradeAfterMs?: number | undefined;
   /** Called when a server stops without being asked to. */
   readonly onStopped?: (name: string, reason: Error) => void;
 }

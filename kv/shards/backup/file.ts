@@ -127,12 +127,12 @@ function wrongValuesError(doubts: readonly Doubts[]): WrongContentsError {
 
 /** Yields one shard's keys, with TTLs as of `nowMs`. An idle shard's own time may be far behind that of its group. */
 export function* entriesOfShard(
-  { store: { state } }: HostedShard,
+  { store: { state }, offsetMs }: HostedShard,
   { prefix = "", ttls = false, nowMs }: Pick<SnapshotOptions, "prefix" | "ttls"> & { readonly nowMs: number },
 ): Generator<SnapshotEntry> {
   for (const [key, entry] of state.store.singlePass(prefix, endOfPrefix(prefix))) {
     const { value, version } = owned(entry);
-    const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs, state.clusterTimeMs)) : 0;
+    const ttlMs = ttls ? exportedTtlMs(state, key, Math.max(nowMs + offsetMs, state.clusterTimeMs)) : 0;
     yield ttlMs === 0 ? { key, value, version } : { key, value, version, ttlMs };
   }
 }

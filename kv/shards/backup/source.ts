@@ -107,6 +107,8 @@ export class BackupSource {
     // backup. Advance the shard's sequence number, so that they are not issued again.
     const { configuration, info } = this.#backup;
     hosted.resumeAt(restoredSequence(this.#store, configuration.shards.length, hosted.sequence, info.clusterTimeMs));
+    // The backup does not record which cluster version its shards need.
+    hosted.store.placement.isMarked = true;
     return { shard, frozenAt, to: noGroup, hosted };
   }
 

@@ -38,11 +38,9 @@ export interface JoinOptions extends ReassignOptions {
 export interface ReassignOptions extends CallOptions {
   /**
    * Whether to skip the check of the receiving groups; false by default. Without `force`, the change is refused with
-   * "silentReceiver" if one of them does not answer or still uses a cluster version that this release does not serve,
-   * and with "fullReceiver" if the shards exceed its quota. Groups that
-   * join with `asksServers: false` are not checked. The check also prints a warning if a shard's time is ahead of its
-   * receiver's, so that its locks and TTLs will stand still. If a group that has the shards does not answer, it is asked
-   * again for up to 3 s; then the change is made with a warning.
+   * "silentReceiver" if one of them does not answer or uses a lower cluster version than the shards' owners, and with
+   * "fullReceiver" if the shards exceed its quota. Groups that join with `asksServers: false` are not checked. If a
+   * group that has the shards does not answer, it is asked again for up to 3 s; then the change is made with a warning.
    */
   readonly force?: boolean;
 }

@@ -34,6 +34,8 @@ export class GainingShard {
   source: CopySource;
   /** Changes of ownership by later configurations; applied when the shard is complete. */
   readonly later: OwnerChange[];
+  /** The cluster version that the copy needs, as far as this replica has read it. Not part of the replicated state. */
+  neededVersion = 0;
   readonly #options: KvMachineOptions;
   #hosted: HostedShard;
   #restoring: Restoring;
@@ -75,7 +77,8 @@ export class GainingShard {
     if (offset !== this.#bytes) return { kind: "misplaced" };
     try {
       this.load(bytes);
-      if (this.#hosted.restoredSince > clusterVersion) return this.#startOver();
+      this.neededVersion = this.#hosted.restoredSince;
+      if (this.neededVersion > clusterVersion) return this.#startOver();
       if (!isLast) return { kind: "more" };
       this.#restoring.end();
       return { kind: "complete", hosted: this.#hosted };

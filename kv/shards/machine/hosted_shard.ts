@@ -1,5 +1,22 @@
 /**
- * One shard: a key/value store with its own sessions and sequence numbers.
+ * One shard: a key/value store with its own sessions, sequence numbers and time.
+ *
+ * Groups have different clocks. So all times inside a shard are in *shard time*, which is its group's cluster time plus
+ * an offset: those of TTLs, locks, waiters, leases, idempotency records and sessions. A move changes only the offset.
+ * Claims of jobs depend on locks. The due times of jobs follow the clients' clocks, which a move does not affect.
+ *
+ * Invariants, from cluster version 11 on. Before it, the offset is 0, and a shard that is ahead waits for its group.
+ * 1. **Shard time never goes backwards**, so what has expired stays expired.
+ * 2. **It never stands still while the shard is served.** A shard that is ahead when it arrives, or when its group
+ *    switches to version 11, gets a higher offset.
+ * 3. **A move keeps every remaining time.** The shard resumes at the time of its freeze, because a receiver cannot tell
+ *    the time in transit from a difference of clocks. So no lock or lease ends early.
+ * 4. **A restore or a recovery is downtime:** TTLs count it, and locks and leases are postponed. So a shard from a
+ *    backup, or a group's own former copy, keeps its offset unless it is ahead.
+ * 5. **A shard that is frozen at version 11 is *marked*,** and only a group at that version takes it. Older members
+ *    would ignore its offset and its indexes, but they refuse the mark, so all replicas agree. The mark is set at the
+ *    freeze, because a copy's bytes must not change if its group switches during a fetch. A served shard has no mark,
+ *    so that older clients can read the group's snapshots.
  *
  * @module
  */
@@ -64,9 +81,34 @@ export class HostedShard extends Sessions<Operation, Outcome, KvQuery, KvAnswer>
     return shardScale;
   }
 
+  /** Shard time minus the group's cluster time. The methods here take the latter; `clusterTimeMs` is the former. */
+  get offsetMs(): number {
+    return this.store.placement.offsetMs;
+  }
+
+  /** Continues at the time of the freeze; see invariant 3. */
+  resumeTime(groupTimeMs: number): void {
+    // A shard that was frozen by the command that created it has no time yet.
+    if (this.clusterTimeMs > 0) this.store.placement.offsetMs = this.clusterTimeMs - groupTimeMs;
+  }
+
+  /** Keeps the time running if it is ahead; see invariant 2. */
+  resumeTimeIfAhead(groupTimeMs: number): void {
+    if (this.clusterTimeMs > groupTimeMs + this.offsetMs) this.resumeTime(groupTimeMs);
+  }
+
+  /** See `KvMachine.nextExpiryMs`. */
+  nextExpiryMs(groupTimeMs: number): number {
+    return this.store.nextExpiryMs(groupTimeMs + this.offsetMs) - this.offsetMs;
+  }
+
+  protected override advanceTime(groupTimeMs: number): number {
+    return super.advanceTime(groupTimeMs + this.offsetMs);
+  }
+
   /** Postpones deadlines after a jump of cluster time, and passes the new time to the store. */
   override timeStepped(fromMs: number, toMs: number): void {
-    super.timeStepped(fromMs, toMs);
+    super.timeStepped(fromMs + this.offsetMs, toMs + this.offsetMs);
     this.store.timeAdvanced(this.clusterTimeMs);
   }
 

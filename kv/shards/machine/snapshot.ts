@@ -106,7 +106,9 @@ function partsOf({ serving, leaving, frozen, gaining, obligations, countsMemory 
 }
 
 function contentOf(hosted: HostedShard): Iterable<Uint8Array> {
-  return hosted.sequence === 0 && !hosted.store.state.store.keepsVersions ? [] : hosted.slices();
+  const { state, placement } = hosted.store;
+  const isBlank = hosted.sequence === 0 && !state.store.keepsVersions && !placement.isMarked;
+  return isBlank ? [] : hosted.slices();
 }
 
 function byName(left: CopyName, right: CopyName): number {

@@ -21,13 +21,13 @@ export function startLeaseExpirer(machine: ShardGroupMachine, replica: GroupRepl
     const serving = isOpen ? [...machine.state.serving] : [];
     // Only a limited number of keys may expire at a time, and all shards share that budget. The shard with the earliest
     // expiry comes first, so that no shard starves when the budget runs out.
-    const expired = serving.filter(([, { store }]) => store.nextExpiryMs(nowMs) <= nowMs)
-      .sort(([, left], [, right]) => left.store.nextExpiryMs(0) - right.store.nextExpiryMs(0));
+    const expired = serving.filter(([, hosted]) => hosted.nextExpiryMs(nowMs) <= nowMs)
+      .sort(([, left], [, right]) => left.nextExpiryMs(0) - right.nextExpiryMs(0));
     // If nothing has expired, the expirer only needs a log entry that records the current time. A command for any shard
     // will do.
     const due = expired.length > 0 ? expired : serving.slice(0, 1);
-    const commands = due.flatMap(([shard, { store }]) =>
-      store.expiryOperations(nowMs, budget).map((operation): GroupCommand => (
+    const commands = due.flatMap(([shard, { store, offsetMs }]) =>
+      store.expiryOperations(nowMs + offsetMs, budget).map((operation): GroupCommand => (
         { kind: "shard", shard, command: { kind: "plain", commands: [operation] } }
       ))
     );

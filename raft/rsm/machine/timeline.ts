@@ -53,6 +53,6 @@ export class Timeline {
 
   #useVersion(clusterVersion: number): void {
     this.#clusterVersion = clusterVersion;
-    this.#machine.usesVersion?.(clusterVersion);
+    this.#machine.usesVersion?.(clusterVersion, this.#clusterTimeMs);
   }
 }

@@ -25,7 +25,12 @@ export class Group {
   run(command: GroupCommand, term = 1): GroupResult {
     this.#index++;
     const decoded = groupCommandCodec.decode(groupCommandCodec.encode(command));
-    return this.machine.apply(decoded, { index: this.#index, term, clusterTimeMs: 1_000 + this.#index });
+    return this.machine.apply(decoded, { index: this.#index, term, clusterTimeMs: this.clusterTimeMs });
+  }
+
+  /** The cluster time of the current command. */
+  get clusterTimeMs(): number {
+    return 1_000 + this.#index;
   }
 
   configure(configuration: ShardConfiguration): GroupResult {

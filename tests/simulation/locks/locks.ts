@@ -13,7 +13,7 @@
  */
 import { KvServer } from "../../../kv/mod.ts";
 import { keepVersionsSince, lockQueuesSince } from "../../../kv/version.ts";
-import { currentVersion, firstVersion } from "../../../raft/core/version.ts";
+import { firstVersion, minWireVersion } from "../../../raft/core/version.ts";
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
@@ -123,7 +123,7 @@ class Locks implements Scenario, Contest {
   }
 
   #checkMigrated(): void {
-    this.#checkClusterVersion("versions", currentVersion);
+    this.#checkClusterVersion("versions", minWireVersion);
     this.counters.add("old cluster migrated");
   }
 

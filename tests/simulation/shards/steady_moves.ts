@@ -1,10 +1,11 @@
 /**
  * Shards move over slow links while the load goes on (`deno task sim --shards --focus transfers`). Work takes time, as
- * in `steady/steady.ts`. Every shard holds a lock and a counter, and these must hold:
+ * in `steady/steady.ts`. Every shard holds a lock, a TTL and a counter, and whatever the groups' clocks:
  *
  * - "backlog": the moves end, in about the time that the links need for the data.
  * - "cost": little more than the data is sent; a key is unavailable for about as long as its own shard's transfer takes,
- *   also for a client that connects during the move; no lock is lost; a page of a range is full; an idle prefix watch polls each group once.
+ *   also for a client that connects during the move; no lock is lost; no TTL changes;
+ *   a page of a range is full; an idle prefix watch polls each group once.
  * - "exactly-once": each counter has counted every increment once, and a prefix watch has seen each of them.
  *
  * @module
@@ -20,11 +21,13 @@ import { drains } from "../steady/backlog.ts";
 import { Load } from "../steady/load.ts";
 import { steadyCost } from "../steady/world.ts";
 import { Violation } from "../checks/violation.ts";
+import { skewGroups } from "./shard_time.ts";
 import { ShardedWorld } from "../../support/sharded_world.ts";
 
 const [shardCount, keysPerShard, valueBytes] = [24, 30, 2_000];
 const shardBytes = keysPerShard * valueBytes;
 const groups = [1, 2];
+const ttlMs = 600_000;
 /** What an election in a group, and the timeouts that it causes, may add to any wait. */
 const electionMs = 5_000;
 /** How much later than a client the new owner may learn of a configuration. */
@@ -74,12 +77,14 @@ export class SteadyMoves implements Scenario {
 
   async live(): Promise<void> {
     const [{ simulation }, world, random] = [this, this.#world, this.#random];
+    skewGroups(simulation, world);
     world.startAll();
     const controller = world.controller();
     const isJoin = random.chance(0.5);
     await controller.join(isJoin ? world.groups(1) : world.groups(1, 2));
     const clerk = world.clerk();
     await this.#fill(clerk);
+    await Promise.all(tags.map((tag) => clerk.put(`ttl/${tag}`, "", { ttlMs })));
     const locks = await Promise.all(tags.map((tag) => clerk.lock(tag)));
 
     const watch = world.clerk().watch({ prefix: "count/" });
@@ -111,6 +116,10 @@ export class SteadyMoves implements Scenario {
     const lost = locks.find(({ isHeld }) => !isHeld);
     if (lost !== undefined) throw new Violation("cost", `the lock ${lost.name} was lost`);
     for (const [shard, count] of this.#counts.entries()) {
+      const remainingMs = await clerk.ttl(`ttl/${tags[shard]}`) ?? 0;
+      if (remainingMs > ttlMs || remainingMs < ttlMs - simulation.nowMs) {
+        throw new Violation("cost", `a TTL of ${ttlMs} ms in shard ${shard} has ${remainingMs} ms left`);
+      }
       const found = Number(await clerk.get(`count/${tags[shard]}`));
       if (found !== count) {
         throw new Violation("exactly-once", `shard ${shard} counted ${found} of ${count} increments`);

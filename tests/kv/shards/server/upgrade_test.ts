@@ -1,6 +1,7 @@
 /** Tests groups whose cluster version is older than this release serves. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
 import { ClerkError } from "../../../../mod.ts";
+import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { importLastRelease } from "../../../support/last_release.ts";
@@ -56,7 +57,7 @@ slow.test("shards: no shard moves to a group of an old version; after its migrat
     await world.settled(numberOf(await controller.join(world.groups(1, 2), { force: true })), [1, 2]);
     for (const value of ["a", "b", "c"]) await clerk.put("key", value);
     await clerk.delete("key");
-    const problem = "it uses cluster version 3; upgrade its servers";
+    const problem = oldReceiverText(3, minWireVersion);
     assertEquals(await controller.move(0, 2), { kind: "silentReceiver", group: 2, problem });
     upgrade();
     await controller.settled(numberOf(await controller.move(0, 2)));
