@@ -57,8 +57,8 @@ function warningsOf({ newest, remains, lastIndex, meta, isMetaLost, lost, term }
   const keptIndex = newest.last.index;
   if (lastIndex > keptIndex) {
     warnings.push(
-      "A recovery skips the lost fencing tokens, but uses the lost log indexes and key versions again, " +
-        "so read a key again before `cas`. Repeat any lost change of access tokens.",
+      "A recovery skips the lost fencing tokens and key versions, but uses the lost log indexes again. " +
+        "Repeat any lost change of access tokens.",
     );
   }
   // The entry of an interrupted recovery has a higher term, and has never taken effect.
