@@ -1,5 +1,6 @@
 /**
- * Decides which commands a leader proposes to remove expired keys, leases and locks, and how many at a time.
+ * Decides which commands a leader proposes to remove expired keys, leases and locks, and how many at a time. The steps
+ * of index builds are proposed in the same way: one that is due counts as expired since time 0.
  *
  * @module
  */
@@ -59,12 +60,14 @@ export class ExpiryBudget {
 }
 
 /** Whether any table of {@link nextExpiryMsOf} has an item. This is cheap enough to ask after each command. */
-export function canExpire({ expiries, leases, locks, table, idempotency }: KvState): boolean {
-  return expiries.size + leases.size + locks.size + table.size > 0 || idempotency.nextSweepMs !== Infinity;
+export function canExpire({ store, expiries, leases, locks, table, idempotency }: KvState): boolean {
+  if (expiries.size + leases.size + locks.size + table.size > 0) return true;
+  return idempotency.nextSweepMs !== Infinity || store.collections.nextDue() !== null;
 }
 
 /** Returns a lower bound on the cluster time at which the next lease, lock or key expires, or Infinity. */
-export function nextExpiryMsOf({ expiries, leases, locks, table, idempotency }: KvState, nowMs: number): number {
+export function nextExpiryMsOf({ store, expiries, leases, locks, table, idempotency }: KvState, nowMs: number): number {
+  if (store.collections.nextDue() !== null) return 0;
   return Math.min(
     expiries.nextExpiryMs(nowMs),
     leases.nextExpiryMs(nowMs),
@@ -108,5 +111,8 @@ export function expiryOperationsOf(state: KvState, nowMs: number, budget: Expiry
   // Writes with an idempotency key remove expired records themselves, so one command is enough for the rest.
   const limit = state.idempotency.nextSweepMs <= nowMs ? budget.take("idempotency", thresholds.keys) : 0;
   if (limit > 0) operations.push({ kind: "expireIdempotencyKeys", limit });
+  // A step takes the whole budget, so that the shards of a group build one at a time.
+  const due = state.store.collections.nextDue();
+  if (due !== null && budget.take("store", Infinity) > 0) operations.push({ kind: "buildIndexes", key: `${due}/` });
   return operations;
 }

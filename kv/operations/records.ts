@@ -4,10 +4,32 @@
  * @module
  */
 import { maxPageKeys, maxSpecBytes } from "../limits.ts";
+import { catalogSuffix } from "../state/collections/catalog.ts";
+import { childrenOf } from "../state/collections/children.ts";
+import { entriesIn } from "../state/collections/entries.ts";
+import { endsWithId } from "../state/collections/index_keys.ts";
+import type { Collection, Index } from "../state/collections/mod.ts";
+import { valueOf } from "../state/entry.ts";
+import type { ReadableKeys } from "../state/live_keys.ts";
+import { endOfPrefix } from "../values.ts";
+import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
-import { prefix } from "./operation.ts";
-import type { IntegerLimits, TextLimits } from "../../raft/common/encoding/fields.ts";
+import { keysAt } from "./lifetime.ts";
+import { type KvState, prefix } from "./operation.ts";
+import { entryOverheadBytes, type PageSelection } from "./pages.ts";
+import type { ReadableState } from "./queries.ts";
+import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import type { Fields } from "../../raft/common/encoding/shape.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+import { countWork } from "../../raft/common/hooks/work.ts";
+
+const thresholds = defineThresholds("kvRecords", {
+  /** A page ends, even an empty one, once it has skipped this many nested folders or expired records. */
+  skipped: { normal: 50_000, tiny: 2 },
+});
+
+/** The number of keys that a node visits at a time to prepare a count; see {@link isCountPrepared}. */
+const preparedKeys = 200_000;
 
 /** A range of an index's entries, or of ids. The bounds omit the index's own prefix. */
 export interface RecordRange {
@@ -60,4 +82,160 @@ export function queryFields(io: Fields, it: RecordsQuery): RecordsQuery {
     limit: io.integer(it.limit, limit),
     reverse: io.boolean(it.reverse, "reverse"),
   };
+}
+
+/** The keys that a {@link RecordRange} selects. */
+interface Source {
+  /** `NAME/`. */
+  readonly records: string;
+  readonly collection: Collection | undefined;
+  /** Undefined for the order of ids. */
+  readonly index: Index | undefined;
+  /** What the bounds omit. */
+  readonly base: string;
+  readonly from: string;
+  readonly until: string;
+}
+
+const isWhole = ({ from, to }: RecordRange): boolean => from === "" && to === null;
+
+/** Whether a range has no keys, whatever the store holds. */
+export const isEmptyRange = ({ from, to }: RecordRange): boolean => to !== null && to <= from;
+
+/** Returns null if the index is not kept. To count all records, it prefers an index that has one entry for each. */
+function sourceOf({ store }: KvState, it: RecordRange, isCount: boolean): Source | null {
+  const collection = store.collections.get(it.key.slice(0, -1));
+  const isSuitable = ({ spec, paths }: Index): boolean =>
+    it.index === "" ? isCount && isWhole(it) && paths.every(({ isArray }) => !isArray) : spec === it.index;
+  const index = collection?.indexes.find((index) => index.isKept && isSuitable(index));
+  if (index === undefined && it.index !== "") return null;
+  const base = index?.prefix ?? it.key;
+  const until = it.to === null ? endOfPrefix(base) as string : base + it.to;
+  return { records: it.key, collection, index, base, from: base + it.from, until };
+}
+
+/** Answers a {@link RecordsQuery}. A page has at most `maxBytes`, unless its first record is larger. */
+export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: number): KvAnswer {
+  const source = sourceOf(state, it, it.limit === 0);
+  if (source === null) return { kind: "noIndex" };
+  const { live, history } = state;
+  if (it.limit === 0) return { kind: "count", count: countInQuery(state, live, source, isWhole(it)) };
+  const { records, index, base } = source;
+  let { from, until } = source;
+  const cursor = it.cursor === null ? null : base + it.cursor;
+  if (cursor !== null && it.reverse && cursor < until) until = cursor;
+  if (cursor !== null && !it.reverse && cursor >= from) from = `${cursor}\0`;
+  const keys = state.store.entries;
+  const found = index === undefined
+    ? childrenOf(live, records, from, until, it.reverse)
+    : keys[it.reverse ? "rangeBack" : "range"](from, until);
+  const entries: RangeEntry[] = [];
+  let bytes = 0;
+  let skipped = 0;
+  let last: string | null = null;
+  let hasMore = false;
+  for (const [foundKey, entry] of found) {
+    const key = index === undefined || entry === null ? foundKey : records + valueOf(entry);
+    const record = index === undefined ? entry : live.entry(key);
+    if (record) bytes += utf8Bytes(key) + record.bytes + entryOverheadBytes;
+    else skipped++;
+    const isFull = entries.length === it.limit || (bytes > maxBytes && entries.length > 0);
+    hasMore = record ? isFull : skipped > thresholds.skipped;
+    if (hasMore) break;
+    if (record) entries.push({ key, version: record.version, value: valueOf(record) });
+    // The cursor of a full page is its last entry, so that a comparison can cover exactly that page.
+    if (record || !isFull) last = foundKey;
+  }
+  countWork(entries.length + skipped);
+  return { kind: "range", entries, cursor: hasMore ? last?.slice(base.length) ?? null : null, index: history.index };
+}
+
+/** Whether a query can be answered at once. If not, this prepares its count a little further. */
+export function isCountPrepared(state: KvState, it: RecordsQuery): boolean {
+  if (it.limit > 0 || it.index !== "" || !isWhole(it) || sourceOf(state, it, true)?.index !== undefined) return true;
+  return state.store.collections.nested.countIn(it.key, preparedKeys) !== null;
+}
+
+function countInQuery(state: KvState, live: ReadableKeys, source: Source, isWhole: boolean): number {
+  const { store, expiries } = state;
+  const { records, index, from, until } = source;
+  if (index !== undefined || !isWhole) return count(state, live, source, () => false);
+  const expired = expiries.expired(live.expiredByMs ?? 0, expiredCount(state, live, records));
+  const stored = store.entries.count(from, until) - (store.collections.nested.countIn(records) ?? 0);
+  return stored - expired.filter((key) => key.startsWith(records) && endsWithId(key, records.length)).length;
+}
+
+/** Returns null unless the collection is declared and the index is kept. The count is wrong if the work is exceeded. */
+export function countInCommand(state: KvState, it: RecordRange, nowMs: number): number | null {
+  const source = sourceOf(state, it, true);
+  if (source?.collection === undefined) return null;
+  if (isEmptyRange(it)) return 0;
+  const { work } = state.store.collections;
+  work.visit(2);
+  return count(state, keysAt(state, nowMs), source, () => work.isExceeded);
+}
+
+/** Returns the number of all expired keys, or 0 if none of them can be a record. */
+function expiredCount({ expiries }: KvState, { expiredByMs }: ReadableKeys, records: string): number {
+  const mayHaveAny = expiredByMs !== undefined && expiries.countIn(records, endOfPrefix(records)) > 0;
+  return mayHaveAny ? expiries.countExpired(expiredByMs) : 0;
+}
+
+/** Counts the entries of live records. It counts its work too, which each command resets. */
+function count(state: KvState, live: ReadableKeys, source: Source, mustStop: () => boolean): number {
+  const { store, expiries } = state;
+  const { work } = store.collections;
+  const { records, collection, index, from, until } = source;
+  const expired = expiredCount(state, live, records);
+  let count = 0;
+  if (index === undefined) {
+    for (const [key, entry] of childrenOf(store, records, from, until)) {
+      if (mustStop()) break;
+      work.visit(1, entry === null || expired > 0 ? "random" : "sorted");
+      if (entry !== null && (expired === 0 || live.versionOf(key) > 0)) count++;
+    }
+    return count;
+  }
+  const stored = store.entries.count(from, until);
+  if (expired === 0) return stored;
+  // Entries have no TTL. So check the record of each, or else subtract the entries of the expired records.
+  if (stored <= 4 * expired) {
+    for (const [, entry] of store.entries.range(from, until)) {
+      if (mustStop()) break;
+      work.visit(1);
+      if (!expiries.hasExpired(records + valueOf(entry), live.expiredByMs ?? 0)) count++;
+    }
+    return count;
+  }
+  work.visit(expired, "sorted");
+  for (const key of mustStop() ? [] : expiries.expired(live.expiredByMs ?? 0, expired)) {
+    if (store.collections.ownerOf(key) !== collection || !key.startsWith(records)) continue;
+    const id = key.slice(records.length);
+    const { value } = store.read(key);
+    work.parse(value);
+    if (mustStop()) break;
+    const entries = entriesIn(store, [index], id, value)?.[0] ?? [];
+    count += entries.filter(({ key }) => key >= from && key < until && store.read(key).value === id).length;
+  }
+  return stored - count;
+}
+
+/** Returns a page of the catalogs whose keys begin with the prefix. */
+export function readCatalogs(
+  { store, live, history }: ReadableState,
+  { prefix, cursor, limit }: Pick<PageSelection, "prefix" | "cursor" | "limit">,
+  maxBytes: number,
+): KvAnswer {
+  const keys = store.collections.names().map((name) => name + catalogSuffix)
+    .filter((key) => key.startsWith(prefix) && key > (cursor ?? "") && live.versionOf(key) > 0).sort();
+  const entries: RangeEntry[] = [];
+  let bytes = 0;
+  for (const key of keys.slice(0, limit)) {
+    const { value, version } = store.read(key);
+    bytes += store.bytesOf(key, value);
+    if (bytes > maxBytes && entries.length > 0) break;
+    entries.push({ key, version, value });
+  }
+  const next = entries.length < keys.length ? entries.at(-1)?.key ?? null : null;
+  return { kind: "range", entries, cursor: next, index: history.index };
 }

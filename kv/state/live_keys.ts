@@ -25,6 +25,8 @@ type Entries = Iterable<readonly [key: string, entry: BorrowedEntry]>;
 
 /** The part of a {@link Store} that reads use. */
 export interface ReadableKeys extends Pick<Store, "read" | "readForReply" | "versionOf" | "entry"> {
+  /** The time by which the omitted keys have expired; undefined if no key is omitted. */
+  readonly expiredByMs?: number;
   readonly entries: {
     range(from: string, until?: string): Entries;
     rangeBack(from: string, until?: string): Entries;
@@ -61,6 +63,7 @@ export function liveKeys(store: Store, expiries: ExpiryTable, nowMs: number): Re
   }
 
   return {
+    expiredByMs: nowMs,
     versionOf: (key) => isLive(key) ? store.versionOf(key) : 0,
     read: (key) => isLive(key) ? store.read(key) : { value: "", version: 0 },
     readForReply: (key) => isLive(key) ? store.readForReply(key) : { value: "", version: 0 },

@@ -88,6 +88,8 @@ export interface ClusterSettings {
     usesAtMost(kind: Allowance, bytes: number): boolean;
     /** The memory of their idempotency records. */
     recordBytes(): number;
+    /** Whether all keys with this prefix are in one shard. */
+    isInOneShard(prefix: string): boolean;
   };
 }
 

@@ -1,0 +1,184 @@
+/**
+ * The collections of a store, whose indexes the store maintains itself. `index_keys.ts` and `catalog.ts` have the formats.
+ *
+ * Invariants:
+ * 1. **From cluster version 11, every well-formed catalog declares a collection.** This table follows the keys at any
+ *    version, so snapshots, shard moves and undo need no code for it. In a shard, the name must have a hash tag.
+ * 2. **One rule settles the records that a command has changed**, whoever wrote them (`entries.ts`). Uniqueness and the
+ *    quota apply to the command's net effect. Every index of the catalog is maintained, built or not.
+ * 3. **A refused command changes nothing**, except that the expired keys that it names are deleted. Deleting one record
+ *    never fails.
+ * 4. **A kept index has exactly the entries of the stored records**, except that an expired record may lack some. Its
+ *    entries have no lifetime. A deletion removes only the record's own entries. Reads skip expired records.
+ * 5. **A build works in place, in bounded steps** (`build.ts`). Adopting an index of release 0.15 is the same build.
+ * 6. **No build is abandoned.** The leader proposes steps while {@link Collections.nextDue} names a collection, and each
+ *    such step makes progress. A build that cannot succeed records why, and only a new declaration repeats it.
+ * 7. **The work of a log entry is bounded** (`work.ts`). A record in an index has no lease, so a lease's end parses
+ *    nothing.
+ * 8. **Only the store changes the keys below `NAME@i/` and `NAME@meta/`.** `kv/operations/writes.ts` and
+ *    `kv/operations/delete_prefix.ts` have the exceptions. A lifetime from before the declaration still ends.
+ *
+ * @module
+ */
+import { type Catalog, indexesSuffix, metaSuffix, nameOfCatalog, parseCatalog, type StoredIndex } from "./catalog.ts";
+import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
+import { NestedCounts } from "./nested_counts.ts";
+import { Work } from "./work.ts";
+import { type BorrowedEntry, valueOf } from "../entry.ts";
+import type { ClusterSettings } from "../memory.ts";
+import { endOfPrefix } from "../../values.ts";
+import { collectionsSince } from "../../version.ts";
+import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
+
+/** An index, prepared for use. */
+export interface Index extends Indexer {
+  readonly stored: StoredIndex;
+  readonly spec: string;
+  readonly isKept: boolean;
+}
+
+/** A declared collection. */
+export interface Collection {
+  readonly name: string;
+  /** `NAME/`. */
+  readonly records: string;
+  /** Its indexes are in the order of {@link indexes}. */
+  readonly catalog: Catalog;
+  /**
+   * First the kept indexes, in the order of their builds, then those to build, then the failed ones. `entriesOf` ends at
+   * the first index that cannot hold a record, so in this order it omits no entry of a kept one.
+   */
+  readonly indexes: readonly Index[];
+}
+
+const slash = 0x2f;
+const atSign = 0x40;
+
+const rankOf = ({ kept, failure }: StoredIndex): number => kept ? 0 : failure === undefined ? 1 : 2;
+
+/** A cheap hash of the first `length` characters. */
+const markOf = (text: string, length: number): number =>
+  (length + 7 * text.charCodeAt(length >> 1) + 31 * text.charCodeAt(length - 1)) & 255;
+
+/** Whether a key that a collection owns is one of its records. Otherwise the key is reserved. */
+export const isRecordOf = ({ name }: Collection, key: string): boolean => key.charCodeAt(name.length) === slash;
+
+/** Returns the index that a collection builds next. */
+export function nextToBuild({ indexes }: Collection): Index | undefined {
+  return indexes.find(({ stored }) => rankOf(stored) === 1);
+}
+
+/** The table of a store's collections. */
+export class Collections {
+  /** Undefined for a store outside a machine, which has no collections. */
+  cluster: ClusterSettings | undefined;
+  /** The work of the current command. */
+  readonly work: Work = new Work();
+  readonly nested: NestedCounts;
+  readonly #keys: Pick<OrderedMapView<unknown>, "range" | "count">;
+  readonly #byName = new Map<string, Collection>();
+  /** Includes every collection that has a step to take. */
+  readonly #maybeDue = new Set<string>();
+  /**
+   * The lengths and the marks of all names that were ever declared here. They spare most other keys a lookup, and decide
+   * nothing, so replicas may differ in them.
+   */
+  readonly #lengths: number[] = [];
+  readonly #marks = new Uint8Array(256);
+
+  constructor(keys: Pick<OrderedMapView<unknown>, "range" | "count">) {
+    this.#keys = keys;
+    this.nested = new NestedCounts(keys);
+  }
+
+  /** Whether a catalog with this name would declare a collection. */
+  allows(name: string): boolean {
+    const { cluster } = this;
+    if (cluster === undefined || cluster.clusterVersion() < collectionsSince) return false;
+    return cluster.group === undefined || cluster.group.isInOneShard(name);
+  }
+
+  get(name: string): Collection | undefined {
+    const collection = this.#byName.get(name);
+    return collection !== undefined && this.allows(name) ? collection : undefined;
+  }
+
+  /** The names of all collections, in any order. */
+  names(): string[] {
+    return [...this.#byName.keys()].filter((name) => this.allows(name));
+  }
+
+  /** Returns the collection of a record or of a reserved key. Every write asks. */
+  ownerOf(key: string): Collection | undefined {
+    const lengths = this.#lengths;
+    for (let at = 0; at < lengths.length; at++) {
+      const length = lengths[at] as number;
+      if (length >= key.length) continue;
+      const unit = key.charCodeAt(length);
+      if ((unit !== slash && unit !== atSign) || this.#marks[markOf(key, length)] === 0) continue;
+      const isOwned = unit === slash
+        ? endsWithId(key, length + 1)
+        : key.startsWith(indexesSuffix, length) || key.startsWith(metaSuffix, length);
+      const owner = isOwned ? this.get(key.slice(0, length)) : undefined;
+      if (owner !== undefined) return owner;
+    }
+    return undefined;
+  }
+
+  /** Returns the name of the collection that a catalog at this key declares or would declare, or null. */
+  declaredBy(key: string): string | null {
+    const name = nameOfCatalog(key);
+    return name !== null && this.allows(name) ? name : null;
+  }
+
+  /** Yields the ranges below `NAME@i/` that have keys, but belong to no index. */
+  *strayRanges({ name, indexes }: Collection): Generator<readonly [from: string, until: string | undefined]> {
+    const all = name + indexesSuffix;
+    let from = all;
+    for (const until of [...indexes.map(({ prefix }) => prefix).sort(), endOfPrefix(all) as string]) {
+      if (this.#keys.count(from, until) > 0) yield [from, until];
+      from = endOfPrefix(until) as string;
+    }
+  }
+
+  /** Whether a collection has an index to build, or entries to sweep. */
+  isDue(name: string): boolean {
+    const collection = this.get(name);
+    if (collection === undefined) return false;
+    return nextToBuild(collection) !== undefined || !this.strayRanges(collection).next().done;
+  }
+
+  /** Returns the name of a collection that is due, or null. This is cheap enough to ask after each command. */
+  nextDue(): string | null {
+    if (this.#maybeDue.size === 0 || (this.cluster?.clusterVersion() ?? 0) < collectionsSince) return null;
+    for (const name of this.#maybeDue) {
+      if (this.isDue(name)) return name;
+      this.#maybeDue.delete(name);
+    }
+    return null;
+  }
+
+  /** The store calls this whenever it sets, loads or deletes a key. `added` is the change in its number of keys. */
+  keyChanged(key: string, entry: BorrowedEntry | undefined, added: number): void {
+    if (added !== 0) this.nested.keyChanged(key, added);
+    const name = nameOfCatalog(key);
+    if (name !== null) this.#catalogChanged(name, entry === undefined ? null : parseCatalog(valueOf(entry)));
+  }
+
+  #catalogChanged(name: string, parsed: Catalog | null): void {
+    if (parsed === null) {
+      this.#byName.delete(name);
+      this.#maybeDue.delete(name);
+      return;
+    }
+    const catalog = { ...parsed, indexes: parsed.indexes.toSorted((left, right) => rankOf(left) - rankOf(right)) };
+    const indexes = catalog.indexes.map((stored): Index => {
+      const { prefix, paths, unique } = indexerOf(stored, `${name}${indexesSuffix}${stored.tag}/`);
+      return { prefix, paths, unique, stored, spec: specOf(stored), isKept: stored.kept === true };
+    });
+    this.#byName.set(name, { name, records: `${name}/`, catalog, indexes });
+    this.#maybeDue.add(name);
+    this.#marks[markOf(name, name.length)] = 1;
+    if (!this.#lengths.includes(name.length)) this.#lengths.push(name.length);
+  }
+}
