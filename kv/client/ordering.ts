@@ -12,6 +12,7 @@ import { boundsOf, type KeySelection } from "../operations/pages.ts";
 import type { KvQuery } from "../operations/queries.ts";
 import type { Step } from "../operations/steps.ts";
 import type { Branches } from "../operations/transaction.ts";
+import { nameOfCatalog } from "../state/collections/catalog.ts";
 import type { Outcome, ReadResult } from "../state/store.ts";
 import { copyOfValue } from "../values.ts";
 import type { CallOrder } from "../../raft/rsm/service/client/order/call_order.ts";
@@ -46,7 +47,10 @@ export function orderingOf(order: CallOrder, shard: number): Ordering<Operation 
 
 function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
   if (typeof outcome === "number") {
-    return isPlainPut(command) ? { value: command.value as string, version: outcome } : null;
+    // The store rewrites a catalog that is put.
+    return isPlainPut(command) && nameOfCatalog(command.key) === null
+      ? { value: command.value as string, version: outcome }
+      : null;
   }
   const [read] = outcome.kind === "results" ? outcome.results : [];
   if (read?.kind !== "get") return null;
@@ -67,6 +71,9 @@ export function claimsOf(keyed: Operation, shard = 0): Claim[] {
       return claimsOfTransaction(operation, shard);
     case "deletePrefix":
       return rangeClaims("write", { prefix: operation.prefix });
+    case "declareIndexes":
+      // It judges the records that were written before it, and governs those after it.
+      return rangeClaims("write", { prefix: operation.key });
     case "rename":
       return [...keyClaims("write", operation.key), ...keyClaims("write", operation.to)];
     case "acquireLock":
@@ -97,6 +104,8 @@ export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Clai
     case "list":
     case "sizes":
       return rangeClaims("read", { prefix: query.prefix });
+    case "records":
+      return rangeClaims("read", { prefix: query.key });
     case "lock":
       return lockClaims("read", query.name);
     case "lease":
@@ -111,7 +120,9 @@ function claimsOfTransaction({ comparisons, then, else: otherwise }: Branches<St
   for (const step of then) claims.push(...claimsOfStep(step, shard));
   for (const step of otherwise) claims.push(...claimsOfStep(step, shard));
   for (const it of comparisons) {
-    claims.push(...it.kind === "lock" ? lockClaims("read", it.lock) : keyClaims("read", it.key));
+    if (it.kind === "lock") claims.push(...lockClaims("read", it.lock));
+    else if (it.kind === "records" && it.to !== it.from) claims.push(...rangeClaims("read", { prefix: it.key }));
+    else claims.push(...keyClaims("read", it.key));
   }
   return claims.length > maxRangeClaims ? withFewRanges(claims) : claims;
 }

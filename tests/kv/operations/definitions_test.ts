@@ -75,6 +75,7 @@ Deno.test("operations: a transaction needs the cluster version of each compariso
     version: [{ kind: "version", key: "k", version: 1 }, 0],
     value: [{ kind: "value", key: "k", value: "v" }, 0],
     lock: [{ kind: "lock", lock: "l", token: 1 }, 7],
+    records: [{ kind: "records", key: "c/", index: "", from: "", to: null, count: 0 }, 11],
   };
   for (const { kind } of comparisonDefinitions) {
     assert(kind in comparisons, `add the comparison ${kind} and its cluster version to this test`);
@@ -83,6 +84,8 @@ Deno.test("operations: a transaction needs the cluster version of each compariso
   }
   const step = { kind: "putWithTtl", key: "k", value: "v", ttlMs: 1 } as const;
   for (const branch of ["then", "else"]) assertEquals(kvProtocol.sinceOf?.({ ...empty, [branch]: [step] }), 7, branch);
+  const sinceOfSteps = (count: number) => kvProtocol.sinceOf?.({ ...empty, else: new Array(count).fill(step) });
+  assertEquals([sinceOfSteps(128), sinceOfSteps(129)], [7, 11]);
 });
 
 Deno.test("operations: access tokens cover every key and prefix that an operation names", () => {
@@ -93,7 +96,7 @@ Deno.test("operations: access tokens cover every key and prefix that an operatio
     const unchecked = strings.filter((limits) => !limits.isKey && !(scope === "prefix" && limits === prefixLimits));
     assertEquals(
       unchecked.map(({ name }) => name),
-      [],
+      kind === "declareIndexes" ? ["the indexes"] : [],
       `tokens and shard routing ignore these fields of ${kind}; use the limits \`key\` for a key and io.value for data`,
     );
     assert(
@@ -200,7 +203,8 @@ Deno.test("queries: the scope fits the fields, and the ShardClerk can route ever
 
 Deno.test("queries: only exports and sizes may report expired keys", () => {
   for (const { kind, expiresWith, query } of sampleQueries()) {
-    if (kind === "rangeWithTtls" || kind === "sizes") continue;
+    // Index entries and the table of collections are in the store; `tests/kv/state/collections` checks their expiry.
+    if (["rangeWithTtls", "sizes", "records", "collections"].includes(kind)) continue;
     const read = new Set();
     const state = new Proxy(new KvMachine().state, {
       get(target, name) {

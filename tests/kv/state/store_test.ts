@@ -3,6 +3,7 @@ import { stub } from "@std/testing/mock";
 import { setThresholds } from "../../support/thresholds.ts";
 import { entryCodec, valueOf } from "../../../kv/state/entry.ts";
 import { keyOverheadBytes, maxValueBytes } from "../../../kv/limits.ts";
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Outcome, Store, type WriteFailure } from "../../../kv/state/store.ts";
 import { continueHash, emptyHash, measure } from "../../../kv/values.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
@@ -110,17 +111,21 @@ Deno.test("Store: replicas agree after keepVersions, and the leader proposes the
 });
 
 Deno.test("Store: deletePrefix deletes the first keys with the prefix, and no others", () => {
-  const store = new Store();
+  const machine = new KvMachine();
+  const { store } = machine.state;
+  let sequence = 0;
+  const deletePrefix = (prefix: string, limit: number): Outcome =>
+    machine.apply({ kind: "deletePrefix", prefix, limit }, { sequence: ++sequence, clusterTimeMs: 1 });
   const keys = ["a", "ab", "ab\uffff", "ab\uffff\uffff!", "abc", "ac", "b", "\uffff", "\uffff\uffff"];
   for (const key of keys) store.put(key, "v");
   const left = (): string[] => [...store.entries.range()].map(([key]) => key);
-  assertEquals(store.deletePrefix("ab", 2), 2);
+  assertEquals(deletePrefix("ab", 2), 2);
   assertEquals(left(), ["a", "ab\uffff", "ab\uffff\uffff!", "ac", "b", "\uffff", "\uffff\uffff"]);
-  assertEquals(store.deletePrefix("ab", 100), 2);
-  assertEquals(store.deletePrefix("\uffff", 100), 2);
+  assertEquals(deletePrefix("ab", 100), 2);
+  assertEquals(deletePrefix("\uffff", 100), 2);
   assertEquals(left(), ["a", "ac", "b"]);
-  assertEquals(store.deletePrefix("nothing", 100), 0);
-  assertEquals(store.deletePrefix("", 100), 3);
+  assertEquals(deletePrefix("nothing", 100), 0);
+  assertEquals(deletePrefix("", 100), 3);
   assertEquals([store.size, store.bytes, store.hash()], [0, 0, new Store().hash()]);
 });
 

@@ -21,6 +21,12 @@ import type { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 
 const letters = [..."abc01\0\u00e4\u6c34\ufffd\uffff\u{1f600}"];
 
+/** Values for the fields that have a syntax, by their names. */
+const samples: Record<string, readonly string[]> = {
+  "the collection": ["a/", "a/\u6c34/"],
+  "the indexes": ["[]", '[{"fields":["a","b[]"],"unique":true}]'],
+};
+
 /** Writes a random value for each visited field: usually a short one, occasionally one at its limit. */
 class RandomFieldWriter implements Fields {
   readonly to = new CborWriter();
@@ -31,6 +37,7 @@ class RandomFieldWriter implements Fields {
   }
 
   text(_text: string, limits: TextLimits): string {
+    if (limits.name in samples) return this.#text(this.#random.pick(samples[limits.name]));
     return this.#random.chance(0.01) ? this.#text("x".repeat(limits.max)) : this.#shortText(limits);
   }
 
