@@ -4,6 +4,7 @@
  *
  * @module
  */
+import { collectionsCommand } from "./collections.ts";
 import { printHelp } from "./help.ts";
 import { singleKeyCommands } from "./keys.ts";
 import { leaseCommand } from "./lease.ts";
@@ -27,6 +28,7 @@ export const keyCommands: readonly ShellCommand[] = [
   ...singleKeyCommands,
   ...rangeCommands,
   transactionCommand,
+  collectionsCommand,
   watchCommand,
   leaseCommand,
   lockCommand,

@@ -8,7 +8,7 @@ import { width, wrap } from "./render.ts";
 /** Each heading with the first words of its commands, in the order of help. */
 const groups: Readonly<Record<string, readonly string[]>> = {
   "First steps": ["put", "append", "get", "start", "shell", "demo", "help", "exit"],
-  "Keys": ["del", "cas", "incr", "ttl", "expire", "mget", "scan", "ls", "sizes", "txn"],
+  "Keys": ["del", "cas", "incr", "ttl", "expire", "mget", "scan", "ls", "sizes", "txn", "collections"],
   "Coordination": ["watch", "lease", "lock", "locks", "queue"],
   "Cluster": ["node", "status", "leader", "member", "stop", "restart", "shards", "join", "leave", "move", "rebalance"],
   "Security": ["token", "tls"],

@@ -1,0 +1,123 @@
+/**
+ * Collections in exports and imports. An export holds records and the definitions of indexes; the importing store
+ * builds the entries.
+ *
+ * @module
+ */
+import type { KeyCalls } from "../../mod.ts";
+import {
+  type BuildFailure,
+  catalogSuffix,
+  ClerkError,
+  formatCatalog,
+  type InternalClerkError,
+  nameOfCatalog,
+  numberOf,
+  parseCatalog,
+  specOf,
+  step,
+} from "../../kv/internal.ts";
+import type { ImportedKey } from "./import_formats.ts";
+import { CommandFailed } from "../common/failure.ts";
+import { call, type ShellContext } from "../common/session.ts";
+
+/** The keys of entries and of a build's progress. They come before their catalog, so only their form can identify them. */
+const derivedKey = /^[^@]+@(?:i\/[0-9a-z]{1,8}\/(?:(?:-|b[01]|n[0-9a-f]*|s[^#]*)#|~progress$)|meta\/progress$)/;
+
+/** Returns what an export holds of a key: nothing of an index, and a catalog without the state of its builds. */
+export function portable(entry: ImportedKey): ImportedKey[] {
+  const { key, value } = entry;
+  if (!key.includes("@")) return [entry];
+  if (derivedKey.test(key) && typeof value === "string") {
+    const isProgress = /^\{"(tag|after)":.*"done":\d/s.test(value);
+    const isEntry = key.includes("#") && !value.includes("/") && (key.endsWith("#") || key.endsWith(`#${value}`));
+    if (isProgress || isEntry) return [];
+  }
+  const catalog = nameOfCatalog(key) === null ? null : parseCatalog(value);
+  if (catalog === null) return [entry];
+  const indexes = catalog.indexes.map(({ tag, fields, unique }) => ({ tag, fields, unique, ready: false }));
+  return [{ key, value: formatCatalog({ indexes, failures: [] }) }];
+}
+
+/** Says why an index could not be built. */
+export function failureText({ code, id, holder }: BuildFailure): string {
+  const reasons = {
+    taken: `has the same value as ${JSON.stringify(holder)}`,
+    notAnObject: "is no JSON object",
+    unindexable: "does not fit the index",
+    leased: "has a lease",
+    storeFull: "found the store full",
+  };
+  return `the record ${JSON.stringify(id)} ${reasons[code]}`;
+}
+
+/** The postponed records must fit into one transaction. */
+const maxPostponed = 1_000;
+
+/** What an import must do for collections after its last put. */
+export class ImportedCollections {
+  /** The imported catalogs, by the name of their collection. */
+  readonly #catalogs = new Map<string, ImportedKey["value"]>();
+  /** Records whose unique value was taken. A later line may free it, or two records may have swapped theirs. */
+  readonly #postponed = new Map<string, ImportedKey>();
+
+  /** Takes note of a key that was stored. */
+  stored({ key, value }: ImportedKey): void {
+    this.#postponed.delete(key);
+    const name = nameOfCatalog(key);
+    if (name !== null) this.#catalogs.set(name, value);
+  }
+
+  /** Returns whether {@link finish} will try a refused put again. */
+  postpones(entry: ImportedKey, error: unknown): boolean {
+    if (!(error instanceof ClerkError && error.code === "taken") || this.#postponed.size >= maxPostponed) return false;
+    this.#postponed.set(entry.key, entry);
+    return true;
+  }
+
+  /** Stores the postponed records of each collection together, and waits for the builds. Throws if any has failed. */
+  async finish(context: ShellContext, onStored: (entry: ImportedKey) => void): Promise<void> {
+    const problems: string[] = [];
+    const folderOf = ({ key }: ImportedKey): string => key.slice(0, key.lastIndexOf("/"));
+    for (const [name, records] of Map.groupBy(this.#postponed.values(), folderOf)) {
+      const then = records.map(({ key, value, ttlMs }) => step.put(key, value, { ttlMs }));
+      try {
+        await call(context, "import", "", (options) => context.clerk.transaction({ then }, options));
+        records.forEach(onStored);
+      } catch (error) {
+        const { refused, stepProblem } = error as InternalClerkError;
+        if (stepProblem === undefined || refused === undefined) throw error;
+        const others = records.length === 1 ? "" : ` and ${records.length - 1} more of ${JSON.stringify(name)}`;
+        problems.push(`Cannot import ${JSON.stringify(records[refused.position]?.key)}${others}: ${stepProblem}`);
+      }
+    }
+    for (const [name, catalog] of this.#catalogs) problems.push(...await build(context, name, catalog));
+    if (problems.length > 0) throw new CommandFailed(problems.join("\n"));
+  }
+}
+
+/** Waits until a collection has the indexes of an imported catalog, and returns the problems. */
+async function build(context: ShellContext, name: string, imported: ImportedKey["value"]): Promise<string[]> {
+  const clerk: KeyCalls = context.clerk;
+  const wanted = parseCatalog(imported)?.indexes ?? [];
+  if (wanted.length === 0) return [];
+  const operation = { kind: "buildIndexes", key: `${name}/` } as const;
+  try {
+    while (await call(context, "import", "", (options) => clerk["execute"](operation, options, numberOf)) > 0);
+  } catch (error) {
+    if (!(error instanceof ClerkError && error.code === "invalid")) throw error;
+    context.output.note(`${error.message}. Until then, the program's sync() builds them`);
+    return [];
+  }
+  const { value } = await call(context, "get", "", (options) => clerk.getWithVersion(name + catalogSuffix, options));
+  const { indexes = [], failures = [] } = parseCatalog(value) ?? {};
+  return wanted.flatMap((definition) => {
+    const index = indexes.find((one) => specOf(one) === specOf(definition));
+    if (index?.kept) return [];
+    const failure = index?.failure ?? failures.find((one) => specOf(one) === specOf(definition));
+    const problem = failure
+      ? `${failureText(failure)}; correct that, and import again or call sync()`
+      : "the store has not declared it; on shards, a collection's name needs a hash tag";
+    return [`Cannot build the index on ${definition.fields.join()} of ${JSON.stringify(name)}: ${problem}`];
+  });
+}
