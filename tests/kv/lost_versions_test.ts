@@ -24,6 +24,7 @@ interface Store {
   reload(): Promise<void>;
 }
 
+const timing = { tickMs: 50, heartbeatTicks: 2, electionTimeoutTicks: 10, clockDriftBound: 1.1 };
 const written = ["put", "appended", "counted", "in a transaction", "new"];
 
 async function versionsOf(clerk: Client, keys: readonly string[]): Promise<number[]> {
@@ -61,7 +62,7 @@ async function loseWritesTwice({ connect, save, reload }: Store): Promise<void> 
 async function inPlainStore(loss: "restore" | "recovery", isOld = false): Promise<void> {
   const release = isOld ? await importLastRelease() : null;
   using simulation = new Simulation({ seed: 1 });
-  const machines = new RecoveryHosts(simulation, 1, { maxRaftState: 1_000 });
+  const machines = new RecoveryHosts(simulation, 1, { timing, maxRaftState: 1_000 });
   const { startServer } = machines;
   const { disk } = simulation.process("n1");
   let clients = 0;

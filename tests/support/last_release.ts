@@ -9,7 +9,7 @@ import * as os from "node:os";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type * as balsa from "../../mod.ts";
-import { archiveOf, lastRelease } from "../releases/releases.ts";
+import { type Archive, archiveOf, lastRelease } from "../releases/releases.ts";
 
 /** The exports of a release. */
 export type ReleaseModule = typeof balsa;
@@ -22,12 +22,13 @@ let loading: Promise<ReleaseModule> | undefined;
 
 /** Loads the last release, once. Call it outside a simulation, because it does real I/O. */
 export function importLastRelease(): Promise<ReleaseModule> {
-  loading ??= load(lastRelease);
+  loading ??= importBundle(lastRelease, "bundle.js.gz");
   return loading;
 }
 
-async function load(release: string): Promise<ReleaseModule> {
-  const code = gunzipSync(fs.readFileSync(archiveOf(release, "bundle.js.gz"))).toString();
+/** Loads a bundle of a release. */
+export async function importBundle<Module>(release: string, bundle: Archive): Promise<Module> {
+  const code = gunzipSync(fs.readFileSync(archiveOf(release, bundle))).toString();
   const directory = fs.mkdtempSync(`${os.tmpdir()}/balsa-release-`);
   try {
     const path = `${directory}/${release}.mjs`;

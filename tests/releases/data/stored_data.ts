@@ -55,6 +55,11 @@ export class StoredData implements AsyncDisposable {
     return new StoredData(directory, Date.now() - Number(mtime) - laterMs);
   }
 
+  /** Creates a directory for the data of a format that no release has recorded yet. */
+  static async empty(): Promise<StoredData> {
+    return new StoredData(await Deno.makeTempDir({ prefix: "balsa-release-" }), 0);
+  }
+
   /**
    * Adopts a node's directory, as `balsa disk adopt` does, and returns its path. A node refuses to start on a copied
    * directory that has not been adopted.

@@ -68,7 +68,7 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
     this.#run = run;
     this.#create = create;
     this.machine = create();
-    this.machine.usesVersion?.(run.clusterVersion);
+    this.machine.usesVersion?.(run.clusterVersion, this.nowMs);
   }
 
   /** Makes this the replica of a cluster that was bootstrapped at its version, rather than upgraded to it. */
@@ -103,7 +103,7 @@ export class Replica<Command, Result, Machine extends StateMachine<Command, Resu
     transcript.write("snapshot", bytes);
     if (!restarts && random.chance(0.5)) return;
     this.machine = this.#create();
-    this.machine.usesVersion?.(clusterVersion);
+    this.machine.usesVersion?.(clusterVersion, this.nowMs);
     await this.machine.restore(sourceOf([bytes]).chunks());
   }
 

@@ -121,6 +121,50 @@ async function exceedRecoveryOffset(run: Run, firstVersion: number): Promise<voi
   await replica.snapshot();
 }
 
+/**
+ * Writes a collection of cluster version 11 by every kind of command, while its indexes are declared, built and
+ * dropped. It begins with enough records for several steps of a build, and with a transaction of more than 128 steps.
+ */
+async function keepIndexes(run: Run): Promise<void> {
+  const { random } = run;
+  const create = () => new run.machines.Sessions(new run.machines.KvMachine());
+  const replica = new Replica<StoreCommand, SessionResult<Outcome>, ReturnType<typeof create>>(run, create);
+  const execute = (...commands: Operation[]) => replica.apply({ kind: "plain", commands });
+  const definitions = [["email"], ["tags[]", "age"], ["age"]].map((fields, at) => ({ fields, unique: at !== 1 }));
+  const key = (): string =>
+    random.chance(0.1) ? random.pick(["u@i/1/x", "u@meta/catalog", "u/a/nested"]) : `u/${random.integer(8)}`;
+  const record = (email: number): string => JSON.stringify({ email, age: random.integer(3), tags: ["é", email % 3] });
+  const value = (): string => random.chance(0.1) ? random.pick(["[]", '{"email":{}}']) : record(random.integer(12));
+  const put = () => ({ kind: "put", key: key(), value: value() } as const);
+  const generators: (() => Operation)[] = [
+    put,
+    () => ({ kind: "putWithTtl", key: key(), value: value(), ttlMs: 1 + random.integer(500) }),
+    () => ({ kind: "append", key: key(), value: " " }),
+    () => ({ kind: "delete", key: key() }),
+    () => ({ kind: "rename", key: key(), to: key() }),
+    () => ({ kind: "transaction", comparisons: [], then: [put(), put()], else: [] }),
+    () => ({ kind: "expireKeys", limit: 2 }),
+    () => ({ kind: "deletePrefix", prefix: random.pick(["u/1", "u/x1", "u@i/"]), limit: 50 }),
+    () => ({ kind: "buildIndexes", key: "u/" }),
+    () => {
+      const indexes = JSON.stringify(definitions.filter(() => random.chance(0.6)));
+      return { kind: "declareIndexes", key: "u/", indexes, change: random.pick(["add", "add", "prune", "drop"]) };
+    },
+  ];
+  replica.bootstrap();
+  const then = Array.from(
+    { length: 3_000 },
+    (_, at) => ({ kind: "put", key: `u/x${at}`, value: record(20 + at) } as const),
+  );
+  await execute({ kind: "transaction", comparisons: [], then, else: [] });
+  for (let step = 0; step < 300; step++) {
+    if (step === 60) await execute({ kind: "deletePrefix", prefix: "u/x", limit: 1_000 });
+    await execute(random.pick(generators)());
+    replica.advanceTime();
+  }
+  await replica.snapshot();
+}
+
 export async function storeLog(run: Run): Promise<void> {
   const { machines: { Sessions, KvMachine }, random, clusterVersion } = run;
   const create = () => new Sessions(new KvMachine(smallLimits), { maxSessions: 4 });
@@ -145,4 +189,5 @@ export async function storeLog(run: Run): Promise<void> {
   for (const dataBytes of [0, 50_000]) await exceedRecordLimits(run, dataBytes);
   if (clusterVersion < 10) return;
   for (const firstVersion of [9, 10]) await exceedRecoveryOffset(run, firstVersion);
+  if (clusterVersion >= 11) await keepIndexes(run);
 }
