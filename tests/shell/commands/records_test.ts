@@ -5,7 +5,7 @@ import { KvServer } from "../../../kv/mod.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { fakeContext } from "../fakes.ts";
 
-Deno.test("get, put and watch work on records, and a rebuild indexes an edit", async () => {
+Deno.test("get, put and watch work on records, and an edit is indexed", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const run = async (line: string): Promise<string[]> => {
@@ -26,7 +26,5 @@ Deno.test("get, put and watch work on records, and a rebuild indexes an edit", a
 
   await run(`put app/users/ada '{"team":"blue"}'`);
   assertEquals(await users.get("ada"), { id: "ada", team: "blue" });
-  assertEquals([await idsIn("red"), await idsIn("blue")], [[], []]);
-  await users.sync({ rebuild: true });
   assertEquals([await idsIn("red"), await idsIn("blue")], [[], ["ada"]]);
 });

@@ -102,12 +102,12 @@ Deno.test("shards: a transaction with too many steps is invalid, as in an unshar
   await inWorld({ groups: [1], servers: 1, shardCount: 2 }, async (world) => {
     await world.controller().join(world.groups(1));
     await using clerk = world.clerk();
-    const then = Array.from({ length: 64 }, () => ({ kind: "put", key: "k", value: "v" } as const));
+    const then = Array.from({ length: 5_000 }, () => ({ kind: "put", key: "k", value: "v" } as const));
     for (const method of ["txn", "transaction"] as const) {
       await clerk[method]({ then, else: then });
       const tooMany = { then, else: [...then, { kind: "delete", key: "k" } as const] };
       for (const options of [{}, { idempotencyKey: "once" }]) {
-        const error = await assertRejects(() => clerk[method](tooMany, options), ClerkError, "at most 128");
+        const error = await assertRejects(() => clerk[method](tooMany, options), ClerkError, "at most 10000");
         assertEquals(error.code, "invalid");
       }
     }
