@@ -142,4 +142,4 @@ export { refuse as constants, refuse as lookup, refuse as mkdir, refuse as readd
 export { refuse as open, refuse as readFileSync, refuse as rename, refuse as rm, refuse as stat, refuse as statSync };
 export { refuse as closeSync, refuse as openSync, refuse as readdirSync, refuse as resolve };
 export { refuse as gunzipSync, refuse as isDeepStrictEqual, refuse as pathToFileURL };
-export { None as AsyncResource, None as Duplex };
+export { None as AsyncLocalStorage, None as AsyncResource, None as Duplex };

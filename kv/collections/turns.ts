@@ -6,18 +6,33 @@
  */
 import { type Call, mapsByClerk } from "./call.ts";
 
-/** For each busy key, the end of the last turn. */
-const lastTurnsOf = mapsByClerk<Promise<unknown>>();
+/** For each busy key, the functions that wake its waiting calls, in order. */
+const waitersOf = mapsByClerk<Set<() => void>>();
 
 const busyReason = "too many calls write one record; spread them over more, or raise timeoutMs";
 
-/** Waits for the earlier turns at a key. The caller's turn lasts until `ended` resolves, even if this wait fails. */
-export async function awaitTurn(call: Call, key: string, ended: Promise<void>): Promise<void> {
-  const turns = lastTurnsOf(call.clerk);
-  const previous = turns.get(key);
-  const turn: Promise<unknown> = Promise.all([previous, ended]).then(() =>
-    turns.get(key) === turn && turns.delete(key)
-  );
-  turns.set(key, turn);
-  if (previous !== undefined) await call.wait(previous, busyReason);
+/** Returns null if the turn begins at once. Unless the wait fails, the caller must call {@link endTurn}. */
+export function takeTurn(call: Call, key: string): Promise<void> | null {
+  const all = waitersOf(call.clerk);
+  const waiters = all.get(key);
+  if (waiters === undefined) {
+    all.set(key, new Set());
+    return null;
+  }
+  const { promise, resolve } = Promise.withResolvers<void>();
+  waiters.add(resolve);
+  return call.wait(promise, busyReason).catch((error) => {
+    // The turn may have come at the same moment.
+    if (!waiters.delete(resolve)) endTurn(call, key);
+    throw error;
+  });
+}
+
+export function endTurn({ clerk }: Call, key: string): void {
+  const all = waitersOf(clerk);
+  const waiters = all.get(key) as Set<() => void>;
+  const [wake] = waiters;
+  if (wake === undefined) return void all.delete(key);
+  waiters.delete(wake);
+  wake();
 }

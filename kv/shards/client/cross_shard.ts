@@ -16,7 +16,8 @@ export function crossShardError(
   keys: readonly string[],
   configuration: ShardConfiguration,
 ): ClerkError | null {
-  const problem = rangeProblem(item, configuration) ?? keysProblem(keys, configuration);
+  const problem = collectionProblem(item, configuration) ?? rangeProblem(item, configuration) ??
+    keysProblem(keys, configuration);
   if (problem === null) return null;
   const text = isQuery(item) ? queryText(item) : operationText(item);
   return new ClerkError("crossShard", `Cannot ${text}: ${problem}`);
@@ -26,6 +27,13 @@ export function crossShardError(
 export function untaggedQueueError(name: string): ClerkError {
   const advice = 'give the name a hash tag, as in "{mails}", in a store that was created with hash tags';
   return new ClerkError("crossShard", `Cannot open the queue ${quote(name)}: its keys must be in one shard; ${advice}`);
+}
+
+function collectionProblem(item: Operation | KvQuery, { hashTags }: ShardConfiguration): string | null {
+  if (hashTags) return null;
+  const parts = "comparisons" in item ? item.comparisons : [item];
+  if (!parts.some(({ kind }) => kind === "records" || kind === "declareIndexes")) return null;
+  return "a collection must be in one shard, but this store was created without hash tags; create one with them";
 }
 
 function rangeProblem(item: Operation | KvQuery, configuration: ShardConfiguration): string | null {

@@ -1,16 +1,29 @@
-/** Indexes are added, changed, rebuilt and dropped. */
+/** Indexes are added, changed and dropped. */
 import { assertEquals, assertMatch } from "@std/assert";
 import { collection, transact } from "../../../kv/collections/mod.ts";
 import { ClerkError } from "../../../mod.ts";
-import { slow } from "../../support/slow.ts";
+import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
-import { afterEach, errorOf, importRecords, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+import {
+  afterEach,
+  errorOf,
+  importRecords,
+  name,
+  outcomeOf,
+  outside,
+  red,
+  requestsOf,
+  test,
+  testBoth,
+  usersOf,
+} from "./shop.ts";
 
 async function indexesOf(clerk) {
   const { indexes } = await clerk.getJson(`${name}@meta/catalog`);
   return indexes.map(({ fields, ready }) => `${fields}${ready ? "" : " building"}`);
 }
 
+const shortSteps = () => overrideThresholds((name) => name === "kvWork.step" ? 1 : undefined);
 const entriesOf = (clerk) => clerk.count({ prefix: `${name}@i/` });
 
 testBoth("a call builds only the indexes that it needs", async (users, world) => {
@@ -24,64 +37,67 @@ testBoth("a call builds only the indexes that it needs", async (users, world) =>
   assertEquals([await users.count(red), await indexesOf(clerk)], [69, ["email", "team,n"]]);
 });
 
-slow(test)("a build reports its progress, and another instance continues it", async (_, world) => {
-  await importRecords(world, 2_100);
-  const open = (machine) => collection(world.clerkOn(machine), name, { indexes: { n: ["n"] } });
+test("a build reports its progress, and the store finishes it when its caller has gone", async (_, world) => {
+  using _steps = shortSteps();
+  const { clerk } = world;
+  await importRecords(world, 10);
   const reports = [];
-  const onProgress = (progress) => reports.push(progress);
-  assertMatch((await errorOf(open("w1").sync({ onProgress: (one) => onProgress(one) && fail() }))).message, /planned/);
-  assertEquals(await indexesOf(world.clerk), ["n building"]);
-  await open("w2").sync({ onProgress });
-  assertEquals(reports, [1_000, 2_000, 2_100].map((done) => ({ index: "n", done, total: 2_100 })));
-  assertEquals([await open("w1").count({ index: "n" }), await entriesOf(world.clerk)], [2_100, 2_100]);
+  const open = (indexes) => collection(clerk, name, { indexes });
+  await open({ n: ["n"] }).sync({ onProgress: (progress) => reports.push(progress) });
+  assertEquals(reports.at(-1), { index: "n", done: 10, total: 10 });
+  const dones = reports.map(({ done }) => done);
+  assertEquals([dones.length > 2, dones], [true, dones.toSorted((one, other) => one - other)]);
+  await open({ n: ["n"] }).sync({ onProgress: fail });
+
+  assertMatch((await errorOf(open({ team: ["team"] }).sync({ onProgress: fail }))).message, /planned/);
+  await world.until(async () => `${await indexesOf(clerk)}` === "n,team");
+  assertEquals(await entriesOf(clerk), 20);
 });
 
-test("calls share the pages of a build, and each waits only within its own limits", async (users, world) => {
+test("calls share a build, and each waits only within its own limits", async (users, world) => {
   const { clerk, simulation } = world;
   await importRecords(world, 3);
-  let pages = 0;
-  afterEach(clerk, "range", () => simulation.sleep(1_000).then(() => pages++));
+  let steps = 0;
+  afterEach(clerk, "execute", () => simulation.sleep(12_000).then(() => steps++));
   const stop = new AbortController();
   simulation.clock.after(500, () => stop.abort());
-  const [hasty, aborted, patient] = [{ timeoutMs: 300 }, { signal: stop.signal }, {}]
-    .map((limits) => users.count({ ...red, ...limits }));
+  const [hasty, aborted, patient] = [{ timeoutMs: 300 }, { signal: stop.signal }, { timeoutMs: 60_000 }]
+    .map((limits) => usersOf(clerk).count({ ...red, ...limits }));
   const startMs = simulation.nowMs;
   assertMatch((await errorOf(hasty)).message, /index "byTeam" is still building; call sync/);
   assertBetween(simulation.nowMs - startMs, 300, 310);
-  assertEquals([await outcomeOf(aborted), await patient, pages], ["aborted", 3, 1]);
-  assertEquals(await outcomeOf(users.sync({ timeoutMs: 2_000, onProgress: never })), "timeout");
+  assertEquals([await outcomeOf(aborted), await patient, steps], ["aborted", 3, 1]);
+  assertEquals(await outcomeOf(users.sync({ timeoutMs: 20_000, onProgress: never })), "timeout");
 });
 
-test("the handles of a Clerk, such as one for each request, share a build and its failure", async (_, world) => {
+test("the handles of a Clerk, such as one for each request, share the failure of a build", async (_, world) => {
   const { clerk } = world;
   await importRecords(world, 3);
-  let pages = 0;
-  afterEach(clerk, "range", () => pages++);
-  assertEquals(await Promise.all(numbers(10).map(() => usersOf(clerk).count(red))), Array(10).fill(3));
-  assertEquals(pages, 1);
-
   await clerk.putJson(`${name}/twin`, { email: "0" });
+  const requests = requestsOf(clerk);
   for (const _ of numbers(3)) assertEquals(await outcomeOf(usersOf(clerk).insert({ email: "a" })), "unbuildable");
-  const unique = { email: ["email"] };
-  assertEquals([pages, await outcomeOf(collection(clerk, "{q}/other", { unique }).insert({}))], [2, "ok"]);
-  await usersOf(clerk).delete("twin");
+  assertEquals(requests.filter((kind) => kind === "declareIndexes").length, 1);
+  assertEquals(await outcomeOf(collection(clerk, "{q}/other", { unique: { email: ["email"] } }).insert({})), "ok");
+  await transact(clerk, () => usersOf(clerk).delete("twin"));
   await usersOf(clerk).sync();
 });
 
-test("sync() has no time limit, although each of its requests has the Clerk's", async (_, world) => {
+test("sync() outlasts the Clerk's timeout, and an outage", async (_, world) => {
   const { simulation, store } = world;
   const { network, clock, random } = store.cluster.platform("hasty");
   await using clerk = store.embeddable("n1").clerk({ network, clock, random, timeoutMs: 700 });
-  await usersOf(clerk).sync({ onProgress: () => simulation.sleep(5_000) });
   simulation.network.disconnect("hasty");
-  assertEquals(await outcomeOf(usersOf(clerk).sync()), "timeout");
+  assertEquals(await outcomeOf(usersOf(clerk).sync({ timeoutMs: 2_000 })), "timeout");
+  simulation.clock.after(30_000, () => simulation.network.reconnect("hasty"));
+  await usersOf(clerk).sync({ onProgress: () => simulation.sleep(5_000) });
 });
 
 test("a lost answer in a build is not the caller's unknown outcome", async (users, world) => {
-  await importRecords(world, 3);
+  using _ = shortSteps();
+  await importRecords(world, 9);
   let losses = 3;
-  afterEach(world.clerk, "transaction", () => losses-- > 0 && Promise.reject(new ClerkError("unknown", "planned")));
-  assertEquals([await users.count(red), losses <= 0], [3, true]);
+  afterEach(world.clerk, "execute", () => losses-- > 0 && Promise.reject(new ClerkError("unknown", "planned")));
+  assertEquals([await users.count(red), losses <= 0], [9, true]);
 });
 
 test("a changed index is a second one, until a prune drops the first", async (users, world) => {
@@ -106,10 +122,15 @@ test(
     const old = collection(clerk, name);
     for (const id of "abc") await old.insert({ id, email: "same", team: "red" });
     const { code, index, message } = await errorOf(users.sync());
-    assertEquals([code, index, await indexesOf(clerk), await entriesOf(clerk)], ["unbuildable", "email", [], 0]);
+    assertEquals([code, index, await indexesOf(clerk), await entriesOf(clerk)], [
+      "unbuildable",
+      "email",
+      ["team,n"],
+      3,
+    ]);
     assertMatch(
       message,
-      /"email". Cannot store "b": "{q}\/users\/a" has the same email. Delete the record, or correct/,
+      /"email": "{q}\/users\/b" has the same email as "{q}\/users\/a". Delete the record, or correct/,
     );
     assertEquals([await users.count(red), await users.delete("b")], [3, true]);
     await old.update("c", () => ({ email: "other" }));
@@ -120,53 +141,11 @@ test(
   },
 );
 
-test("a unique value stays protected during a rebuild, and after one that fails", async (users, world) => {
-  const { clerk } = world;
-  await users.insert({ id: "a", email: "a" });
-  const old = collection(world.clerkOn("w1"), name);
-  const outcomes = [];
-  afterEach(clerk, "range", async () => outcomes.push(await outcomeOf(old.insert({ email: "a" }))));
-  await clerk.put(`${name}/b`, "{oops");
-  assertMatch((await errorOf(users.sync({ rebuild: true }))).message, /users\/b": it is no JSON object/);
-  assertEquals([await indexesOf(clerk), (await users.getBy("email", "a")).id], [["email"], "a"]);
-  await users.delete("b");
-  await users.sync({ rebuild: true });
-  assertEquals([outcomes, await indexesOf(clerk)], [["taken", "taken", "taken"], ["email", "team,n"]]);
-  assertEquals(await entriesOf(clerk), 2);
-});
-
-test("an interrupted rebuild is replaced by the next, or dropped by a prune", async (users, world) => {
-  const { clerk } = world;
-  await users.insert({ email: "a" });
-  await users.sync();
-  const dying = world.clerkOn("w1");
-  afterEach(dying, "range", fail);
-  for (const _ of numbers(2)) await errorOf(usersOf(dying).sync({ rebuild: true }));
-  assertEquals(await indexesOf(clerk), ["email", "team,n", "email building"]);
-  await users.sync({ prune: true });
-  assertEquals([await indexesOf(clerk), await entriesOf(clerk)], [["email", "team,n"], 2]);
-});
-
-test("records with many entries are built in smaller batches, unless they have too many", async (_, { clerk }) => {
-  const plain = collection(clerk, name);
-  await Promise.all(numbers(5).map(() => plain.insert({ tags: numbers(60) })));
-  const posts = collection(clerk, name, { indexes: { a: ["tags[]"], b: ["tags[]", "n"] } });
-  assertEquals(await posts.count({ index: "a", equals: [59] }), 5);
-  assertMatch((await errorOf(posts.sync())).message, /Cannot build the index "b".*more than 116 index entries/);
-});
-
-test("a record that does not fit a building index is deleted with its entries in the others", async (_, world) => {
-  const { clerk } = world;
-  const posts = collection(clerk, name, { indexes: { tag: ["tags[]"] } });
-  await posts.insert({ id: "a", tags: numbers(100) });
-  const dying = world.clerkOn("w1");
-  afterEach(dying, "range", fail);
-  const buildAnother = () => errorOf(collection(dying, name, { indexes: { other: ["tags[]", "n"] } }).sync());
-  // The first index has passed the record when the second one enters the catalog.
-  await Promise.all(numbers(1_000).map((n) => clerk.put(`${name}/b${n}`, "{}")));
-  await posts.sync({ onProgress: buildAnother });
-  await posts.delete("a");
-  assertEquals(await posts.count({ index: "tag", equals: [5] }), 0);
+test("a record that does not fit fails only that index, and is named", async (_, { clerk }) => {
+  await collection(clerk, name).insert({ id: "a", tags: numbers(60), n: {} });
+  const posts = collection(clerk, name, { indexes: { a: ["n"], b: ["tags[]"] } });
+  assertMatch((await errorOf(posts.sync())).message, /Cannot build the index "a": ".*\/a" has an object/);
+  assertEquals([await indexesOf(clerk), await entriesOf(clerk)], [["tags[]"], 60]);
 });
 
 test("a handle outlives the return of an older catalog, as after a restore", async (users, { clerk }) => {
@@ -182,9 +161,8 @@ test("a handle outlives the return of an older catalog, as after a restore", asy
 });
 
 testBoth("a build in the background fails only as a graceful close returns", async (users, { clerk, simulation }) => {
-  const ended = users.sync({ onProgress: () => simulation.sleep(50) }).catch(({ code }) => [code, simulation.nowMs]);
-  await simulation.sleep(40);
   simulation.network.disconnect("app");
+  const ended = users.sync().catch(({ code }) => [code, simulation.nowMs]);
   await clerk.close({ graceMs: 100 });
   assertEquals(await ended, ["closed", simulation.nowMs]);
 });
@@ -194,12 +172,10 @@ test("a write whose unique index is pruned right after its build stores no dupli
   await older.insert({ email: "ada" });
   await usersOf(world.clerk).sync();
   await older.sync({ prune: true });
-  // The handle learns the catalog to which the next prune returns.
-  await users.delete("missing");
   let runs = 0;
   const inserting = transact(world.clerk, async (tx) => {
     await users.insert({ email: "ada" }, { tx });
-    if (++runs === 1) await older.sync({ prune: true });
+    if (++runs === 1) await outside(() => older.sync({ prune: true }));
   });
   assertEquals([await outcomeOf(inserting), await older.count()], ["taken", 1]);
 });

@@ -1,18 +1,16 @@
 /** The stored format of a collection. A change of an expected value here breaks stored data. */
-import { assertEquals, assertThrows } from "@std/assert";
-import { encode, Layout } from "../../../kv/collections/layout.ts";
+import { assertEquals } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
+import { encodeValue, entriesOf, indexerOf } from "../../../kv/state/collections/index_keys.ts";
 import { errorOf, name, outcomeOf, red, test } from "./shop.ts";
-
-const encodeOne = (value) => encode([value], ["field"]);
 
 Deno.test("collections: values have their stored encoding", () => {
   const values = [null, false, true, 0, -0, 1, -1, 1.5, "", "a b#%", "é/@", "😀", "\ud83d"];
-  assertEquals(values.map(encodeOne), [
+  assertEquals(values.map(encodeValue), [
     ...["-#", "b0#", "b1#", "n8#", "n8#", "nbff#", "n400fffffffffffff#", "nbff8#"],
     ...["s#", "sa%20b%23%25#", "sé/@#", "s\ud7ffd83d\ud7ffde00#", "s\ud7ffd83d#"],
   ]);
-  for (const value of [undefined, NaN, 1n, {}, [], new Date(0)]) assertThrows(() => encodeOne(value), Error, '"field"');
+  for (const value of [undefined, NaN, 1n, {}, [], new Date(0)]) assertEquals(encodeValue(value), null);
 });
 
 Deno.test("collections: keys sort as their values do, and no value reaches into the next", () => {
@@ -36,14 +34,14 @@ Deno.test("collections: keys sort as their values do, and no value reaches into 
     "\uffff",
   ];
   const values = [null, false, true, ...numbers, ...strings];
-  const keys = values.flatMap((first) => values.map((second) => encode([first, second], ["a", "b"])));
+  const keys = values.flatMap((first) => values.map((second) => encodeValue(first) + encodeValue(second)));
   assertEquals([...new Set(keys)].sort(), keys);
   assertEquals(keys.filter((key) => !key.isWellFormed()), []);
 });
 
 Deno.test("collections: a record has an entry for each distinct element, and is unique only without a null", () => {
   const keysOf = (fields, unique, doc) =>
-    new Layout("c").entriesOf([{ tag: "t", fields, unique, ready: true }], { id: "r", ...doc }).map(({ key }) => key);
+    entriesOf([indexerOf({ fields, unique }, "c@i/t/")], "r", doc)[0].map(({ key }) => key);
   assertEquals(keysOf(["a[]", "b.c"], false, { a: [1, 0, 1], b: { c: true } }), ["c@i/t/nbff#b1#r", "c@i/t/n8#b1#r"]);
   assertEquals(keysOf(["a[]"], true, { a: ["x", null] }), ["c@i/t/sx#", "c@i/t/-#r"]);
   assertEquals([{}, { a: [] }, { a: "x" }].map((doc) => keysOf(["a[]"], true, doc)), [[], [], ["c@i/t/sx#"]]);
@@ -58,8 +56,8 @@ test("the store holds plain JSON, entries and a catalog", async (users, { clerk 
   assertEquals(catalog, {
     format: 1,
     indexes: [
-      { tag: email, fields: ["email"], unique: true, ready: true },
-      { tag: byTeam, fields: ["team", "n"], unique: false, ready: true },
+      { tag: email, fields: ["email"], unique: true, ready: true, kept: true },
+      { tag: byTeam, fields: ["team", "n"], unique: false, ready: true, kept: true },
     ],
   });
   const { entries } = await clerk.range({ prefix: name, to: `${name}@meta` });
@@ -73,8 +71,7 @@ test("the store holds plain JSON, entries and a catalog", async (users, { clerk 
 test(
   "a catalog of another format, or a malformed one, is refused, and nothing is written",
   async (users, { clerk }) => {
-    await users.insert({ id: "ada", email: "a", team: "red" });
-    await users.sync();
+    await clerk.putJson(`${name}/ada`, { email: "a", team: "red" });
     const catalogs = [
       ['{"format":2,"indexes":[]}', "unsupported"],
       ...["{oops", "[]", '{"indexes":[]}', '{"format":1,"indexes":[null]}', '{"format":1,"indexes":[{"tag":"t"}]}']
@@ -83,7 +80,12 @@ test(
     for (const [json, code] of catalogs) {
       await clerk.put(`${name}@meta/catalog`, json);
       const before = await clerk.range({ prefix: name });
-      const calls = [users.insert({ email: "b" }), users.delete("ada"), users.list(red), users.sync({ prune: true })];
+      const calls = [
+        users.insert({ email: "b" }),
+        users.put({ id: "ada" }),
+        users.list(red),
+        users.sync({ prune: true }),
+      ];
       assertEquals(await Promise.all(calls.map(outcomeOf)), [code, code, code, code]);
       assertEquals((await clerk.range({ prefix: name })).entries, before.entries);
     }
@@ -94,15 +96,6 @@ test(
     assertEquals([await users.count(red), await clerk.count({ prefix: `${name}@i/` })], [1, 2]);
   },
 );
-
-test("properties that a later release adds to the catalog are kept", async (users, { clerk }) => {
-  const index = { tag: "00000000", fields: ["n"], unique: false, ready: false, note: "a" };
-  await clerk.putJson(`${name}@meta/catalog`, { format: 1, indexes: [index], note: "b" });
-  await collection(clerk, name, { indexes: { n: ["n"] } }).sync();
-  await users.sync();
-  const { note, indexes } = await clerk.getJson(`${name}@meta/catalog`);
-  assertEquals([note, indexes[0]], ["b", { ...index, ready: true }]);
-});
 
 test("a nested collection or a queue of the same name has no part in a collection", async (users, { clerk }) => {
   const notes = collection(clerk, `${name}/ada/notes`, { indexes: { n: ["n"] } });

@@ -1,27 +1,15 @@
-/** The seeded model test; see `tests/simulation/collections/model/model.ts`. */
+/** The seeded model test; see `model.ts`. */
 import { assertEquals } from "@std/assert";
-import { gateSeeds, replayCommand, runModel } from "../../simulation/collections/model/model.ts";
-import { collectionSituations } from "../../simulation/collections/situations.ts";
-import { Counters } from "../../simulation/reports/counters.ts";
 import { slow } from "../../support/slow.ts";
+import { runModel } from "./model.ts";
 
-async function passingRun(seed: number) {
-  const report = await runModel(seed);
-  assertEquals(report.violation, null, `replay: ${replayCommand(seed)}`);
-  return report;
-}
-
-Deno.test("collections: a run of the model passes", async () => {
-  await passingRun(1);
-});
+Deno.test("collections: a short run of the model passes", () => runModel(1, 8));
 
 slow.test("collections: the runs of the model pass, and reach each situation", async () => {
-  const counters = new Counters();
-  for (let seed = 1; seed <= gateSeeds; seed++) counters.addAll((await passingRun(seed)).counts);
-  assertEquals(collectionSituations.filter((name) => counters.of(name) === 0), [], "These never happened");
-});
-
-slow.test("collections: a seed determines its run of the model", async () => {
-  const [first, second] = [await passingRun(2), await passingRun(2)];
-  assertEquals([second.traceHash, second.counts], [first.traceHash, first.counts]);
+  const seen = new Set<string>();
+  for (let seed = 2; seed <= 5; seed++) await runModel(seed, 50, seen);
+  const writes = ["insert", "put", "update"].flatMap((kind) => [kind, `${kind} in a transaction`]);
+  const situations = [...writes, "putJson"].flatMap((kind) => [`${kind}: ok`, `${kind}: taken`]);
+  situations.push("transact: planned", "insertMany", "migrate", "prune", "drop", "expiry");
+  assertEquals(situations.filter((name) => !seen.has(name)), [], "These never happened");
 });

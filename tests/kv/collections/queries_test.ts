@@ -4,7 +4,7 @@ import { collection } from "../../../kv/collections/mod.ts";
 import { KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { numbers } from "../client/queue/world.ts";
-import { afterEach, emailsOf, errorOf, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+import { emailsOf, errorOf, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
 
 async function insertTeams(users, teams, ns = [1, 2, 3]) {
   for (const team of teams) for (const n of ns) await users.insert({ id: team + n, email: team + n, team, n });
@@ -109,22 +109,33 @@ test("a wrong query is refused in the user's terms", async (users, { clerk }) =>
   assertEquals(await users.getBy("email", long), null);
 });
 
-for (const reverse of [false, true]) {
-  test(`a record that moves while its page is read appears once, reverse: ${reverse}`, async (users, world) => {
-    const sign = reverse ? -1 : 1;
-    await insertTeams(users, ["red"], [1, 2, 4, 6, 8].map((n) => sign * n));
-    await users.sync();
-    const writer = usersOf(world.clerkOn("w1"));
-    const moves = [[1, 9], [2, 5]];
-    afterEach(world.clerk, "range", async () => {
-      for (const [from, to] of moves.splice(0)) {
-        await writer.update(`red${sign * from}`, (old) => ({ ...old, n: sign * to }));
-      }
-    });
-    const scanned = await pagesOf(users, { ...red, limit: 4, reverse });
-    assertEquals(scanned.map((page) => page.replaceAll(/red-?/g, "")), ["4,2,6", "8,1"]);
+testBoth("a query sees the Clerk's earlier writes and none of its later ones", async (users) => {
+  await users.sync();
+  const counts = numbers(8).map((n) => {
+    void users.insert({ email: `${n}`, team: "red" });
+    return n % 2 === 0 ? users.count(red) : users.list(red).then(({ records }) => records.length);
   });
-}
+  assertEquals(await Promise.all(counts), [1, 2, 3, 4, 5, 6, 7, 8]);
+});
+
+testBoth("every read takes a consistency, and a stale one still builds its index", async (users, { clerk }) => {
+  const ada = await users.insert({ id: "a", email: "a", team: "red" });
+  assertEquals(await users.count({ ...red, consistency: "stale" }), 1);
+  const given = [];
+  const ask = clerk["ask"].bind(clerk);
+  clerk["ask"] = (query, options, toResult) => given.push(options.consistency) && ask(query, options, toResult);
+  for (const consistency of ["stale", "lease"]) {
+    const found = await Promise.all([
+      users.get("a", { consistency }),
+      users.getMany(["a"], { consistency }),
+      users.getBy("email", "a", { consistency }),
+      users.list({ ...red, consistency }).then(({ records }) => records),
+      Array.fromAsync(users.scan({ consistency })),
+      users.count({ consistency }),
+    ]);
+    assertEquals([found.flat(), given.splice(0)], [[ada, ada, ada, ada, ada, 1], Array(6).fill(consistency)]);
+  }
+});
 
 test("a scan ends at once when it is cancelled, or its signal is aborted", async (users, { simulation }) => {
   await users.sync();
@@ -139,15 +150,21 @@ test("a scan ends at once when it is cancelled, or its signal is aborted", async
   assertEquals(await aborted, "aborted");
 });
 
-slow.test("collections: pages of over 1,000 records, and of large ones, are whole", async () => {
+slow.test("collections: a page has over 1,000 records, but ends at 4 MiB", async () => {
   await using server = await KvServer.inMemory();
   await using clerk = server.clerk();
   const users = usersOf(clerk);
   await users.sync();
   const insert = (n) => users.insert({ email: `${n}`, team: "red", n, tags: ["x".repeat(n < 6 ? 900_000 : 1)] });
   await Promise.all(numbers(1_200).map(insert));
-  assertEquals((await users.list({ ...red, limit: 1_100 })).records.map(({ n }) => n), numbers(1_100));
-  assertEquals((await users.list(red)).records.length, 100);
+  const first = await users.list(red);
+  const rest = await users.list({ ...red, limit: 1_100, cursor: first.cursor });
+  assertEquals([first.records.length, rest.records.map(({ n }) => n)], [4, numbers(1_104).slice(4)]);
+  assertEquals((await users.list({ ...red, reverse: true })).records.length, 100);
+  assertEquals(
+    (await users.getMany((await users.list({ limit: 3 })).records.flatMap(({ id }) => Array(2).fill(id)))).length,
+    6,
+  );
   assertEquals(await Array.fromAsync(users.scan({ ...red, limit: 700 }), ({ n }) => n), numbers(700));
   await Promise.all(numbers(9_000).map((n) => clerk.put(`${name}/z${n}`, "{}")));
   assertEquals(await users.count(), 10_200);

@@ -1,10 +1,10 @@
 /** The calls on one record. */
 import { assert, assertEquals, assertMatch, assertThrows } from "@std/assert";
-import { collection, CollectionError } from "../../../kv/collections/mod.ts";
+import { collection, CollectionError, transact } from "../../../kv/collections/mod.ts";
 import { ClerkError, KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, never, numbers } from "../client/queue/world.ts";
-import { afterEach, emailsOf, errorOf, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+import { afterEach, emailsOf, errorOf, name, outcomeOf, red, requestsOf, test, testBoth, usersOf } from "./shop.ts";
 
 const schemaOf = (validate) => ({ "~standard": { validate } });
 
@@ -20,34 +20,48 @@ testBoth("records are inserted, found, updated and deleted with their entries", 
   assertEquals((await clerk.keys({ prefix: name })).entries.map(({ key }) => key), [`${name}@meta/catalog`]);
 });
 
-test("an insert takes one round trip, and the other calls two", async (users, { clerk }) => {
+test("an update takes two requests, and every other call one", async (users, { clerk }) => {
   await users.sync();
-  let trips = 0;
-  for (const method of ["transaction", "getMany", "getWithVersion", "range"]) afterEach(clerk, method, () => trips++);
-  const calls = [
-    () => users.insert({ id: "a", email: "a", team: "red" }),
-    () => users.get("a"),
-    () => users.update("a", (old) => ({ ...old, email: "b" })),
-    () => users.getBy("email", "b"),
-    () => users.list(red),
-    () => users.delete("a"),
-  ];
-  const counts = [];
-  for (const call of calls) {
-    trips = 0;
-    await call();
-    counts.push(trips);
-  }
-  assertEquals(counts, [1, 1, 2, 2, 2, 2]);
+  const requests = requestsOf(clerk);
+  await users.insert({ id: "a", email: "a", team: "red" });
+  await users.put({ id: "a", email: "b", team: "red" });
+  await users.update("a", (old) => ({ ...old, n: 1 }));
+  assertEquals(requests.splice(0), ["transaction", "transaction", "get", "transaction"]);
+  await Promise.all([users.getBy("email", "b"), users.list(red), users.count(red), users.count()]);
+  await users.getMany(["a", "b"]);
+  await users.delete("a");
+  assertEquals(requests, ["records", "records", "records", "records", "getMany", "txn"]);
 });
 
-test("a second attempt reads all unique values in one request", async (_, { clerk }) => {
-  const posts = collection(clerk, name, { unique: { alias: ["aliases[]"] } });
-  await posts.insert({ aliases: [9] });
-  let reads = 0;
-  afterEach(clerk, "getMany", () => reads++);
-  // It also reads the record with the catalog, and the holder, and then checks that all of these are current.
-  assertEquals([await outcomeOf(posts.insert({ aliases: numbers(10) })), reads], ["taken", 4]);
+testBoth("put inserts or replaces, and getMany answers in the order of its ids", async (users) => {
+  await users.put({ id: "a", email: "a", team: "red" });
+  const bob = await users.put({ id: "b", email: "b" });
+  const ada = await users.put({ id: "a", email: "c" });
+  assertEquals(await users.getMany(["b", "x", "no/id", "a", "b"]), [bob, null, null, ada, bob]);
+  assertEquals([ada, await users.count(red), await users.getMany([])], [{ id: "a", email: "c" }, 0, []]);
+  const { code, index, holder } = await errorOf(users.put({ id: "a", email: "b" }));
+  assertEquals([code, index, holder], ["taken", "email", "b"]);
+});
+
+test("a record expires with its entries; an update keeps its TTL, and a put replaces it", async (users, world) => {
+  const { clerk, simulation } = world;
+  const change = (old) => ({ ...old, n: 1 });
+  await users.insertMany([..."abcdef"].map((id) => ({ id, email: id, team: "red" })), { ttlMs: 5_000 });
+  await users.update("a", change);
+  await users.put({ id: "b", email: "b", team: "red" });
+  await users.update("c", (old) => old, { ttlMs: 60_000 });
+  await transact(clerk, async () => {
+    await users.update("d", change);
+    await users.put({ id: "e", email: "e", team: "red" });
+    await users.update("e", change);
+    await users.insert({ id: "g", email: "g", team: "red" }, { ttlMs: 5_000 });
+    await users.update("g", change);
+  });
+  await users.insert({ id: "h", email: "h", team: "red" }, { ttlMs: 5_000 });
+  await users.migrate("all", (old) => ({ ...old, n: 2 }));
+  await simulation.sleep(6_000);
+  assertEquals([emailsOf(await users.list(red)), await users.count()], [["b", "c", "e"], 3]);
+  await users.insert({ email: "a" });
 });
 
 test("generated ids sort by time, also within a millisecond", async (users) => {
@@ -76,7 +90,7 @@ testBoth("an insert with the caller's id is safe to repeat after a lost answer",
   const ada = { id: "ada", email: "a", team: "red" };
   assertEquals(await outcomeOf(users.insert(ada)), "unknown");
   isLost = false;
-  assertEquals([await users.insert(ada), await users.count(red)], [ada, 1]);
+  assertEquals([await users.insert({ team: "red", email: "a", id: "ada" }), await users.count(red)], [ada, 1]);
 });
 
 test("what a program passes or gets is its own", async (users) => {
@@ -169,12 +183,18 @@ test("bad input is refused in the user's terms, and writes nothing", async (user
   await users.insert({ id: "a", email: "a" });
   const before = await clerk.range({ prefix: name });
   const refusals = [
-    [() => users.insert({ email: "b" }, { ttlMs: 5 }), /option "ttlMs" is unknown/],
+    [() => users.insert({ email: "b" }, { lease: 5 }), /option "lease" is unknown/],
+    [() => users.insert({ email: "b" }, { ttlMs: 0 }), /ttlMs/],
+    [() => users.put({ email: "b" }), /the id is undefined/],
+    [() => users.getMany("a"), /an array of ids/],
+    [() => users.insertMany({ email: "b" }), /another iterable/],
+    [() => users.migrate((old) => old), /a name and then a function/],
+    [() => users.sync({ rebuild: true }), /the store keeps the indexes current/],
     [() => users.insert({ email: "b" }, { timeoutMs: 0 }), /timeoutMs is 0/],
     [() => users.insert({ email: "b" }, { signal: 1 }), /give an AbortSignal/],
-    [() => users.insert({ email: "x".repeat(5_000) }), /its "email" exceeds 4 KiB/],
+    [() => users.insert({ email: "x".repeat(5_000) }), /the index on email cannot hold the record/],
     [() => users.insert({ email: "b", tags: ["x".repeat(2 ** 20)] }), /record: its JSON has \d+ bytes/],
-    [() => users.insert({ email: {} }), /Cannot use an object as "email"/],
+    [() => users.insert({ email: {} }), /the index on email cannot hold the record/],
     [() => users.insert({ email: "b", n: NaN }), /NaN/],
     [() => users.insert({ id: "", email: "b" }), /the id is empty/],
     [() => users.insert({ id: "b/c", email: "b" }), /the id has a "\/"/],
@@ -211,20 +231,16 @@ test("a wrong declaration is refused at once", (_, { clerk }) => {
   return Promise.resolve();
 });
 
-test("a record has up to 116 entries, of which a unique one counts twice", async (_, { clerk }) => {
-  const tags = (length, prefix = "") => numbers(length).map((n) => prefix + n);
-  const posts = collection(clerk, name, { unique: { slug: ["slug"] }, indexes: { tag: ["tags[]"] } });
+test("a record can replace an array of 1,000 elements", async (_, { clerk }) => {
+  const tags = (prefix) => numbers(1_000).map((n) => prefix + n);
+  const posts = collection(clerk, name, { indexes: { tag: ["tags[]"] } });
   await posts.sync();
-  for (const length of [115, 117]) {
-    assertMatch(
-      (await errorOf(posts.insert({ slug: "a", tags: tags(length) }))).message,
-      /more than 116 index entries/,
-    );
-  }
-  const { id } = await posts.insert({ slug: "a", tags: tags(114) });
-  const replacing = posts.update(id, (old) => ({ ...old, tags: tags(114, "new") }));
-  assertMatch((await errorOf(replacing)).message, /need 231 steps, and 128 fit/);
-  assertEquals([await posts.delete(id), await posts.count({ index: "tag", equals: ["0"] })], [true, 0]);
+  const { id } = await posts.insert({ tags: tags("old") });
+  await posts.update(id, () => ({ tags: tags("new") }));
+  assertEquals(await Promise.all(["old0", "new999"].map((tag) => posts.count({ index: "tag", equals: [tag] }))), [
+    0,
+    1,
+  ]);
 });
 
 testBoth("a full store refuses an insert whole, and still allows a delete", async (users, world) => {
@@ -243,33 +259,31 @@ testBoth("a full store refuses an insert whole, and still allows a delete", asyn
   assertEquals([await next.delete("a"), await users.count(red)], [true, 0]);
 });
 
-test(
-  "after edits by hand, no query returns a wrong record, and a rebuild repairs the rest",
-  async (users, { clerk }) => {
-    await users.sync();
-    for (const id of "abcdg") await users.insert({ id, email: id, team: "red" });
-    await clerk.putJson(`${name}/a`, { id: "other", email: "d", team: "blue" });
-    await clerk.delete(`${name}/b`);
-    await clerk.putJson(`${name}/e`, { email: "e", team: "red" });
-    await clerk.putJson(`${name}/g`, { email: "g", team: "red", n: 1 });
-    assertEquals([emailsOf(await users.list(red)), await users.count(red)], [["c", "d"], 5]);
-    assertEquals([await users.getBy("email", "a"), (await users.get("a")).id], [null, "a"]);
-    await users.insert({ id: "f", email: "b" });
-    await users.delete("a");
-    assertEquals((await users.getBy("email", "d")).id, "d");
+test("queries follow the edits of a plain Clerk", async (users, { clerk }) => {
+  await users.sync();
+  for (const id of "abc") await users.insert({ id, email: id, team: "red" });
+  await clerk.putJson(`${name}/a`, { id: "other", email: "d", team: "blue" });
+  await clerk.delete(`${name}/b`);
+  await clerk.putJson(`${name}/e`, { email: "b", team: "red" });
+  assertEquals([emailsOf(await users.list(red)), await users.count(red)], [["c", "b"], 2]);
+  assertEquals([await users.getBy("email", "a"), (await users.getBy("email", "d")).id], [null, "a"]);
+});
 
-    await clerk.put(`${name}/c`, "{oops");
-    assertMatch((await errorOf(users.list(red))).message, /users\/c": it is no JSON object/);
-    await clerk.putJson(`${name}/h`, { email: {}, team: "x".repeat(5_000) });
-    assertEquals([await users.delete("c"), await users.delete("h")], [true, true]);
-    await users.sync({ rebuild: true });
-    assertEquals([emailsOf(await users.list(red)), await users.count(red)], [["d", "e", "g"], 3]);
+test(
+  "a value that predates the collection, and is no object, can only be replaced or deleted",
+  async (_, { clerk }) => {
+    const things = collection(clerk, name);
+    for (const id of "ab") await clerk.put(`${name}/${id}`, "{oops");
+    for (
+      const call of [
+        things.get("a"),
+        things.list(),
+        things.update("a", (old) => old),
+        things.migrate("m", (old) => old),
+      ]
+    ) {
+      assertMatch((await errorOf(call)).message, /users\/a": it is no JSON object/);
+    }
+    assertEquals([await things.delete("a"), await things.put({ id: "b" })], [true, { id: "b" }]);
   },
 );
-
-test("a record that was given too many elements by hand can be deleted", async (_, { clerk }) => {
-  const posts = collection(clerk, name, { indexes: { a: ["tags[]"], b: ["tags[]", "n"] } });
-  await posts.sync();
-  await clerk.putJson(`${name}/a`, { tags: numbers(100) });
-  assertEquals(await posts.delete("a"), true);
-});

@@ -1,4 +1,5 @@
 /** What the tests of collections share. They run in virtual time, on a store with a quota of 1 MiB. */
+import { AsyncLocalStorage } from "node:async_hooks";
 import { assertRejects } from "@std/assert";
 import { type Collection, collection, type CollectionError, typed } from "../../../kv/collections/mod.ts";
 import type { KeyCalls } from "../../../mod.ts";
@@ -20,6 +21,9 @@ export const emailsOf = ({ records }: { records: User[] }): string[] => records.
 export const outcomeOf = (call: Promise<unknown>): Promise<string> => call.then(() => "ok", ({ code }) => code);
 export const errorOf = (call: Promise<unknown>): Promise<CollectionError> => assertRejects(() => call);
 
+/** Runs a function outside any transaction, as another request would. */
+export const outside = AsyncLocalStorage.snapshot();
+
 type Body = (users: Users, world: World) => Promise<void>;
 
 export function test(title: string, body: Body): void {
@@ -36,6 +40,13 @@ export function testBoth(title: string, body: Body): void {
 export async function importRecords({ clerk }: World, count: number): Promise<void> {
   const put = (n) => clerk.putJson(`${name}/${String(n).padStart(5, "0")}`, { email: `${n}`, team: "red", n });
   await Promise.all(Array.from({ length: count }, (_, n) => put(n)));
+}
+
+/** Returns a list that collects the kind of each operation and query that a Clerk sends. */
+export function requestsOf(clerk: KeyCalls): string[] {
+  const kinds: string[] = [];
+  for (const method of ["execute", "ask"]) afterEach(clerk, method, ({ kind }) => kinds.push(kind));
+  return kinds;
 }
 
 /** Calls `after` with each request of that method, before its caller gets the answer. */

@@ -2,8 +2,9 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { collection, transact } from "../../../kv/collections/mod.ts";
 import { ClerkError, step } from "../../../mod.ts";
+import { slow } from "../../support/slow.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
-import { afterEach, errorOf, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
+import { afterEach, errorOf, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
 
 const increment = (old) => ({ ...old, n: old.n + 1 });
 
@@ -24,7 +25,7 @@ testBoth("a transaction sees its own writes, and commits collections and jobs wh
   const seen = await transact(clerk, async (tx) => {
     await users.delete(ada.id, { tx });
     await users.insert({ id: "b", email: "a" }, { tx });
-    return [await users.get(ada.id, { tx }), await users.get("b", { tx }), await users.get("b")];
+    return [await users.get(ada.id, { tx }), await users.get("b"), await outside(() => users.get("b"))];
   });
   assertEquals(seen, [null, { id: "b", email: "a" }, null]);
   assertEquals((await users.getBy("email", "a")).id, "b");
@@ -51,7 +52,7 @@ test("a result or an error that stems from an outdated read does not count", asy
     let runs = 0;
     const result = await transact(world.clerk, async (tx) => {
       const { n } = await users.get("a", { tx });
-      if (runs++ === 0) await other.update("a", increment);
+      if (runs++ === 0) await outside(() => other.update("a", increment));
       return end(n);
     });
     assertEquals([result, runs], [expected, 2]);
@@ -121,17 +122,23 @@ test("misuse and excess are refused, and write nothing", async (users, world) =>
   const { clerk, queue } = world;
   await users.sync();
   const leaked = await transact(clerk, (tx) => tx);
-  const insertMany = (count) => (tx) => Promise.all(numbers(count).map((n) => users.insert({ email: `${n}` }, { tx })));
   const refusals = [
     [() => users.insert({ email: "a" }, { tx: leaked }), /it has ended/],
     [() => leaked.add({}), /it has ended/],
     [() => users.insert({ email: "a" }, { tx: {} }), /not from a transact/],
     [(tx) => usersOf(world.clerkOn("w1")).get("a", { tx }), /this collection's Clerk/],
-    [(tx) => users.delete("a", { tx, timeoutMs: 5 }), /delete\(\) in a transaction: the option "timeoutMs"/],
+    [() => usersOf(world.clerkOn("w1")).insert({}), /in a transact\(\) of another Clerk/],
+    [() => transact(world.clerkOn("w1"), () => {}), /in a transact\(\) of another Clerk/],
+    [() => transact(clerk, () => {}, { job: {} }), /give the job to the outer one/],
+    [() => users.drop(), /takes many commits/],
+    [() => users.migrate("m", increment), /takes many commits/],
+    [() => void users.insertMany([{}, {}]).catch(() => {}), /still running; await it/],
+    [() => users.insert({}, { signal: AbortSignal.abort() }).catch(() => {}), /has timed out or was aborted/],
+    [() => users.insert({ email: {} }), /cannot hold the record/],
     [(tx) => users.delete("a", tx), /unknown; use tx, /],
     [(tx) => tx.add({ else: [] }), /option "else"/],
     [(tx) => numbers(2).forEach(() => tx.add(queue.prepare(null, { id: "j" }))), /two jobs with one id/],
-    [insertMany(26), /need 131 steps, and 128 fit/],
+    [(tx) => tx.add({ then: Array(10_001).fill(step.delete("a")) }), /at most 10000/],
   ];
   for (const [body, pattern] of refusals) {
     const { code, message } = await errorOf(transact(clerk, body));
@@ -139,7 +146,6 @@ test("misuse and excess are refused, and write nothing", async (users, world) =>
     assertMatch(message, pattern);
   }
   assertEquals([await users.count(), (await queue.counts()).waiting], [0, 0]);
-  await transact(clerk, insertMany(25));
 });
 
 test("timeoutMs and signal bound a body, and a transaction that always loses", async (users, { clerk, simulation }) => {
@@ -154,8 +160,8 @@ test("timeoutMs and signal bound a body, and a transaction that always loses", a
   assertEquals(await Promise.all(outcomes), ["timeout", "aborted"]);
   assertBetween(simulation.nowMs - startMs, 300, 310);
 
-  const forgetsTx = (tx) => users.get("a", { tx }).then(() => users.update("a", increment));
-  assertMatch((await errorOf(transact(clerk, forgetsTx, { timeoutMs: 2_000 }))).message, /lacks { tx }/);
+  const loses = () => users.get("a").then(() => outside(() => users.update("a", increment)));
+  assertEquals(await outcomeOf(transact(clerk, loses, { timeoutMs: 2_000 })), "timeout");
   assertBetween((await users.get("a")).n, 20, 60);
 });
 
@@ -181,13 +187,13 @@ test("a handler may catch the error of its transaction, and so completes its job
 });
 
 /** Runs `transact` with a job after `prepare`, and returns its error. */
-async function errorWithJob(world, prepare, options = {}, count = 1) {
+async function errorWithJob(world, prepare, options = {}) {
   const clerk = world.clerkOn("w1");
   const users = usersOf(clerk);
   await users.sync();
   await world.add("j");
   const { promise, resolve } = Promise.withResolvers();
-  const body = (tx) => Promise.all(numbers(count).map((n) => users.insert({ email: `${n}` }, { tx })));
+  const body = () => users.insert({ email: "a" });
   world.work(async (job) => {
     await prepare(job);
     resolve(errorOf(transact(clerk, body, { job, ...options })));
@@ -206,8 +212,21 @@ test("a job that is lost commits nothing", async (users, world) => {
   assertEquals([lost.code, /lost its job/.test(lost.message), await users.count()], ["refused", true, 0]);
 });
 
-test("a job's commit has 120 steps", async (_, world) => {
-  assertMatch((await errorWithJob(world, () => {}, {}, 24)).message, /need 121 steps, and 120 fit/);
+slow(test)("a job commits 300 inserts and a count, whose lookups share their round trips", async (users, world) => {
+  await world.add("j");
+  const clerk = world.clerkOn("w1");
+  const own = usersOf(clerk);
+  await own.sync();
+  let tookMs;
+  world.work(async (job) => {
+    const startMs = world.simulation.nowMs;
+    const records = numbers(300).map((n) => ({ id: `${n}`, email: `${n}` }));
+    await transact(clerk, () => own.count(red).then(() => own.insertMany(records)), { job });
+    tookMs = world.simulation.nowMs - startMs;
+  });
+  await world.drained();
+  assertEquals([await users.count(), world.errors], [300, []]);
+  assertBetween(tookMs, 0, 200);
 });
 
 test("a job's commit that outlasts the timeout has an unknown outcome", async (users, world) => {

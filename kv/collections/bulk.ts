@@ -1,0 +1,148 @@
+/**
+ * Loads records in batches. One batch is in flight while the next fills, and none is sent before the last has committed.
+ * So the stored records are always the first ones of the source.
+ *
+ * @module
+ */
+import { ensureIndexes } from "./builder.ts";
+import { Call } from "./call.ts";
+import { CollectionError } from "./errors.ts";
+import type { Handle } from "./handle.ts";
+import { commit, readAll } from "./requests.ts";
+import { type Insert, insertOf, isRepeat, writeAlone } from "./writes.ts";
+import { type CallOptions, ClerkError } from "../client/mod.ts";
+import type { InternalClerkError } from "../client/errors.ts";
+import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
+
+/** The size of a batch of `insertMany`, `migrate` and `drop`. */
+export const batchLimits = defineThresholds("collectionBatch", {
+  records: { normal: 1_000, tiny: 3 },
+  /** In UTF-16 units of keys and values, so that its UTF-8 fits into a request. Only a lone record may have more. */
+  length: { normal: 384 * 1024, tiny: 200 },
+});
+
+/** What a record adds to the length of a batch. Its key is compared and written. */
+export const lengthOf = ({ records }: Handle, id: string, json: string): number =>
+  2 * (records.length + id.length) + json.length;
+
+/** Whether the store has refused a commit for its work alone, so that its halves may pass. */
+export const isTooMuchWork = (error: unknown): boolean =>
+  (error as InternalClerkError | null)?.refused?.code === "tooMuchWork";
+
+type Batch = (Insert & { readonly json: string })[];
+type OpenBatch = { readonly batch: Batch; readonly ids: Set<string>; length: number };
+type Options = CallOptions & { readonly ttlMs?: number | undefined };
+
+/** One call of `insertMany`. */
+export class Load {
+  readonly #handle: Handle;
+  readonly #options: Options;
+  /** The batch that takes further records; null if there is none. */
+  #open: OpenBatch | null = null;
+  /** Resolves when the newest batch has been closed and sent. */
+  #started: Promise<void> = Promise.resolve();
+  /** Resolves when all batches so far are stored. */
+  #sending: Promise<void> = Promise.resolve();
+  /** Rejects when a batch fails, so that the call does not wait for a slow source. */
+  readonly #failure = Promise.withResolvers<never>();
+  #hasEnded = false;
+  #stored = 0;
+  /** The size of the last request. */
+  #sent = 0;
+  /** It shrinks if the records have many index entries. */
+  #maxRecords = batchLimits.records;
+
+  constructor(handle: Handle, options: Options) {
+    this.#handle = handle;
+    this.#options = { ...options };
+  }
+
+  async run(source: Iterable<unknown> | AsyncIterable<unknown>): Promise<number> {
+    const { clerk } = this.#handle;
+    const reading = Promise.race([this.#read(source), this.#failure.promise]);
+    const call = new Call(clerk, { signal: this.#options.signal }, Infinity);
+    const [read] = await Promise.allSettled([call.wait(reading, "")]);
+    this.#hasEnded = true;
+    // A batch's failure comes first, because its records precede the one that could not be read.
+    const [sent] = await Promise.allSettled([this.#sending]);
+    if (sent.status === "rejected") throw this.#errorOf(sent.reason, sent.reason?.code === "unknown" ? this.#sent : 0);
+    if (read.status === "rejected") throw this.#errorOf(read.reason, 0);
+    return this.#stored;
+  }
+
+  async #read(source: Iterable<unknown> | AsyncIterable<unknown>): Promise<void> {
+    const handle = this.#handle;
+    for await (const fields of source) {
+      const insert = insertOf(handle, "insert", fields, this.#options.ttlMs);
+      const json = typeof insert.json === "string" ? insert.json : await insert.json;
+      const length = lengthOf(handle, insert.id, json);
+      const open = this.#open;
+      // Within one commit, both records with an id would find it free.
+      const isFull = open !== null &&
+        (open.batch.length >= this.#maxRecords || open.length + length > batchLimits.length ||
+          open.ids.has(insert.id));
+      if (isFull) await this.#started;
+      if (this.#hasEnded) return;
+      const next = this.#open ?? this.#openBatch();
+      next.batch.push(json === insert.json ? insert as Batch[number] : { ...insert, json });
+      if (!insert.isNewId) next.ids.add(insert.id);
+      next.length += length;
+    }
+  }
+
+  /** A batch is sent as soon as the one before it has committed, however small it is, so a slow source delays no record. */
+  #openBatch(): OpenBatch {
+    const open = { batch: [], ids: new Set<string>(), length: 0 };
+    this.#open = open;
+    this.#started = this.#sending.then(() => {
+      this.#open = null;
+    });
+    this.#sending = this.#started.then(() => this.#store(open.batch));
+    this.#sending.catch(this.#failure.reject);
+    return open;
+  }
+
+  /** Halves a batch that the store refuses, until a lone insert meets the cause. */
+  async #store(batch: Batch): Promise<void> {
+    const handle = this.#handle;
+    const call = new Call(handle.clerk, this.#options);
+    const [first] = batch;
+    this.#sent = batch.length;
+    if (first !== undefined && batch.length === 1) await writeAlone(call, handle, first);
+    else if (!await this.#commit(call, batch)) {
+      await this.#store(batch.slice(0, batch.length >> 1));
+      return await this.#store(batch.slice(batch.length >> 1));
+    }
+    this.#stored += batch.length;
+  }
+
+  /** Returns false if one of the records cannot be stored, or they are too many. */
+  async #commit(call: Call, batch: Batch): Promise<boolean> {
+    const handle = this.#handle;
+    const { ttlMs } = this.#options;
+    const then = batch.map(({ id, json }) => ({ kind: "put", key: handle.records + id, value: json, ttlMs } as const));
+    const compare = handle.guardsOf(handle.unique).concat(then.map(({ key }) => ({ key, version: 0 })));
+    try {
+      if (await commit(call, { compare, then })) return true;
+    } catch (error) {
+      const isOfRecord = error instanceof CollectionError ||
+        (error instanceof ClerkError && error.code === "storeFull");
+      if (isTooMuchWork(error)) this.#maxRecords = Math.min(this.#maxRecords, batch.length >> 1);
+      if (isOfRecord || isTooMuchWork(error)) return false;
+      throw error;
+    }
+    if (await ensureIndexes(call, handle, handle.unique)) return await this.#commit(call, batch);
+    // A load that is repeated skips what it has stored before.
+    const found = await readAll(call, then.map(({ key }) => key));
+    const rest = batch.filter(({ id, json }, at) => !found[at]?.version || !isRepeat(id, json, found[at].value));
+    return rest.length === 0 || (rest.length < batch.length && await this.#commit(call, rest));
+  }
+
+  #errorOf(cause: unknown, uncertain: number): Error {
+    const stored = this.#stored;
+    const own = cause instanceof CollectionError ? cause : undefined;
+    const rest = uncertain > 0 ? `the next ${uncertain} may be, and no later one is` : "and no later one is";
+    const message = `Cannot insert all records: the first ${stored} are stored, ${rest}. ${(cause as Error)?.message}`;
+    return new CollectionError(own?.code ?? "interrupted", message, { ...own, cause, stored, uncertain });
+  }
+}

@@ -1,0 +1,62 @@
+/**
+ * The requests that several kinds of call share, and the wording of the store's refusals.
+ *
+ * @module
+ */
+import type { Call } from "./call.ts";
+import { CollectionError, invalid } from "./errors.ts";
+import type { Handle } from "./handle.ts";
+import { ClerkError, type Consistency, type ReadResult, type Transaction } from "../client/mod.ts";
+import type { InternalClerkError } from "../client/errors.ts";
+import { maxManyKeys } from "../limits.ts";
+import { labelOf } from "../state/collections/refusals.ts";
+import { quote } from "../../raft/common/encoding/truncate.ts";
+
+const upgradeStep = "Collections need cluster version 11. Upgrade a separate cluster before its apps, and run " +
+  "balsa upgrade finish. If the app embeds its nodes, stop all instances together once, and start them with this release";
+
+/** Returns the error that a program gets for one of its Clerk. `handle` and `id` are those of the write, if known. */
+export function explained(error: unknown, handle?: Handle, id?: string): unknown {
+  if (!(error instanceof ClerkError)) return error;
+  const { code, message, refusal, refused }: InternalClerkError = error;
+  if (refusal !== undefined) return new CollectionError("unsupported", `${message}. ${upgradeStep}`, { cause: error });
+  if (code === "invalidRecord") return invalid(message);
+  if (refused?.code !== "taken") return error;
+  const { label, holder } = refused;
+  const index = handle?.unique.find((index) => labelOf(index) === label)?.name ?? label;
+  if (handle === undefined || id === undefined) return new CollectionError("taken", message, { index, holder });
+  return taken(handle, id, index, label, holder);
+}
+
+/** Returns the error for a unique value that is in use. */
+export function taken({ records }: Handle, id: string, index: string, label: string, holder: string): Error {
+  const problem = `${quote(records + holder)} has the same ${label.replaceAll(",", " and ")}`;
+  return new CollectionError("taken", `Cannot store ${quote(id)}: ${problem}`, { index, holder });
+}
+
+/** Returns false if a comparison has failed. */
+export async function commit(call: Call, steps: Transaction, handle?: Handle, id?: string): Promise<boolean> {
+  try {
+    return await call.clerk.transaction(steps, call.limits());
+  } catch (error) {
+    throw explained(error, handle, id);
+  }
+}
+
+/** `getMany` without its limits. No key is read before an earlier one. */
+export async function readAll(
+  call: Call,
+  keys: readonly string[],
+  consistency: Consistency = "linearizable",
+): Promise<ReadResult[]> {
+  try {
+    if (keys.length <= maxManyKeys) return [...await call.clerk.getMany(keys, { ...call.limits(), consistency })];
+  } catch (error) {
+    if (!(error instanceof ClerkError && error.code === "resultTooLarge")) throw error;
+  }
+  const half = keys.length >> 1;
+  return [
+    ...await readAll(call, keys.slice(0, half), consistency),
+    ...await readAll(call, keys.slice(half), consistency),
+  ];
+}

@@ -1,0 +1,132 @@
+/**
+ * The reads within a transaction: what the store has, changed by the transaction's own writes.
+ *
+ * A page is guarded by the versions of its records, and by the number of entries in the range that it has covered. If
+ * both hold at the commit, the range has those records and no others.
+ *
+ * @module
+ */
+import type { Attempt } from "./attempt.ts";
+import { ensureIndexes, findIndex, loadState } from "./builder.ts";
+import { type Handle, type Index, indexOf } from "./handle.ts";
+import { entriesIn } from "./own_writes.ts";
+import { find, type Found } from "./queries.ts";
+import { contains, type Range, rangeAt, upTo } from "./ranges.ts";
+import { taken } from "./requests.ts";
+import { ClerkError, type Value } from "../client/mod.ts";
+import { maxPageKeys } from "../limits.ts";
+import { specOf } from "../state/collections/index_keys.ts";
+import { labelOf } from "../state/collections/refusals.ts";
+
+export function getInTx(tx: Attempt, handle: Handle, id: string): Promise<Value | null> {
+  const reading = tx.read(handle.records + id);
+  return tx.inTurn(async () => {
+    const stored = await reading;
+    const own = tx.writesIn(handle).byId.get(id);
+    return own === undefined ? stored : own.next;
+  }, true);
+}
+
+export function findInTx(tx: Attempt, handle: Handle, range: Range): Promise<Found> {
+  const reading = find(tx.call, handle, range);
+  reading.catch(() => {});
+  return tx.inTurn(async () => {
+    let found = await reading;
+    const { removed, added } = tx.writesIn(handle).overlayOf(range.index);
+    const removedCount = removed.within(range).length;
+    if (range.limit === 0) {
+      tx.counted(handle, range, found.count);
+      return { ...found, count: found.count - removedCount + added.within(range).length };
+    }
+    if (removedCount > 0 && found.cursor !== null) {
+      found = await find(tx.call, handle, { ...range, limit: Math.min(range.limit + removedCount, maxPageKeys) });
+    }
+    const covered = upTo(range, found.cursor);
+    tx.counted(handle, covered, found.entries.length);
+    for (const entry of found.entries) tx.saw(entry.key, entry);
+    return withOwnWrites(tx, handle, covered, found);
+  }, true);
+}
+
+function withOwnWrites(tx: Attempt, handle: Handle, covered: Range, found: Found): Found {
+  const { index, limit, reverse } = covered;
+  const writes = tx.writesIn(handle);
+  if (writes.byId.size === 0) return found;
+  const rows = writes.overlayOf(index).added.within(covered)
+    .map(({ at, id }) => ({ at, key: handle.records + id, value: writes.byId.get(id)?.next as Value, version: 0 }));
+  for (const entry of found.entries) {
+    const id = handle.idOf(entry.key);
+    const at = entriesIn(index, id, entry.value).find(({ key }) => contains(covered, key))?.key;
+    if (at !== undefined && !writes.byId.has(id)) rows.push({ ...entry, at });
+  }
+  rows.sort((one, other) => (one.at < other.at) === reverse ? 1 : -1);
+  const cursor = rows.length > limit ? rows[limit - 1]?.at as string : found.cursor;
+  return { entries: rows.slice(0, limit), cursor, count: 0 };
+}
+
+/** A unique value of a record, and the store's record with that value, if any. */
+type Lookup = { readonly index: Index; readonly range: Range; readonly found: Found };
+
+/** Looks up the unique values that a record gains. `old` is its current JSON. */
+export async function lookUp(
+  tx: Attempt,
+  handle: Handle,
+  id: string,
+  next: string,
+  old: Value | null,
+): Promise<Lookup[]> {
+  const lookups: Promise<Lookup>[] = [];
+  for (const index of await uniqueIndexesOf(tx, handle)) {
+    const held = new Set(entriesIn(index, id, old).map(({ key }) => key));
+    for (const { key, isUnique } of entriesIn(index, id, next)) {
+      if (!isUnique || held.has(key)) continue;
+      const range = rangeAt(index, key);
+      const send = async (): Promise<Lookup> => ({ index, range, found: await find(tx.call, handle, range) });
+      lookups.push(tx.once(`@${handle.name}@${index.spec}${key}`, send));
+    }
+  }
+  return await Promise.all(lookups);
+}
+
+/** Throws if another record has one of these values. A free one needs no guard, because the store checks it again. */
+export function checkFree(tx: Attempt, handle: Handle, id: string, lookups: readonly Lookup[]): void {
+  const writes = tx.writesIn(handle);
+  for (const { index, range, found: { entries: [stored] } } of lookups) {
+    let holder = writes.overlayOf(index).added.within(range).find((own) => own.id !== id)?.id;
+    if (holder === undefined && stored !== undefined && !writes.byId.has(handle.idOf(stored.key))) {
+      tx.saw(stored.key, stored);
+      holder = handle.idOf(stored.key);
+    }
+    const label = labelOf(index);
+    if (holder !== undefined && holder !== id) throw taken(handle, id, index.name ?? label, label, holder);
+  }
+}
+
+/** Whether a write would have failed with "taken" if the attempt had looked up its unique values. */
+export async function hasMissedDuplicate(tx: Attempt): Promise<boolean> {
+  const checks = (tx.options.isChecked ? [] : tx.handles).flatMap((handle) =>
+    [...tx.writesIn(handle).byId].map(async ([id, { stored, next }]) => {
+      if (next !== null) checkFree(tx, handle, id, await lookUp(tx, handle, id, next, stored));
+    })
+  );
+  return (await Promise.allSettled(checks)).some((one) => one.status === "rejected" && one.reason?.code === "taken");
+}
+
+/** Returns all unique indexes that bind a write, also those of other programs. Builds the declared ones. */
+export async function uniqueIndexesOf(tx: Attempt, handle: Handle, needed = handle.unique): Promise<Index[]> {
+  const catalog = await tx.once(`@${handle.name}`, async () => {
+    try {
+      return (await loadState(tx.call, handle)).catalog;
+    } catch (error) {
+      // The token may cover only the records.
+      if (error instanceof ClerkError && error.code === "forbidden") return null;
+      throw error;
+    }
+  });
+  if (catalog === null || needed.some((index) => !findIndex(catalog, index)?.kept)) {
+    await tx.once(`@${handle.name}@@${needed.map(({ spec }) => spec)}`, () => ensureIndexes(tx.call, handle, needed));
+  }
+  const isForeign = (spec: string): boolean => handle.unique.every((index) => index.spec !== spec);
+  const foreign = (catalog?.indexes ?? []).filter((stored) => stored.unique && isForeign(specOf(stored)));
+  return [...handle.unique, ...foreign.map((stored) => indexOf(stored, null))];
+}
