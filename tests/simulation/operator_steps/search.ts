@@ -24,7 +24,8 @@ export async function* findFaults(sequences: Iterable<Sequence>, options: RunOpt
 
 /**
  * Yields the sequences that fail if only the nodes in `names` run `release`, although they pass if all nodes do. The
- * offline commands are always today's.
+ * offline commands are always today's. A cluster that today's code creates has today's cluster version, so it is no
+ * regression if the older nodes then ask for an upgrade.
  */
 export async function* findRegressions(
   sequences: Iterable<Sequence>,
@@ -33,6 +34,7 @@ export async function* findRegressions(
 ): AsyncGenerator<Fault> {
   const libraryOf = (name: string): Library => names.includes(name) ? release : current;
   for await (const fault of findFaults(sequences, { libraryOf })) {
+    if (fault.violation.message.includes("this Balsa only supports version")) continue;
     if (await runSequence(fault.sequence, { libraryOf: () => release }) === null) yield fault;
   }
 }
