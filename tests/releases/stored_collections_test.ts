@@ -1,8 +1,10 @@
-/** Tests that the collection which a release has stored works in every later release, without a rebuild. */
+/** Tests that the collection which a release has stored works in every later release. */
 import { assertEquals, assertGreater, assertRejects } from "@std/assert";
 import * as collections from "../../kv/collections/mod.ts";
+import { parseCatalog } from "../../kv/state/collections/catalog.ts";
 import * as balsa from "../../mod.ts";
 import { slow } from "../support/slow.ts";
+import { until } from "../support/until.ts";
 import { awkward, halfBuilt, name, plain, ready, values, writeCollectionData } from "./data/collection_data.ts";
 import { StoredData } from "./data/stored_data.ts";
 import { releases } from "./releases.ts";
@@ -15,10 +17,10 @@ async function checkCollection(node: Pick<balsa.KvServerOptions, "dataDir" | "pl
   await using clerk = server.clerk();
   const things = collection(clerk, name, ready);
   const next = collection(clerk, name, { unique: halfBuilt });
-  const catalog = async () => (await clerk.getJson(`${name}@meta/catalog`)).indexes;
+  const catalog = async () => parseCatalog(await clerk.get(`${name}@meta/catalog`))!.indexes;
   const refusedBy = async (write: Promise<unknown>) => (await assertRejects(() => write, CollectionError)).index;
   const stored = await catalog();
-  assertEquals(stored.map(({ ready }) => ready), [true, true, true, false]);
+  assertEquals(stored.length, 4);
 
   assertEquals(await things.count(), total);
   const byCity = await Array.fromAsync(things.scan({ index: "byCity" }));
@@ -33,14 +35,12 @@ async function checkCollection(node: Pick<balsa.KvServerOptions, "dataDir" | "pl
     assertEquals(await refusedBy(things.insert({ code: value })), "code");
   }
 
-  // The half-built index binds a writer that does not declare it, and its build goes on from the second page.
+  // The store finishes the half-built index by itself. It binds a writer that does not declare it.
+  await until("the builds", async () => (await catalog()).every(({ kept }) => kept));
   assertEquals(await refusedBy(things.insert({ rank: plain[0]!.rank })), "rank");
-  const progress: number[] = [];
-  await next.sync({ onProgress: ({ done }) => progress.push(done) });
-  assertEquals(progress, [total]);
   const ranks = (await Array.fromAsync(next.scan({ index: "rank" }))).map(({ rank }) => rank);
   assertEquals(ranks, [0.5, ...[...awkward, ...plain].map(({ rank }) => rank)].sort((one, other) => one - other));
-  assertEquals(await catalog(), stored.map((index) => ({ ...index, ready: true })));
+  assertEquals(await catalog(), stored.map((index) => ({ ...index, ready: true, kept: true })));
 
   assertGreater((await things.insert({})).id, (await next.getBy("rank", 0.5))!.id);
 
@@ -57,6 +57,23 @@ for (const { name: release } of releases.slice(releases.findIndex(({ name }) => 
     await checkCollection({ dataDir, platform });
   });
 }
+
+slow.test("data of 0.15.0: a collection waits for the switch, which repairs what edits had spoiled", async () => {
+  await using data = await StoredData.of("0.15.0", { laterMs: 3_600_000 });
+  const { dataDir, platform } = await data.soleNodeIn("collections", "n1", 1);
+  {
+    const node = { dataDir, platform, upgradeAfterMs: Infinity };
+    await using server = await balsa.KvServer.start({ ...node, listen: "none", onEvent() {} });
+    await using clerk = server.clerk();
+    await assertRejects(() => collection(clerk, name, ready).insert({}), Error, "upgrade");
+    // One record has no entries, as if the shell had put it. Another's entries remain, as if the shell had deleted it.
+    for await (const { key, value } of clerk.scan({ prefix: `${name}@i/` })) {
+      if (value === awkward[3]!.id) await clerk.delete(key);
+      if (value === awkward[4]!.id) await clerk.put(`${key}x`, "deleted");
+    }
+  }
+  await checkCollection({ dataDir, platform });
+});
 
 slow.test("data of this code: a collection keeps its records and indexes", async () => {
   using stack = new DisposableStack();
