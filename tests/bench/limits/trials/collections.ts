@@ -20,12 +20,16 @@ export const collectionTrials: readonly Trial[] = [{
     const posts = collection(clerkOf(target), "{posts}", { unique: { n: ["n"] }, indexes: { tag: ["tags[]"] } });
     await posts.sync();
     const idOf = (n: number): string => `${n}`.padStart(512, "0");
-    await times(200, 16, (n) => posts.insert({ id: idOf(n), n, tags: keysOf("tag", 114) }));
-    assertEquals((await posts.list({ index: "tag", equals: ["tag113"], limit: 1_000 })).records.length, 200);
+    const insert = (id: string, n: number, tags: number) => posts.insert({ id, n, tags: keysOf("tag", tags) });
+    // Long ids reach the limit on the entries' length, and short ones that on their number.
+    await times(20, 4, (n) => insert(idOf(n), n, 950));
+    await times(20, 4, (n) => insert(`${n}`, 20 + n, 1_999));
+    assertEquals((await posts.list({ index: "tag", equals: ["tag113"], limit: 1_000 })).records.length, 40);
     await assertInvalid(posts.insert({ id: `${idOf(0)}0` }), "513 bytes");
-    await assertInvalid(posts.insert({ n: -1, tags: keysOf("tag", 115) }), "116 index entries");
-    await times(200, 16, (n) => posts.delete(idOf(n)));
-    return "200 records with ids of 512 bytes and 116 entries are inserted, listed and deleted";
+    await assertInvalid(insert(idOf(-1), -1, 1_000), "entries");
+    await assertInvalid(insert("-1", -1, 2_000), "entries");
+    await times(20, 4, (n) => Promise.all([posts.delete(idOf(n)), posts.delete(`${n}`)]));
+    return "40 records with 2,000 entries, or 512 KiB of them, are inserted, listed and deleted";
   },
 }, {
   name: "collections/transact",
@@ -33,17 +37,13 @@ export const collectionTrials: readonly Trial[] = [{
   layers: stores,
   async run(target) {
     const clerk = clerkOf(target);
-    const notes = collection(clerk, "{notes}", { indexes: { tag: ["tags[]"] } });
+    const notes = collection(clerk, "{notes}", { indexes: { a: ["a"], b: ["b"], c: ["c"] } });
     await notes.sync();
-    // The collection takes one step, and each record two and its entries.
-    const insertMany = (entries: number): Promise<void> =>
-      transact(clerk, async (tx) => {
-        await notes.insert({ tags: keysOf("tag", entries) }, { tx });
-        await times(62, 1, () => notes.insert({}, { tx }));
-      });
-    await times(100, 8, () => insertMany(1));
-    await assertInvalid(insertMany(2), "129 steps");
-    assertEquals(await notes.count(), 6_300);
-    return "100 transactions of 128 steps, 8 at a time";
+    const insertMany = (length: number): Promise<unknown> =>
+      transact(clerk, () => Promise.all(Array.from({ length }, (_, n) => notes.insert({ a: n, b: n, c: n }))));
+    await times(8, 2, () => insertMany(4_000));
+    await assertRejects(() => insertMany(4_999), Error, "split it");
+    assertEquals(await notes.count(), 32_000);
+    return "8 transactions of 4,000 inserts with three indexes, 2 at a time";
   },
 }];
