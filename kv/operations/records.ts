@@ -212,9 +212,9 @@ function count(state: KvState, live: ReadableKeys, source: Source, mustStop: () 
     if (store.collections.ownerOf(key) !== collection || !key.startsWith(records)) continue;
     const id = key.slice(records.length);
     const { value } = store.read(key);
-    work.parse(value);
+    work.parse(key, value);
     if (mustStop()) break;
-    const entries = entriesIn(store, [index], id, value)?.[0] ?? [];
+    const entries = entriesIn(store, [index], key, value)?.[0] ?? [];
     count += entries.filter(({ key }) => key >= from && key < until && store.read(key).value === id).length;
   }
   return stored - count;

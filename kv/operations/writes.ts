@@ -91,7 +91,7 @@ export class Writes {
     const name = collections.declaredBy(it.to ?? it.key);
     if (name !== null && it.value !== undefined && it.kind !== "append") {
       const value = it.value instanceof Utf8Text ? it.value.toString() : it.value;
-      collections.work.parse(value);
+      collections.work.parse(it.key, value);
       const catalog = parseCatalog(value);
       if (catalog !== null) return this.#putCatalog(name, it, catalog, position);
     }
@@ -108,8 +108,8 @@ export class Writes {
     else if (store.changeCount === changeCount) { for (const undo of this.#undo.slice(first)) undo.isChange = false; }
     if (name === null) return outcome;
     // The store has parsed the new value, and an undo parses the old one.
-    collections.work.parse(store.read(name + catalogSuffix).value);
-    collections.work.parse(this.#undo.at(-1)?.entry?.value ?? null);
+    collections.work.parse(it.key, store.read(name + catalogSuffix).value);
+    collections.work.parse(it.key, this.#undo.at(-1)?.entry?.value ?? null);
     return collections.get(name) === undefined ? outcome : refused("reserved", position);
   }
 
@@ -178,7 +178,7 @@ export class Writes {
       if (given.hasTwins || !indexes.every(isGiven) || failures.some(isGiven)) return refused("reserved", position);
     }
     const undos = [this.#remember(it.key), this.#remember(name + progressSuffix)];
-    store.collections.work.parse(undos[0]?.entry?.value ?? null);
+    store.collections.work.parse(it.key, undos[0]?.entry?.value ?? null);
     const failure = declare(this.#state, name, given.indexes, isOldClient ? "extend" : "add", this.#context.sequence);
     for (const undo of undos) undo.isChange = store.versionOf(undo.key) !== (undo.entry?.version ?? 0);
     if (failure?.kind === "refused") return refused("reserved", position);

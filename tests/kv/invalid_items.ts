@@ -55,6 +55,11 @@ export const invalidOperations: readonly CborValue[] = [
   [5, [], [[16, "a", "b"]], []],
   [5, [], Array.from({ length: 5_001 }, () => [4, "k"]), Array.from({ length: 5_000 }, () => [4, "k"])],
   [5, [], [], Array.from({ length: 10_001 }, () => [4, "k"])],
+  // Tokens are checked against a collection's key, so it must be a name and a "/".
+  ...["cX", "/", "c//", "c@i/"].flatMap((
+    key,
+  ) => [[42, key, "[]", 0], [43, key], [5, [[4, key, "", "", null, 0]], [], []]]),
+  ...["", "{}", '[{"fields":[],"unique":true}]', '[{"fields":["a"]}]'].map((indexes) => [42, "c/", indexes, 0]),
   [7, "p", 0],
   [7, "p", 10_001],
   [7, "p".repeat(4097), 1],
@@ -109,6 +114,7 @@ export const invalidOutcomes: readonly CborValue[] = [
   [6, 1],
 ];
 export const invalidQueries: readonly CborValue[] = [
+  [20, "cX", "", "", null, null, 1, false],
   null,
   [],
   [0],

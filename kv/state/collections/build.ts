@@ -75,9 +75,10 @@ function purge({ tables, collection: { records }, index, indexes }: Build, progr
   const { work } = store.collections;
   const keysById = new Map<string, ReadonlySet<string>>();
   const keysOf = (id: string): ReadonlySet<string> => {
-    const value = leases.leaseOf(records + id) === 0 ? store.entry(records + id)?.value ?? null : null;
-    work.parse(value);
-    const keys = new Set(entriesIn(store, indexes, id, value)?.[indexes.length - 1]?.map(({ key }) => key));
+    const record = records + id;
+    const value = leases.leaseOf(record) === 0 ? store.entry(record)?.value ?? null : null;
+    work.parse(record, value);
+    const keys = new Set(entriesIn(store, indexes, record, value)?.[indexes.length - 1]?.map(({ key }) => key));
     keysById.set(id, keys);
     return keys;
   };
@@ -115,8 +116,8 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Build
       id = key.slice(records.length);
       if (leases.leaseOf(key) !== 0) return { code: "leased", id };
       const value = valueOf(entry);
-      work.parse(value);
-      const entries = entriesIn(store, indexes, id, value);
+      work.parse(key, value);
+      const entries = entriesIn(store, indexes, key, value);
       if (entries === null) return { code: "notAnObject", id };
       if (entries.length < indexes.length) return { code: "unindexable", id };
       changes.replace(collection, index, id, undefined, entries.at(-1));

@@ -52,13 +52,13 @@ export function writeReserved({ store, leases, expiries }: Tables, key: string, 
 export function entriesIn(
   store: Store,
   indexes: readonly Index[],
-  id: string,
+  key: string,
   value: Value | null,
 ): IndexEntry[][] | null {
   const doc = parseObject(value);
   if (doc === null) return null;
-  const entries = entriesOf(indexes, id, doc);
-  store.collections.work.index(indexes, entries);
+  const entries = entriesOf(indexes, key.slice(key.lastIndexOf("/") + 1), doc);
+  store.collections.work.index(key, indexes, entries);
   return entries;
 }
 
@@ -154,17 +154,17 @@ export function settle(
     const id = key.slice(name.length + 1);
     const after = store.entry(key)?.value ?? null;
     const indexed = indexes.length === 0 ? null : before;
-    work.parse(indexed);
-    work.parse(after);
+    work.parse(key, indexed);
+    work.parse(key, after);
     if (work.isExceeded) return refused("tooMuchWork", position);
-    const next = entriesIn(store, indexes, id, after);
+    const next = entriesIn(store, indexes, key, after);
     if (after !== null) {
       if (next === null) return refused("notAnObject", position);
       const unfit = indexes[next.length];
       if (unfit !== undefined) return refused("unindexable", position, labelOf(unfit.stored));
       if (indexes.length > 0 && leases.leaseOf(key) !== 0) return refused("leased", position);
     }
-    const old = entriesIn(store, indexes, id, indexed);
+    const old = entriesIn(store, indexes, key, indexed);
     if (work.isExceeded) return refused("tooMuchWork", position);
     for (let at = 0; at < indexes.length; at++) {
       entries.replace(collection, indexes[at] as Index, id, old?.[at], next?.[at], position);
@@ -181,9 +181,9 @@ export function removeEntries(tables: Tables, collection: Collection, key: strin
   if (indexes.length === 0) return;
   const id = key.slice(records.length);
   const value = store.entry(key)?.value ?? null;
-  store.collections.work.parse(value);
+  store.collections.work.parse(key, value);
   const entries = new EntryChanges(tables);
-  for (const [at, old] of entriesIn(store, indexes, id, value)?.entries() ?? []) {
+  for (const [at, old] of entriesIn(store, indexes, key, value)?.entries() ?? []) {
     entries.replace(collection, indexes[at] as Index, id, old);
   }
   entries.apply();

@@ -15,21 +15,26 @@ const thresholds = defineThresholds("kvWork", {
   step: { normal: 15_000, tiny: 1 },
 });
 
-/** Parsing counts at most this much. So the old and the new value of one record always fit, with all their entries. */
-const maxParseWork = 0.25 * maxCommandWork;
+/** A command's first record counts at most this much, so that no write of one record is refused. */
+const maxFirstRecordWork = 0.9 * maxCommandWork;
 
 /** The work of one command. */
 export class Work {
   #units = 0;
+  /** The key of the command's first record, and how many of the units are for it. */
+  #firstKey: string | null = null;
+  #firstUnits = 0;
 
   /** Begins a command. */
   reset(): void {
     this.#units = 0;
+    this.#firstKey = null;
+    this.#firstUnits = 0;
   }
 
   /** Whether the command must be refused. */
   get isExceeded(): boolean {
-    return this.#units > maxCommandWork;
+    return this.#units - Math.max(0, this.#firstUnits - maxFirstRecordWork) > maxCommandWork;
   }
 
   /** Whether a command that may end early should do so. */
@@ -42,19 +47,9 @@ export class Work {
     this.#units += order === "random" ? 2 * keys : keys / 4;
   }
 
-  /** Counts the write or deletion of a key, and the bytes of values that this may copy. */
+  /** Counts the write or deletion of a key, and the bytes of a value that this may copy. */
   write(key: string, valueBytes = 0): void {
-    this.#units += 4 + key.length / 64 + valueBytes / 512;
-  }
-
-  /** Counts computing a record's entries, and writing them. */
-  index(indexes: readonly Indexer[], entries: readonly (readonly IndexEntry[])[]): void {
-    // An index that cannot hold the record may take as long to find that out.
-    if (entries.length < indexes.length) this.#units += maxRecordEntries;
-    for (const [at, list] of entries.entries()) {
-      this.#units += (indexes[at]?.paths.length ?? 0) / 16;
-      for (const { key } of list) this.write(key);
-    }
+    this.#units += 4 + key.length / 64 + valueBytes / 4096;
   }
 
   /** Counts formatting or loading a catalog. */
@@ -62,15 +57,32 @@ export class Work {
     this.#units += 16 + text.length / 16;
   }
 
-  /** Counts parsing a value. The time depends mostly on how many objects, arrays, members and elements it has. */
-  parse(value: Value | null): void {
+  /** Counts parsing a key's value. The time depends mostly on how many objects, arrays, members and elements it has. */
+  parse(key: string, value: Value | null): void {
     if (typeof value !== "string") return;
-    let units = 1 + value.length / 128;
-    for (let at = 0; at < value.length && units < maxParseWork; at++) {
+    let marks = 0;
+    for (let at = 0; at < value.length; at++) {
       const unit = value.charCodeAt(at);
       // One of ",", ":", "[" and "{".
-      if (unit === 0x2c || unit === 0x3a || unit === 0x5b || unit === 0x7b) units += 1 / 4;
+      if (unit === 0x2c || unit === 0x3a || unit === 0x5b || unit === 0x7b) marks++;
     }
-    this.#units += Math.min(units, maxParseWork);
+    this.#addFor(key, 1 + value.length / 128 + marks / 4);
+  }
+
+  /** Counts computing a record's entries, and writing them. */
+  index(key: string, indexes: readonly Indexer[], entries: readonly (readonly IndexEntry[])[]): void {
+    // An index that cannot hold the record may take as long to find that out.
+    let units = entries.length < indexes.length ? maxRecordEntries : 0;
+    for (let at = 0; at < entries.length; at++) {
+      units += (indexes[at] as Indexer).paths.length / 16;
+      for (const entry of entries[at] as IndexEntry[]) units += 3 + entry.key.length / 32;
+    }
+    this.#addFor(key, units);
+  }
+
+  #addFor(key: string, units: number): void {
+    this.#units += units;
+    this.#firstKey ??= key;
+    if (key === this.#firstKey) this.#firstUnits += units;
   }
 }
