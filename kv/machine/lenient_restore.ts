@@ -9,6 +9,7 @@
  *
  * @module
  */
+import { distrustIndexes } from "../state/collections/declare.ts";
 import { type BorrowedEntry, type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";
@@ -73,12 +74,13 @@ export class LenientRestore {
     };
   }
 
-  /** Removes the marks, so that a snapshot of the state can be taken. */
+  /** Removes the marks, so that a snapshot of the state can be taken. Indexes are verified again before any query. */
   acceptValues(): void {
     for (const store of this.#wrongStores) {
       for (const [key, { value, version, bytes }] of entriesWhere(store, (_key, entry) => !isIntact(entry))) {
         store.reload(key, new Entry(value, version, bytes, continueHash(emptyHash, value)));
       }
+      distrustIndexes(store);
     }
   }
 }

@@ -26,10 +26,9 @@ import { countWork } from "../../raft/common/hooks/work.ts";
 const thresholds = defineThresholds("kvRecords", {
   /** A page ends, even an empty one, once it has skipped this many nested folders or expired records. */
   skipped: { normal: 50_000, tiny: 2 },
+  /** The number of keys that a node visits at a time to prepare a count; see {@link isCountPrepared}. */
+  preparedKeys: { normal: 200_000, tiny: 16 },
 });
-
-/** The number of keys that a node visits at a time to prepare a count; see {@link isCountPrepared}. */
-const preparedKeys = 200_000;
 
 /** A range of an index's entries, or of ids. The bounds omit the index's own prefix. */
 export interface RecordRange {
@@ -153,7 +152,7 @@ export function readRecords(state: ReadableState, it: RecordsQuery, maxBytes: nu
 /** Whether a query can be answered at once. If not, this prepares its count a little further. */
 export function isCountPrepared(state: KvState, it: RecordsQuery): boolean {
   if (it.limit > 0 || it.index !== "" || !isWhole(it) || sourceOf(state, it, true)?.index !== undefined) return true;
-  return state.store.collections.nested.countIn(it.key, preparedKeys) !== null;
+  return state.store.collections.nested.countIn(it.key, thresholds.preparedKeys) !== null;
 }
 
 function countInQuery(state: KvState, live: ReadableKeys, source: Source, isWhole: boolean): number {

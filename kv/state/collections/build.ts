@@ -127,6 +127,7 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Build
     next = { ...progress, done, after: key.slice(records.length) };
     break;
   }
+  changes.sort();
   const taken = changes.findTaken(nowMs);
   if (taken !== null) return { code: "taken", id: taken.id, holder: taken.holder };
   if (store.exceedsQuota(changes.bytes)) return { code: "storeFull", id };

@@ -3,8 +3,14 @@
  *
  * @module
  */
-import { type Catalog, catalogSuffix, formatCatalog, indexesSuffix, progressSuffix } from "./catalog.ts";
-import type { StoredIndex } from "./catalog.ts";
+import {
+  type Catalog,
+  catalogSuffix,
+  formatCatalog,
+  indexesSuffix,
+  progressSuffix,
+  type StoredIndex,
+} from "./catalog.ts";
 import { type Tables, writeReserved } from "./entries.ts";
 import { type Definition, specOf } from "./index_keys.ts";
 import { refused } from "./refusals.ts";
@@ -59,6 +65,16 @@ export function declare(
   if (isNew && store.exceedsQuota(addedBytes)) return { kind: "failed", reason: "storeFull" };
   saveCatalog(tables, name, { indexes, failures });
   return null;
+}
+
+/** Makes the store verify all its indexes again, because its values may have changed outside a command. */
+export function distrustIndexes(store: Store): void {
+  for (const name of store.collections.names()) {
+    const { indexes, failures } = store.collections.get(name)?.catalog as Catalog;
+    const unverified = indexes.map(({ kept: _, ...index }) => index);
+    store.putUnlimited(name + catalogSuffix, formatCatalog({ indexes: unverified, failures }));
+    store.delete(name + progressSuffix);
+  }
 }
 
 /** Clients of release 0.15 rely on a tag never recurring, so tags follow the sequence numbers of commands. */

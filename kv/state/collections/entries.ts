@@ -96,6 +96,11 @@ export class EntryChanges {
     }
   }
 
+  /** Many lookups and writes are faster in key order. Entries with equal keys keep their order. */
+  sort(): void {
+    this.#added.sort((left, right) => left.key < right.key ? -1 : Number(left.key > right.key));
+  }
+
   /** Call it once, after all replacements. Returns an entry that another record has too, or null. */
   findTaken(nowMs: number): (Addition & { readonly holder: string }) | null {
     const { store, expiries } = this.#tables;

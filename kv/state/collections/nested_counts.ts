@@ -40,6 +40,7 @@ export class NestedCounts {
     if (counted === undefined) {
       counted = { prefix, next: prefix, count: 0 };
       if (this.#keys.count(prefix, end) >= thresholds.minKeys) this.#counted.push(counted);
+      else maxKeys = Infinity;
       if (this.#counted.length > maxPrefixes) this.#counted.shift();
     }
     for (const [key] of this.#keys.range(counted.next, end)) {
