@@ -1,6 +1,6 @@
 /**
- * Bookmarks in a collection, with a unique index, paging, a transaction and a job. `docs/modelling.md` explains
- * each part. It runs as one process, in memory:
+ * Bookmarks in a collection, with indexes, a bulk load, paging, a transaction, a job and a migration.
+ * `docs/modelling.md` explains each part. It runs as one process, in memory:
  *
  *     deno run -A examples/bookmarks.ts
  */
@@ -10,12 +10,13 @@ import { collection, CollectionError, transact, typed } from "@balsa/balsa/colle
 await using server = await KvServer.inMemory();
 await using clerk = server.clerk();
 
+const owners = collection(clerk, "app/owners", { schema: typed<{ name: string; checked: number }>() });
 const bookmarks = collection(clerk, "app/bookmarks", {
-  schema: typed<{ owner: string; url: string; tags: string[]; savedAt: number }>(),
+  schema: typed<{ owner: string; url: string; tags: string[]; savedAt: number; deletedAt?: number }>(),
   unique: { url: ["owner", "url"] },
-  indexes: { byTime: ["owner", "savedAt"], byTag: ["owner", "tags[]"] },
+  indexes: { byTime: ["owner", "deletedAt", "savedAt"], byTag: ["owner", "tags[]"] },
 });
-await bookmarks.sync(); // builds missing indexes
+await bookmarks.sync(); // builds missing indexes, and waits for a cluster that is starting
 
 const save = (url: string, savedAt: number) => bookmarks.insert({ owner: "ada", url, tags: ["ci"], savedAt });
 const { id } = await save("a.example", 1);
@@ -30,42 +31,75 @@ await bookmarks.update(id, (old) => ({ ...old, tags: [...old.tags, "raft"] }));
 console.log((await bookmarks.getBy("url", ["ada", "a.example"]))?.tags); // [ "ci", "raft" ]
 console.log(await bookmarks.get("missing"), await bookmarks.delete("missing")); // null false
 
-const newest = { index: "byTime", equals: ["ada"], reverse: true, limit: 2 } as const;
+await owners.put({ id: "ada", name: "Ada", checked: 0 }); // inserts or replaces
+await owners.put({ id: "guest", name: "Guest", checked: 0 }, { ttlMs: 60_000 });
+
+function* rows() {
+  for (let n = 0; n < 2_000; n++) yield { id: `row${n}`, owner: "eve", url: `${n}.example`, tags: [], savedAt: n };
+}
+console.log(await bookmarks.insertMany(rows())); // 2000
+
+const newest = { index: "byTime", equals: ["ada", null], reverse: true, limit: 2 } as const;
 const first = await bookmarks.list(newest);
 console.log(first.records.map(({ url }) => url)); // [ "c.example", "b.example" ]
 const second = await bookmarks.list({ ...newest, cursor: first.cursor });
 console.log(second.records.length, second.cursor); // 1 null
 
-console.log(await bookmarks.count({ index: "byTag", equals: ["ada", "raft"] })); // 1
-for await (const { url } of bookmarks.scan({ index: "byTime", equals: ["ada"], from: 2, to: 3 })) {
+console.log(await bookmarks.count({ index: "byTag", equals: ["ada", "raft"], consistency: "stale" })); // 1
+for await (const { url } of bookmarks.scan({ index: "byTime", equals: ["ada", null], from: 2, to: 3 })) {
   console.log(url); // b.example
 }
 
-const owners = collection(clerk, "app/owners", { schema: typed<{ checked: number }>() });
+const typedSoFar = "199";
+const matches = { index: "url", equals: ["eve"], from: typedSoFar, to: `${typedSoFar}\uffff` } as const;
+console.log(await bookmarks.count(matches)); // 11
+
+const { records } = await bookmarks.list({ limit: 3 });
+const theirOwners = await owners.getMany(records.map(({ owner }) => owner));
+console.log(theirOwners.map((owner) => owner?.name)); // [ "Ada", "Ada", "Ada" ]
+
+await bookmarks.update(id, (old) => ({ ...old, deletedAt: 9 }));
+console.log(await bookmarks.count({ index: "byTime", equals: ["ada", null] })); // 2
+
 const checks = clerk.queue<string>("app/checks");
 
-await transact(clerk, async (tx) => {
-  await owners.insert({ id: "bob", checked: 0 }, { tx });
-  await bookmarks.insert({ owner: "bob", url: "d.example", tags: [], savedAt: 5 }, { tx });
-  tx.add(checks.prepare("bob"));
-});
+const visit = (url: string, savedAt: number) =>
+  transact(clerk, async (tx) => {
+    const known = await bookmarks.getBy("url", ["ada", url]);
+    if (known !== null) return await bookmarks.update(known.id, (old) => ({ ...old, savedAt }));
+    if (await bookmarks.count({ index: "url", equals: ["ada"] }) >= 4) return null;
+    tx.add(checks.prepare("ada"));
+    return await save(url, savedAt);
+  });
+await Promise.all([visit("b.example", 5), visit("d.example", 5), visit("e.example", 5)]);
+console.log(await bookmarks.count({ index: "url", equals: ["ada"] })); // 4
 
 const worker = checks.work((job) =>
-  transact(clerk, (tx) => owners.update(job.data, (old) => ({ ...old, checked: old.checked + 1 }), { tx }), { job })
+  transact(clerk, () => owners.update(job.data, (old) => ({ ...old, checked: old.checked + 1 })), { job })
 );
 await checks.drained();
 await worker.close();
-console.log(await owners.get("bob")); // { id: "bob", checked: 1 }
+console.log(await owners.get("ada")); // { id: "ada", name: "Ada", checked: 1 }
 
-const next = collection(clerk, "app/bookmarks", { indexes: { byUrl: ["url"] } });
+const next = collection(clerk, "app/owners", { indexes: { byName: ["name"] } });
 await next.sync({
   onProgress({ index, done, total }) {
-    console.log(index, done, total); // byUrl 4 4
+    console.log(index, done, total); // byName 2 2
   },
 });
 
+const renamed = collection(clerk, "app/owners", { schema: typed<{ title: string; checked: number }>() });
+type Either = { name?: string; title?: string; checked: number };
+
+await renamed.migrate("name-to-title", ({ name = "", ...old }: Either) => ({ title: name, ...old }), {
+  onProgress({ done, total }) {
+    console.log(done, total); // 2 2
+  },
+});
+console.log(await renamed.get("ada")); // { id: "ada", title: "Ada", checked: 1 }
+
 await using watch = clerk.watchJson<{ url: string }>({ prefix: "app/bookmarks/" });
 await watch.started;
-await save("e.example", 6);
+await save("f.example", 6);
 const { value: event } = await watch.next();
-if (event?.kind === "put") console.log(event.value.url); // e.example
+if (event?.kind === "put") console.log(event.value.url); // f.example
