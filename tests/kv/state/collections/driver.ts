@@ -5,6 +5,8 @@
  */
 import assert from "node:assert/strict";
 import { KvMachine, type KvMachineOptions } from "../../../../kv/machine/machine.ts";
+import type { DeclareIndexes } from "../../../../kv/operations/collections.ts";
+import type { Delete, Put } from "../../../../kv/operations/keys.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import type { RecordsQuery } from "../../../../kv/operations/records.ts";
 import type { WriteStep } from "../../../../kv/operations/steps.ts";
@@ -22,17 +24,23 @@ export function listOf<Item>(length: number, item: (at: number) => Item): Item[]
 }
 
 /** A string is stored as it is, and anything else as JSON. */
-export const put = (key: string, value: unknown) =>
-  ({ kind: "put", key, value: typeof value === "string" ? value : JSON.stringify(value) }) as const;
+export const put = (key: string, value: unknown): Put => (
+  { kind: "put", key, value: typeof value === "string" ? value : JSON.stringify(value) }
+);
 
-export const remove = (key: string) => ({ kind: "delete", key }) as const;
+export const remove = (key: string): Delete => ({ kind: "delete", key });
 
 export const transaction = (then: readonly WriteStep[], comparisons: readonly Comparison[] = []): Operation => (
   { kind: "transaction", comparisons, then, else: [] }
 );
 
-export const declaration = (name: string, indexes: readonly Definition[], change: "add" | "prune" | "drop" = "add") =>
-  ({ kind: "declareIndexes", key: `${name}/`, indexes: JSON.stringify(indexes), change }) as const;
+export function declaration(
+  name: string,
+  indexes: readonly Definition[],
+  change: DeclareIndexes["change"] = "add",
+): DeclareIndexes {
+  return { kind: "declareIndexes", key: `${name}/`, indexes: JSON.stringify(indexes), change };
+}
 
 /** The catalog of a client of release 0.15. The tags are "t0", "t1" and so on. */
 export const oldCatalog = (...indexes: (Definition & { ready?: boolean })[]): string =>
