@@ -9,7 +9,7 @@
  *
  * @module
  */
-import { distrustIndexes } from "../state/collections/declare.ts";
+import { distrustIndexes } from "../state/indexing/declare.ts";
 import { type BorrowedEntry, type EncodedEntry, Entry, isIntact, owned, type StoreEntry } from "../state/entry.ts";
 import type { Store } from "../state/store.ts";
 import { StoreHash } from "../state/store_hash.ts";

@@ -4,13 +4,13 @@
  * Invariants:
  * 1. **From cluster version 11, every well-formed catalog declares a collection.** This table follows the keys at any
  *    version, so snapshots, shard moves and undo need no code for it. In a shard, the name must have a hash tag.
- * 2. **One rule settles the records that a command has changed**, whoever wrote them (`entries.ts`). Uniqueness and the
+ * 2. **One rule settles the records that a command has changed**, whoever wrote them (`../indexing/entries.ts`). Uniqueness and the
  *    quota apply to the command's net effect. Every index of the catalog is maintained, built or not.
  * 3. **A refused command changes nothing**, except that the expired keys that it names are deleted. Deleting one record
  *    never fails.
  * 4. **A kept index has exactly the entries of the stored records**, except that an expired record may lack some. Its
  *    entries have no lifetime. A deletion removes only the record's own entries. Reads skip expired records.
- * 5. **A build works in place, in bounded steps** (`build.ts`). Adopting an index of release 0.15 is the same build.
+ * 5. **A build works in place, in bounded steps** (`../indexing/build.ts`). Adopting an index of release 0.15 is the same build.
  * 6. **No build is abandoned.** The leader proposes steps while {@link Collections.nextDue} names a collection, and each
  *    such step makes progress. A build that cannot succeed records why, and only a new declaration repeats it.
  * 7. **The work of a log entry is bounded** (`work.ts`). A record in an index has no lease, so a lease's end parses
@@ -24,9 +24,7 @@ import { type Catalog, indexesSuffix, metaSuffix, nameOfCatalog, parseCatalog, t
 import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
 import { NestedCounts } from "./nested_counts.ts";
 import { Work } from "./work.ts";
-import { type BorrowedEntry, valueOf } from "../entry.ts";
-import type { ClusterSettings } from "../memory.ts";
-import { endOfPrefix } from "../../values.ts";
+import { endOfPrefix, type Value } from "../../values.ts";
 import { collectionsSince } from "../../version.ts";
 import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
 
@@ -49,6 +47,14 @@ export interface Collection {
    * the first index that cannot hold a record, so in this order it omits no entry of a kept one.
    */
   readonly indexes: readonly Index[];
+  /** The index that is built next. */
+  readonly building: Index | undefined;
+}
+
+/** The part of `ClusterSettings` that decides which catalogs declare a collection. */
+interface Cluster {
+  clusterVersion(): number;
+  readonly group?: { isInOneShard(prefix: string): boolean };
 }
 
 const slash = 0x2f;
@@ -60,18 +66,10 @@ const rankOf = ({ kept, failure }: StoredIndex): number => kept ? 0 : failure ==
 const markOf = (text: string, length: number): number =>
   (length + 7 * text.charCodeAt(length >> 1) + 31 * text.charCodeAt(length - 1)) & 255;
 
-/** Whether a key that a collection owns is one of its records. Otherwise the key is reserved. */
-export const isRecordOf = ({ name }: Collection, key: string): boolean => key.charCodeAt(name.length) === slash;
-
-/** Returns the index that a collection builds next. */
-export function nextToBuild({ indexes }: Collection): Index | undefined {
-  return indexes.find(({ stored }) => rankOf(stored) === 1);
-}
-
 /** The table of a store's collections. */
 export class Collections {
   /** Undefined for a store outside a machine, which has no collections. */
-  cluster: ClusterSettings | undefined;
+  cluster: Cluster | undefined;
   /** The work of the current command. */
   readonly work: Work = new Work();
   readonly nested: NestedCounts;
@@ -108,7 +106,7 @@ export class Collections {
     return [...this.#byName.keys()].filter((name) => this.allows(name));
   }
 
-  /** Returns the collection of a record or of a reserved key. Every write asks. */
+  /** Returns the collection of a record, which begins with its `records`, or of a reserved key. Every write asks. */
   ownerOf(key: string): Collection | undefined {
     const lengths = this.#lengths;
     for (let at = 0; at < lengths.length; at++) {
@@ -145,7 +143,7 @@ export class Collections {
   isDue(name: string): boolean {
     const collection = this.get(name);
     if (collection === undefined) return false;
-    return nextToBuild(collection) !== undefined || !this.strayRanges(collection).next().done;
+    return collection.building !== undefined || !this.strayRanges(collection).next().done;
   }
 
   /** Returns the name of a collection that is due, or null. This is cheap enough to ask after each command. */
@@ -158,14 +156,9 @@ export class Collections {
     return null;
   }
 
-  /** The store calls this whenever it sets, loads or deletes a key. `added` is the change in its number of keys. */
-  keyChanged(key: string, entry: BorrowedEntry | undefined, added: number): void {
-    if (added !== 0) this.nested.keyChanged(key, added);
-    const name = nameOfCatalog(key);
-    if (name !== null) this.#catalogChanged(name, entry === undefined ? null : parseCatalog(valueOf(entry)));
-  }
-
-  #catalogChanged(name: string, parsed: Catalog | null): void {
+  /** The store calls this whenever it sets, loads or deletes a key of which `nameOfCatalog` returns a name. */
+  catalogChanged(name: string, stored: Value | null): void {
+    const parsed = parseCatalog(stored);
     if (parsed === null) {
       this.#byName.delete(name);
       this.#maybeDue.delete(name);
@@ -176,7 +169,8 @@ export class Collections {
       const { prefix, paths, unique } = indexerOf(stored, `${name}${indexesSuffix}${stored.tag}/`);
       return { prefix, paths, unique, stored, spec: specOf(stored), isKept: stored.kept === true };
     });
-    this.#byName.set(name, { name, records: `${name}/`, catalog, indexes });
+    const building = indexes.find(({ stored }) => rankOf(stored) === 1);
+    this.#byName.set(name, { name, records: `${name}/`, catalog, indexes, building });
     this.#maybeDue.add(name);
     this.#marks[markOf(name, name.length)] = 1;
     if (!this.#lengths.includes(name.length)) this.#lengths.push(name.length);

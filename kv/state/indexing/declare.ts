@@ -10,10 +10,10 @@ import {
   indexesSuffix,
   progressSuffix,
   type StoredIndex,
-} from "./catalog.ts";
+} from "../collections/catalog.ts";
 import { type Tables, writeReserved } from "./entries.ts";
-import { type Definition, specOf } from "./index_keys.ts";
-import { refused } from "./refusals.ts";
+import { type Definition, specOf } from "../collections/index_keys.ts";
+import { refused } from "../collections/refusals.ts";
 import type { OperationFailure, Store } from "../store.ts";
 import { maxIndexes } from "../../limits.ts";
 import { endOfPrefix } from "../../values.ts";

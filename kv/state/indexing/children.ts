@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { endsWithId } from "./index_keys.ts";
+import { endsWithId } from "../collections/index_keys.ts";
 import type { BorrowedEntry } from "../entry.ts";
 import type { ReadableKeys } from "../live_keys.ts";
 import { endOfPrefix } from "../../values.ts";

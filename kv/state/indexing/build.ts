@@ -7,12 +7,18 @@
  *
  * @module
  */
-import { type BuildFailure, maxFailures, parseProgress, type Progress, progressSuffix } from "./catalog.ts";
+import {
+  type BuildFailure,
+  maxFailures,
+  parseProgress,
+  type Progress,
+  progressSuffix,
+} from "../collections/catalog.ts";
 import { childrenOf } from "./children.ts";
 import { saveCatalog } from "./declare.ts";
 import { entriesIn, EntryChanges, type Tables, writeReserved } from "./entries.ts";
-import { endsWithId } from "./index_keys.ts";
-import { type Collection, type Index, nextToBuild } from "./mod.ts";
+import { endsWithId } from "../collections/index_keys.ts";
+import type { Collection, Index } from "../collections/mod.ts";
 import { valueOf } from "../entry.ts";
 import { endOfPrefix } from "../../values.ts";
 
@@ -33,7 +39,7 @@ export function takeStep(tables: Tables, name: string, nowMs: number): void {
   sweep(tables, name);
   while (!collections.work.isStepDone) {
     const collection = collections.get(name);
-    const index = collection && nextToBuild(collection);
+    const index = collection?.building;
     if (collection === undefined || index === undefined) return;
     const indexes = collection.indexes.slice(0, collection.indexes.indexOf(index) + 1);
     advance({ tables, collection, index, indexes }, nowMs);

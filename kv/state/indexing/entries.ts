@@ -4,9 +4,9 @@
  *
  * @module
  */
-import { endsWithId, entriesOf, type IndexEntry, parseObject } from "./index_keys.ts";
-import type { Collection, Index } from "./mod.ts";
-import { labelOf, refused } from "./refusals.ts";
+import { endsWithId, entriesOf, type IndexEntry, parseObject } from "../collections/index_keys.ts";
+import type { Collection, Index } from "../collections/mod.ts";
+import { labelOf, refused } from "../collections/refusals.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { LeaseTable } from "../leases.ts";
 import type { OperationFailure, Store } from "../store.ts";
