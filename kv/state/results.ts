@@ -1,6 +1,6 @@
 /**
  * The outcomes of transactions with results and of writes with idempotency keys, and their encoding. `store.ts` has the
- * other outcomes.
+ * other outcomes. The reasons of failures are here, so that a client need not load the store.
  *
  * @module
  */
@@ -16,6 +16,27 @@ import {
 import { idempotencyKeysSince, txnSince } from "../version.ts";
 import { type IntegerLimits, maxCounter, type TextLimits } from "../../raft/common/encoding/fields.ts";
 import { type Definition, type ListLimits, OneOf, record } from "../../raft/common/encoding/shape.ts";
+
+/**
+ * The reasons why a write to one key can fail. A reason's position in this list is its code on the wire, so add new
+ * reasons only at the end.
+ */
+export const writeFailures = [
+  /** A string was appended to bytes, or bytes to a string. */
+  "wrongType",
+  /** The value would exceed `maxValueBytes`. */
+  "valueTooLarge",
+  /** The keys and values would exceed the quota, or the store already has `maxLocks` locks or `maxLeases` leases. */
+  "storeFull",
+  /** The value to increment is not a decimal integer. */
+  "notANumber",
+  /** The absolute value of the result would exceed 2^48. */
+  "outOfRange",
+  /** The lease does not exist, has expired or was revoked. */
+  "unknownLease",
+  /** The lease already has the maximum number of keys. */
+  "leaseFull",
+] as const;
 
 /** The result of one step of a transaction. `kind` is the kind of the step; every form of a put reports "put". */
 export type StepResult =
