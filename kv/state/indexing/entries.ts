@@ -74,7 +74,7 @@ export class EntryChanges {
     this.#tables = tables;
   }
 
-  /** Replaces a record's entries in one index. An index that is not kept may lack any of the old ones. */
+  /** Replaces a record's entries in one index. An index that is not kept may lack old ones, which its build adds. */
   replace(
     { records }: Collection,
     index: Index,
@@ -91,7 +91,7 @@ export class EntryChanges {
       this.#removed.add(key);
       this.bytes -= store.bytesOf(key, id);
     }
-    for (const { key, isUnique } of index.isKept ? without(next, old) : next) {
+    for (const { key, isUnique } of without(next, old)) {
       this.#added.push({ key, isUnique, index, records, id, position });
     }
   }

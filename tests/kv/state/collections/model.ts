@@ -179,14 +179,17 @@ function liveState({ machine: { state: { live, expiries, leases } } }: Driver): 
   });
 }
 
-/** Once all indexes are kept, a put is refused as "taken" only for a real duplicate. */
+/** Once all indexes are kept, puts are refused as "taken" only for a real duplicate. */
 function checkTaken(driver: Driver, operation: Operation): void {
   const indexes = driver.catalog("c")?.indexes ?? [];
-  if (operation.kind !== "put" || !indexes.every(({ kept }) => kept)) return;
-  const id = operation.key.slice(2);
+  const values = new Map<string, unknown>();
+  for (const step of operation.kind === "transaction" ? operation.then : [operation]) {
+    if (step.kind !== "put" || !/^c\/\d+$/.test(step.key) || !indexes.every(({ kept }) => kept)) return;
+    values.set(step.key.slice(2), step.value);
+  }
   const rowsAfter = (index: Definition): Row[] => [
-    ...scan(driver, index).filter((row) => row.id !== id),
-    ...rowsOf(index, id, operation.value),
+    ...scan(driver, index).filter(({ id }) => !values.has(id)),
+    ...[...values].flatMap(([id, value]) => rowsOf(index, id, value)),
   ];
   assert(indexes.some((index) => index.unique && hasDuplicate(rowsAfter(index))), "a free value was refused");
 }
