@@ -19,6 +19,7 @@ import { commit } from "./requests.ts";
 import { jsonToUpdate } from "./schema.ts";
 import { runAttempts } from "./transact.ts";
 import { checkFree, lookUp } from "./tx_reads.ts";
+import { isRepeat } from "./writes.ts";
 import { type CallOptions, ClerkError, type ReadResult, step } from "../client/mod.ts";
 import { parseObject } from "../state/collections/index_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
@@ -86,7 +87,8 @@ async function migrateBatch(tx: Attempt, migration: Migration, saved: Position, 
   for (const entry of page.entries) {
     const id = handle.idOf(entry.key);
     const next = await changed(tx, migration, id, entry);
-    if (next !== entry.value) {
+    // The lengths save most comparisons.
+    if (next.length !== entry.value.length || !isRepeat(id, next, entry.value)) {
       length += lengthOf(handle, id, next);
       if (length > batchLimits.length && position !== saved) break;
       tx.saw(entry.key, entry);

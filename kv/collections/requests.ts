@@ -6,7 +6,13 @@
 import type { Call } from "./call.ts";
 import { CollectionError, invalid } from "./errors.ts";
 import type { Handle } from "./handle.ts";
-import { ClerkError, type Consistency, type ReadResult, type Transaction } from "../client/mod.ts";
+import {
+  ClerkError,
+  type Consistency,
+  type ReadResult,
+  type Transaction,
+  type TransactionComparison,
+} from "../client/mod.ts";
 import type { InternalClerkError } from "../client/errors.ts";
 import { maxManyKeys } from "../limits.ts";
 import { labelOf } from "../state/collections/refusals.ts";
@@ -41,6 +47,13 @@ export async function commit(call: Call, steps: Transaction, handle?: Handle, id
   } catch (error) {
     throw explained(error, handle, id);
   }
+}
+
+/** Returns whether comparisons hold. That writes nothing, so a lost answer must not reach a caller as "unknown". */
+export function holds(call: Call, compare: readonly TransactionComparison[]): Promise<boolean> {
+  return commit(call, { compare }).catch((error) =>
+    error?.code === "unknown" ? holds(call, compare) : Promise.reject(error)
+  );
 }
 
 /** `getMany` without its limits. No key is read before an earlier one. */

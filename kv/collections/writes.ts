@@ -60,7 +60,7 @@ export function insertOf(handle: Handle, kind: Insert["kind"], fields: unknown, 
   return { kind, id, isNewId, json, ttlMs: ttlMs ?? undefined };
 }
 
-/** Whether a stored record is the one that an insert would store. */
+/** Whether a stored record equals `json`, in any order of its fields. */
 export const isRepeat = (id: string, json: string, stored: Value): boolean =>
   stored === json || isSame(JSON.parse(json), { ...parseObject(stored) ?? { id: null }, id });
 

@@ -98,6 +98,8 @@ test("a lost answer in a build is not the caller's unknown outcome", async (user
   let losses = 3;
   afterEach(world.clerk, "execute", () => losses-- > 0 && Promise.reject(new ClerkError("unknown", "planned")));
   assertEquals([await users.count(red), losses <= 0], [9, true]);
+  losses = 3;
+  assertEquals([await transact(world.clerk, () => users.count(red)), losses <= 0], [9, true]);
 });
 
 test("a changed index is a second one, until a prune drops the first", async (users, world) => {

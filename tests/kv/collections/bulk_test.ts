@@ -118,6 +118,13 @@ test("migrations that race with each other and with updates lose and repeat noth
   assertEquals(await nsOf(users), numbers(12).map((n) => n + 101));
 });
 
+test("a migration does not write a record whose fields only change their order", async (users, { clerk }) => {
+  await users.insertMany(members(2));
+  const before = await clerk.range({ prefix: `${name}/` });
+  await users.migrate("reorder", ({ n, ...old }) => ({ n, ...old }));
+  assertEquals((await clerk.range({ prefix: `${name}/` })).entries, before.entries);
+});
+
 test("a migration names the record that it cannot store", async (users) => {
   await users.insertMany(members(3));
   const { code, message } = await errorOf(users.migrate("same", (old) => ({ ...old, email: "same" })));

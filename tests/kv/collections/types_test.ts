@@ -41,6 +41,10 @@ Deno.test("collections: the types admit each right call", async () => {
   ];
   assertEquals(pages.map(({ records }) => records[0]?.email), pages.map(() => "a"));
   assertEquals(await collection(clerk, "any", { indexes: { a: ["b.c"] } }).count({ index: "a", equals: [1] }), 0);
+  await users.put(ada, { ttlMs: 60_000 });
+  await users.insertMany(new Set([{ email: "b", team: "blue" as const, tags: [] }]));
+  await users.migrate("m", ({ mail, ...old }) => ({ ...old, email: String(mail ?? old.email) }));
+  (await users.getMany([ada.id], { consistency: "stale" })) satisfies (User | null)[];
   type Tree = { name: string; parent?: Tree };
   collection(clerk, "trees", { schema: typed<Tree>(), indexes: { up: ["parent.name"] } });
 });
@@ -59,8 +63,14 @@ export async function mistakes(clerk: Clerk): Promise<void> {
   collection(clerk, "days", { schema: typed<{ at: Date }>(), indexes: { a: ["at"] } });
   // @ts-expect-error A field is missing.
   await users.insert({ email: "a", team: "red" });
-  // @ts-expect-error A record has no TTL.
-  await users.insert({ email: "a", team: "red", tags: [] }, { ttlMs: 1 });
+  // @ts-expect-error A record has no lease.
+  await users.insert({ email: "a", team: "red", tags: [] }, { lease: 1 });
+  // @ts-expect-error A put needs an id.
+  await users.put({ email: "a", team: "red", tags: [] });
+  // @ts-expect-error A field is missing.
+  await users.insertMany([{ email: "a", team: "red" }]);
+  // @ts-expect-error A migration must return the new form.
+  await users.migrate("m", ({ email }) => ({ email }));
   // @ts-expect-error It cannot be async.
   await users.update("a", (old) => Promise.resolve(old));
   // @ts-expect-error The index is not unique.
