@@ -106,7 +106,7 @@ Deno.test("the modules of a release work from a URL", async (test) => {
   });
 
   await test.step("no other module loads the collections", async () => {
-    const hasCollections = (path: string) => Deno.readTextFileSync(release + path).includes("@meta/catalog");
+    const hasCollections = (path: string) => Deno.readTextFileSync(release + path).includes("@migrations/");
     const others = Object.keys(await readEntryPoints()).filter((name) => name !== "collections");
     const files = [...others.map((name) => `${name}.ts`), "mod.js"];
     await run("deno run --reload --allow-import main.ts", files.map((file) => `import "${host}/${file}";`).join(""));

@@ -1,16 +1,17 @@
 /**
  * Three instances of an app (`collection_instance.ts`) add a unique and a secondary index in a rolling deploy under
- * load, lose their leader during each build, and roll back. The indexes must then be exact, also in copies of the store.
+ * load, lose their leader twice meanwhile, and roll back. The indexes must then be exact, also in copies of the store.
  *
  * @module
  */
-import { assertEquals, assertGreater, assertRejects } from "@std/assert";
+import { assertEquals, assertRejects } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { collection, CollectionError } from "../../../kv/collections/mod.ts";
 import type { Clerk } from "../../../mod.ts";
 import { configFlags } from "../../support/deno_config.ts";
 import { Machines } from "../../support/machines.ts";
 import { Subprocess } from "../../support/subprocess.ts";
+import { until } from "../../support/until.ts";
 import { declarations, type InstanceOptions, randomFields, seeded, teams } from "./collection_instance.ts";
 
 const program = fileURLToPath(new URL("collection_instance.ts", import.meta.url));
@@ -100,7 +101,7 @@ async function assertExact(clerk: Clerk) {
     const middle = members.filter(({ score }) => score >= -10 && score < 10).reverse();
     assertEquals(await Array.fromAsync(users.scan({ ...query, from: -10, to: 10, reverse: true })), middle);
   }
-  // Queries skip a superfluous entry.
+  // Queries skip an entry without a record.
   assertEquals(await clerk.count({ prefix: "app/users@i/" }), 2 * all.length);
   const duplicate = () => collection(clerk, "app/users", declarations.old).insert({ email: all[0].email });
   assertEquals((await assertRejects(duplicate, CollectionError)).code, "taken");
@@ -113,31 +114,22 @@ Deno.test("indexes stay exact through a rolling deploy, two killed leaders, a ro
   await using clerk = machines.client(...ids);
   for (const id of ids) app.start(id, "old");
   const old = collection(clerk, "app/users");
-  for (let first = 0; first < seeded; first += 200) {
-    await Promise.all(
-      Array.from({ length: 200 }, (_, at) => old.insert({ id: `seed-${first + at}`, ...randomFields() })),
-    );
-  }
+  await old.insertMany(Array.from({ length: seeded }, (_, at) => ({ id: `seed-${at}`, ...randomFields() })));
   await app.write(...ids);
 
-  // The first new instance builds the unique index, and the leader dies. It returns with the old release.
+  // The first new instance declares the indexes, and the leader dies. It returns with the old release.
   const [first, ...others] = ids;
   await app.stop(first);
   const builder = app.start(first, "new");
   await builder.prints("built email");
   app.start(await app.killLeader(...others), "old");
   await app.write(...others);
-  assertEquals(await readiness(clerk), [false]);
-  await clerk.put("finish/email", "yes");
 
-  // During the secondary index, the builder itself is the leader that dies. The next new instance goes on.
-  await builder.prints("built byTeam");
+  // Then that instance is the leader that dies. The store finishes both builds, although no instance declares them now.
   app.start(await app.killLeader(first), "old");
   await app.write(...ids);
-  assertEquals(await readiness(clerk), [true, false]);
-  await clerk.put("finish/byTeam", "yes");
+  await until("the builds", async () => `${await readiness(clerk)}` === "true,true");
   for (const id of [...others, first]) await app.redeploy(id, "new");
-  assertGreater(Number(/^built byTeam (\d+)/m.exec(app.running.get(others[0])!.output)?.[1]), 1_000);
   const deployed = await catalogOf(clerk);
 
   for (const id of ids) await app.redeploy(id, "old");

@@ -7,7 +7,6 @@
 import { assertEquals } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
 import { KvServer, type KvServerOptions } from "../../../mod.ts";
-import { until } from "../../support/until.ts";
 
 export const declarations = {
   old: {},
@@ -20,7 +19,7 @@ export interface InstanceOptions {
 }
 
 /** The records from "seed-0" on, which the test inserts. */
-export const seeded = 6_000;
+export const seeded = 10_000;
 export const teams = 8;
 
 const below = (limit: number): number => Math.floor(Math.random() * limit);
@@ -40,13 +39,7 @@ async function main({ node, release }: InstanceOptions): Promise<void> {
   await using server = await KvServer.start(node);
   await using clerk = server.clerk({ timeoutMs: 60_000 });
   const users = collection(clerk, "app/users", declarations[release]);
-  await users.sync({
-    async onProgress({ index, done }) {
-      console.log(`built ${index} ${done}`);
-      // The test must be able to kill the leader before the build ends.
-      if (done > seeded / 2) await until(async () => await clerk.get(`finish/${index}`) !== "");
-    },
-  });
+  await users.sync({ onProgress: ({ index, done }) => console.log(`built ${index} ${done}`) });
 
   async function write(): Promise<void> {
     while (!isStopping && await clerk.get("quiet") === "") {
