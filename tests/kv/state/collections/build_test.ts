@@ -4,6 +4,7 @@ import { ExpiryBudget } from "../../../../kv/machine/expiry.ts";
 import { LenientRestore } from "../../../../kv/machine/lenient_restore.ts";
 import type { Operation } from "../../../../kv/operations/mod.ts";
 import { firstConfiguration } from "../../../../kv/shards/config.ts";
+import { groupSlices } from "../../../../kv/shards/machine/snapshot.ts";
 import { parseProgress } from "../../../../kv/state/collections/catalog.ts";
 import { refused } from "../../../../kv/state/collections/refusals.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
@@ -176,4 +177,16 @@ Deno.test("builds: a shard has a collection only if all its keys are there, and 
     assertEquals(execute(0, declaration("{a}u", [email])), hashTags ? 0 : refused("reserved"));
     assertEquals(execute(0, declaration("u", [email])), refused("reserved"));
   }
+});
+
+Deno.test("builds: a member of a group that installs a snapshot knows which builds are due", async () => {
+  const group = new Group(1);
+  group.machine.usesVersion(11, 0);
+  configureAll([group], firstConfiguration(1, "", true), { ...configuration(1, 1), hashTags: true });
+  const commands = [put("{a}u@meta/catalog", oldCatalog(email))];
+  group.run({ kind: "shard", shard: 0, command: { kind: "plain", commands } });
+  const slices = Array.from(groupSlices(1, group.machine.state), (slice) => slice.slice());
+  group.machine.discard();
+  await group.machine.restore(ReadableStream.from(slices));
+  assertEquals(group.machine.nextExpiryMs(0), 0);
 });
