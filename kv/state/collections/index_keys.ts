@@ -109,19 +109,20 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
   // Many indexes may share a long array.
   let arrays: Map<unknown, readonly string[] | null> | undefined;
   for (const { prefix, paths, unique } of indexes) {
+    // The work of a record is counted by its entries, so an index without any must cost nothing.
+    if (paths.some(({ names, isArray }) => isArray && hasNoElements(valueAt(doc, id, names)))) {
+      all.push([]);
+      continue;
+    }
     let keys = [{ key: prefix, isUnique: unique }];
     for (const { names, isArray } of paths) {
-      let value: unknown = doc;
-      for (const name of names) {
-        if (value === doc && name === "id") value = id;
-        else value = isObject(value) && Object.hasOwn(value, name) ? value[name] : null;
-      }
+      const value = valueAt(doc, id, names);
       let parts: readonly string[] | null;
       if (isArray && Array.isArray(value)) {
         arrays ??= new Map();
         parts = arrays.get(value) ?? encodeAll(new Set(value));
         arrays.set(value, parts);
-      } else parts = isArray && value === null ? [] : encodeAll([value]);
+      } else parts = encodeAll([value]);
       if (parts === null || keys.length * parts.length > freeEntries) return all;
       const longer: typeof keys = [];
       for (const { key, isUnique } of keys) {
@@ -140,6 +141,18 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
   }
   return all;
 }
+
+function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
+  let value: unknown = doc;
+  for (const name of names) {
+    if (value === doc && name === "id") value = id;
+    else if (isObject(value) && Object.hasOwn(value, name)) value = value[name];
+    else return null;
+  }
+  return value;
+}
+
+const hasNoElements = (value: unknown): boolean => value === null || (Array.isArray(value) && value.length === 0);
 
 /** Whether a string is too long for a key. */
 export const isTooLong = (key: string): boolean => 3 * key.length > maxKeyBytes && utf8Bytes(key) > maxKeyBytes;

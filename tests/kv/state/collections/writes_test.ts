@@ -36,6 +36,8 @@ Deno.test("collections: entries have the stored format", () => {
   for (const a of [{}, [[]], "x".repeat(4_095), listOf(2_001, Number)]) {
     assertEquals(keysOf(by("a[]"), { a }), undefined);
   }
+  // Without entries, nothing would count the work on the other fields. So they are not read.
+  for (const b of [[], null]) assertEquals(keysOf(by("a[]", "b[]", "c"), { a: listOf(2_001, Number), b, c: {} }), []);
   // Release 0.15 admitted these.
   assertEquals(keysOf(by("a[]"), { a: listOf(116, (n) => `${n}`.padEnd(4_093, "x")) })?.length, 116);
   assertEquals(keysOf(by("a[]"), { a: listOf(9_000, (n) => n % 2) })?.length, 2);
