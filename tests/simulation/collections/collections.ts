@@ -1,24 +1,25 @@
 /**
- * The scenario "collections". Instances with different declarations write, query, build, rebuild and prune, and their
+ * The scenario "collections". Instances with different declarations write in every way, query, build and prune, and their
  * transactions add and complete jobs. Meanwhile instances are killed, answers are lost, leaders fail, and the shard
- * moves. `oracle.ts` checks each commit and each call, and `jobs.ts` that each job completes once.
+ * moves. `states.ts` checks each replica after each command, `oracle.ts` each call, `jobs.ts` that each job completes
+ * once, and `seats.ts` a cap.
  *
  * @module
  */
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
-import { Violation } from "../checks/violation.ts";
-import { keyPrefix } from "../queues/checks.ts";
-import { type AnyClerk, QueueStore } from "../queues/store.ts";
+import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
+import { QueueStore } from "../queues/store.ts";
 import { Counters } from "../reports/counters.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import { App } from "./app.ts";
-import { Instance } from "./instance.ts";
-import { Jobs } from "./jobs.ts";
+import { isBuilding } from "./states.ts";
 
 /** Durations in milliseconds. A call gives up before its answers return. */
 const lossMs = 3_500;
-const drainLimitMs = 300_000;
+
+/** The thresholds of the store, of collections and of shard moves. With tiny ones, a build takes a step for each record. */
+const shrunkThresholds = /^(kv|collection|shardCopies)/;
 
 /** Injects a fault, and returns the function that ends it. */
 type Fault = (leader: string) => () => unknown;
@@ -28,19 +29,16 @@ class Collections implements Scenario {
   readonly counters = new Counters();
   readonly #random: SeededRandom;
   readonly #store: QueueStore;
-  readonly #jobs: Jobs;
-  readonly #app: App<AnyClerk>;
+  readonly #app: App;
+  readonly #isTiny: boolean;
   #hasHealed = false;
 
   constructor(seed: number, { record = false }: RunOptions, isSharded: boolean) {
     this.simulation = new Simulation({ seed: `collections ${seed} ${isSharded}`, record });
     this.#random = this.simulation.random.stream("plan");
-    this.#store = new QueueStore(this.simulation, 3, isSharded);
-    this.#jobs = new Jobs((error) => this.simulation.scheduler.fail(error));
-    this.#app = new App<AnyClerk>(this.simulation, this.counters, {
-      connect: (machine) => this.#store.clerk(machine),
-      onStart: (instance, clerk) => this.#jobs.work(instance, clerk),
-    });
+    this.#isTiny = seed % 3 !== 2;
+    this.#store = new QueueStore(this.simulation, 3, isSharded, { maxRaftState: this.#isTiny ? 6_000 : undefined });
+    this.#app = new App(this.simulation, this.counters, this.#store);
   }
 
   get names(): readonly string[] {
@@ -54,23 +52,35 @@ class Collections implements Scenario {
   async live(): Promise<void> {
     const store = this.#store;
     await store.start();
-    const faults = [this.#failLeaders(), this.#loseAnswers(), store.isSharded && this.#moveShard()];
-    await this.#app.runDuring(Promise.all(faults));
-    const clerk = store.clerk("worker");
-    await this.#drain(clerk);
-    await this.#jobs.check(clerk, await this.#app.audit(), this.counters);
+    if (!this.#isTiny) this.counters.add("collections run with normal thresholds");
+    await this.#app.runDuring(() =>
+      Promise.all([this.#failLeaders(), this.#loseAnswers(), store.isSharded && this.#moveShard()])
+    );
+    await this.#app.audit();
   }
 
-  /** Injects each fault once, during a backfill if there is one. */
+  /** Shrinks thresholds and watches the machines, until the result is disposed of. */
+  instrument(): Disposable {
+    const random = this.simulation.random.stream("thresholds");
+    const thresholds = overrideThresholds((name, { normal, tiny }) => {
+      const isShrunk = this.#isTiny && shrunkThresholds.test(name);
+      return isShrunk ? Math.min(normal, tiny * random.stream(name).pick([1, 4])) : undefined;
+    });
+    const watch = this.#app.states.watch((error) => this.simulation.scheduler.fail(error));
+    return { [Symbol.dispose]: () => [watch, thresholds].forEach((one) => one[Symbol.dispose]()) };
+  }
+
+  /** Injects each fault once, during a build if there is one. */
   async #failLeaders(): Promise<void> {
     const { simulation } = this;
     const random = this.#random;
     for (const fault of random.shuffle(this.#leaderFaults)) {
-      await simulation.sleep(random.between(1_000, 4_000));
-      if (await this.#app.nextBackfill() !== null) this.counters.add("leader lost during a build");
-      await simulation.sleep(random.between(0, 10));
+      await simulation.sleep(random.between(500, 2_000));
+      await this.#app.deploy();
+      await simulation.sleep(random.between(0, 60));
+      if (isBuilding(this.#app.states.last)) this.counters.add("leader lost during a build");
       const end = fault(this.#store.leader);
-      await simulation.sleep(random.pick([100, 1_000, 3_000]));
+      await simulation.sleep(random.pick([100, 1_000, 2_000]));
       await end();
     }
     this.#hasHealed = true;
@@ -99,8 +109,8 @@ class Collections implements Scenario {
     const { simulation } = this;
     const nodes = this.#store.isSharded ? [...this.names, "m1"] : this.names;
     while (!this.#hasHealed) {
-      await simulation.sleep(this.#random.between(0, 3_000));
-      const { name } = await this.#app.history.nextWrite();
+      await simulation.sleep(this.#random.between(0, 1_000));
+      const name = await this.#app.history.nextWrite();
       for (const node of nodes) simulation.network.block(node, name);
       await simulation.sleep(lossMs);
       for (const node of nodes) simulation.network.unblock(node, name);
@@ -109,25 +119,15 @@ class Collections implements Scenario {
 
   async #moveShard(): Promise<void> {
     while (!this.#hasHealed) {
-      await this.simulation.sleep(this.#random.between(0, 6_000));
-      await this.#app.nextBackfill();
-      await this.#store.move();
+      await this.simulation.sleep(this.#random.between(0, 3_000));
+      await Promise.all([this.#store.move(), this.#app.deploy()]);
     }
-  }
-
-  /** Runs the remaining jobs in an instance that declares no index. */
-  async #drain(clerk: AnyClerk): Promise<void> {
-    const { simulation } = this;
-    this.#jobs.work(new Instance("worker", [], clerk, this.#app.history, this.#random), clerk);
-    const deadlineMs = simulation.nowMs + drainLimitMs;
-    do {
-      if (simulation.nowMs > deadlineMs) throw new Violation("liveness", "the jobs do not end");
-      await simulation.sleep(1_000);
-    } while (await clerk.count({ prefix: `${keyPrefix}jobs/` }) > 0);
   }
 }
 
 /** Runs the scenario for a seed. Failures of the system under test are reported, not thrown. */
-export function runCollections(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
-  return runScenario(seed, options, new Collections(seed, options, isSharded));
+export async function runCollections(seed: number, options: RunOptions = {}, isSharded = false): Promise<SeedReport> {
+  const scenario = new Collections(seed, options, isSharded);
+  using _instruments = scenario.instrument();
+  return await runScenario(seed, options, scenario);
 }

@@ -1,20 +1,13 @@
 /** Fixed seeds of the scenario "collections" for each kind of store. The swarms run more. */
 import { slow } from "../../support/slow.ts";
 import { reachSituations } from "../reach_situations.ts";
-import type { CounterName } from "../reports/counters.ts";
 import { runCollections } from "./collections.ts";
-import { clusterSituations } from "./situations.ts";
-
-const situations: CounterName[] = [
-  ...clusterSituations,
-  "record written although its answer was lost",
-  "instance killed during its build",
-];
+import { collectionSituations } from "./situations.ts";
 
 const search = { focus: "collections", run: runCollections, maxSeed: 8 };
 
 slow.test("through failovers, each call of a collection is right, and each job completes once", () =>
-  reachSituations(search, false, situations));
+  reachSituations(search, false, collectionSituations));
 
 slow.test("through shard moves, each call of a collection is right, and each job completes once", () =>
-  reachSituations(search, true, situations));
+  reachSituations(search, true, collectionSituations));

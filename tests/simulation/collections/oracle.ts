@@ -1,127 +1,227 @@
 /**
- * Checks a finished run: the store after each commit (`states.ts`), and the outcome of each call against the states
- * that the store may have had while it ran.
+ * Checks a finished run against the states of the store (`states.ts`). Each change of the records must be exactly what
+ * one call should have done at that moment. Each other outcome must fit a state that the store had during its call.
  *
  * @module
  */
 import { isDeepStrictEqual } from "node:util";
 import type { Counters } from "../reports/counters.ts";
-import type { Change, History, Operation, Read } from "./history.ts";
-import { apply, type Doc, duplicatesIn, isSameIndex, type Row, select } from "./records.ts";
-import { demand, type State, States } from "./states.ts";
+import { type History, markKey, type Operation } from "./history.ts";
+import { type Doc, duplicatesIn, isSameIndex, migrated, type Read, type Records, run, select } from "./records.ts";
+import { demand, isBuilding, liveAt, type State, type States } from "./states.ts";
+
+/** A command that has changed records, or committed a transaction. */
+interface Change {
+  readonly before: State;
+  readonly after: State;
+  readonly ids: readonly string[];
+}
+
+const mayCommitLater = ({ endedAt, error }: Operation): boolean =>
+  endedAt === Infinity || error?.code === "unknown" || error?.code === "interrupted";
 
 /** Throws a `Violation`, or returns the calls that have committed. Counts the situations that the run has reached. */
-export function checkHistory(history: History, journal: string, counters: Counters): ReadonlySet<Operation> {
-  const states = new States(history.committed(journal), counters);
-  for (const operation of history.operations) {
-    const { input, error, startedAt, endedAt } = operation;
-    if (endedAt === Infinity) continue;
-    if (error?.code === "unbuildable") checkUnbuildable(operation, states, counters);
-    const possible = states.between(startedAt, endedAt);
-    if ("writes" in input) checkChange(operation, input, states.results.get(operation), possible, counters);
-    if ("query" in input && error === undefined) checkRead(input, operation.result, possible, counters);
+export function checkHistory(history: History, states: States, counters: Counters): ReadonlySet<Operation> {
+  const oracle = new Oracle(history.operations, states, counters);
+  for (const [at, after] of states.all.slice(1).entries()) {
+    const before = { ...states.all[at]!, records: liveAt(states.all[at]!, after.clusterTimeMs) };
+    const ids = [...new Set([...before.records.keys(), ...after.records.keys()])]
+      .filter((id) => !isDeepStrictEqual(before.records.get(id), after.records.get(id)));
+    oracle.explain({ before, after, ids });
   }
-  return new Set(states.results.keys());
+  for (const operation of history.operations.filter(({ endedAt }) => endedAt < Infinity)) oracle.check(operation);
+  return new Set(oracle.changed.keys());
 }
 
-/** An instance repeats the error of an earlier build for a while. */
-function checkUnbuildable({ caller, error, endedAt }: Operation, states: States, counters: Counters): void {
-  const index = caller.declared[Number(error!.index)]!;
-  const hasReason = states.between(caller.startedAt, endedAt).some(({ records }) =>
-    duplicatesIn(records, index).length
-  );
-  demand(hasReason, "a build has failed without a duplicate", index);
-  counters.add("build failed on a duplicate");
-}
+class Oracle {
+  /** The ids that each call has changed. */
+  readonly changed = new Map<Operation, string[]>();
+  /** Holds "NAME ID" for each record that a migration has changed. */
+  readonly #migrated = new Set<string>();
+  /** A change goes to the fitting call whose chance ends first. */
+  readonly #byDeadline: readonly Operation[];
+  readonly #operations: readonly Operation[];
+  readonly #states: States;
+  readonly #counters: Counters;
 
-/** `expected` is undefined if the call has not committed. */
-function checkChange(
-  { result, error }: Operation,
-  change: Change,
-  expected: unknown[] | undefined,
-  possible: readonly State[],
-  counters: Counters,
-): void {
-  if (error?.code === "unknown") {
-    counters.add(
-      expected ? "record written although its answer was lost" : "record not written after an unknown outcome",
+  constructor(operations: readonly Operation[], states: States, counters: Counters) {
+    const deadlineOf = (one: Operation): number => mayCommitLater(one) ? Number.MAX_SAFE_INTEGER : one.endedAt;
+    this.#byDeadline = operations.toSorted((one, other) => deadlineOf(one) - deadlineOf(other));
+    this.#operations = operations;
+    this.#states = states;
+    this.#counters = counters;
+  }
+
+  /** Finds the call that has made a change. */
+  explain(change: Change): void {
+    const { before, after, ids } = change;
+    const mark = after.keys.get(markKey)!;
+    const isMarked = mark.value !== "" && mark.version !== before.keys.get(markKey)?.version;
+    if (!isMarked && ids.length === 0) return;
+    const candidates = isMarked ? [this.#operations[Number(mark.value)]!] : this.#byDeadline;
+    const operation = candidates.find((one) => (one.input.kind === "transact") === isMarked && this.#fits(one, change));
+    if (operation === undefined) {
+      const records = ids.map((id) => ({ before: before.records.get(id), after: after.records.get(id) }));
+      const { input, result, error } = isMarked ? candidates[0]! : {} as Partial<Operation>;
+      demand(false, "no call explains a commit", after.command, records, input, result, error?.code);
+    }
+    const { caller, input } = operation;
+    this.changed.set(operation, [...this.changed.get(operation) ?? [], ...ids]);
+    if (input.kind === "migrate") { for (const id of ids) this.#migrated.add(`${input.name} ${id}`); }
+
+    // Any instance may have made the batch of a migration.
+    const hasStored = input.kind !== "plain" && input.kind !== "migrate" && ids.some((id) => after.records.has(id));
+    const lacks = caller.declared.filter((one) => !before.indexes.some((kept) => kept.kept && isSameIndex(kept, one)));
+    demand(!hasStored || lacks.every(({ unique }) => !unique), "a write has ignored its own unique index", input);
+    this.#count(operation, change);
+  }
+
+  #count({ input }: Operation, { before, after, ids }: Change): void {
+    const counters = this.#counters;
+    if (isBuilding(before)) counters.add("record written during a build");
+    if (input.kind === "migrate") counters.add("records migrated");
+    if (input.kind === "insertMany" && ids.length > 1) counters.add("records inserted in a batch");
+    if (input.kind === "transact" && input.steps.some((one) => "query" in one)) {
+      counters.add("transaction committed with a query");
+    }
+    if (before.indexes.length === 0) return;
+    if (input.kind === "deletePrefix") counters.add("indexed records deleted by their prefix");
+    if (input.kind === "plain") {
+      counters.add(`indexed record ${after.command === "rename" ? "renamed" : "put plainly"}`);
+    }
+  }
+
+  #fits(operation: Operation, { before, after, ids }: Change): boolean {
+    const { input, startedAt, endedAt, result, error } = operation;
+    if (startedAt > after.at) return false;
+    if (input.kind === "migrate") {
+      // It goes on after an unknown outcome, which may commit at any time.
+      return ids.every((id) => {
+        const old = before.records.get(id);
+        const isFirst = old !== undefined && !this.#migrated.has(`${input.name} ${id}`);
+        return isFirst && isDeepStrictEqual(after.records.get(id), migrated(old, input.name));
+      });
+    }
+    const isOpen = mayCommitLater(operation);
+    if (!isOpen && endedAt < after.at) return false;
+    if (input.kind === "deletePrefix") {
+      return after.command === input.kind && ids.every((id) => id.startsWith(input.prefix) && !after.records.has(id));
+    }
+    if (input.kind === "insertMany") {
+      const batch = input.docs.slice(this.changed.get(operation)?.length ?? 0).slice(0, ids.length);
+      const isInserted = (doc: Doc): boolean =>
+        !before.records.has(doc.id) && isDeepStrictEqual(after.records.get(doc.id), doc);
+      return batch.length === ids.length && batch.every(isInserted);
+    }
+    if (input.kind === "sync" || after.command === "deletePrefix" || this.changed.has(operation)) return false;
+    if (!isOpen && error !== undefined) return false;
+    const records = new Map(before.records);
+    const results = input.steps.map((one) => run(records, one));
+    const isResultRight = isOpen ? !results.includes("taken") : isDeepStrictEqual(results, result);
+    return isResultRight && isDeepStrictEqual(records, after.records);
+  }
+
+  /** Checks the outcome of a call that has ended, after all changes are explained. */
+  check(operation: Operation): void {
+    const { caller, input, startedAt, endedAt, result, error } = operation;
+    const possible = this.#states.between(startedAt, endedAt);
+    const changed = this.changed.get(operation);
+    if (error?.code === "unbuildable") {
+      const index = caller.declared[Number(error.index)]!;
+      const hasFailed = possible.some(({ failures }) => failures.some((failure) => isSameIndex(failure, index)));
+      demand(hasFailed, 'a call was "unbuildable" without a failed build', index);
+    }
+    if (error?.code === "taken") {
+      demand(mayBeTaken(operation, possible), 'a call was "taken" without a reason', input);
+      if (error.index !== "id") this.#counters.add("duplicate refused");
+    }
+    if (error?.code === "unknown" && changed) this.#counters.add("record written although its answer was lost");
+    if (input.kind === "insertMany") {
+      const stored = error?.stored ?? result as number;
+      const excess = (changed?.length ?? 0) - stored;
+      const isRight = excess >= 0 && excess <= (error?.uncertain ?? 0) && (!!error || stored === input.docs.length);
+      demand(isRight, "insertMany() has reported a wrong number", input, stored, changed);
+    }
+    if (error !== undefined) return;
+    if (input.kind === "migrate") this.#checkMigrated(input.name, endedAt);
+    if (input.kind === "deletePrefix") {
+      const left = idsInAll(possible).filter((id) => id.startsWith(input.prefix));
+      demand(left.length === 0, "deletePrefix() has left records", left);
+    }
+    if (input.kind === "pages") {
+      checkPages(input.steps[0] as Read, result as Doc[][], possible);
+      if ((result as Doc[][]).length > 1) this.#counters.add("records listed in several pages");
+    } else if ("steps" in input && changed === undefined) {
+      const isRight = possible.some((state) => isRightWithoutEffect(operation, state.records));
+      demand(isRight, "a result fits no state, or a successful call has not committed", input, result);
+    }
+    if ("steps" in input && input.steps.every((one) => "query" in one)) {
+      if (new Set(possible.map(({ records }) => records)).size > 1) this.#counters.add("query overlapped a write");
+      const isFound = input.steps[0]!.kind === "getBy" && (result as unknown[])[0] !== null;
+      if (isFound) this.#counters.add("record found by a unique value");
+    }
+  }
+
+  #checkMigrated(name: string, endedAt: number): void {
+    const { startedAt } = this.#operations.find(({ input }) => input.kind === "migrate" && input.name === name)!;
+    const missed = idsInAll(this.#states.between(startedAt, endedAt)).filter((id) =>
+      !this.#migrated.has(`${name} ${id}`)
     );
-  } else if (error !== undefined) {
-    demand(expected === undefined, "a failed call has committed", change, error.code);
-    if (error.code !== "taken") return;
-    demand(possible.some((state) => isTaken(change, state)), 'a call was "taken" without a reason', change);
-    if (error.index !== "id") counters.add("duplicate refused");
-  } else if (expected !== undefined) {
-    demand(isDeepStrictEqual(result, expected), "a write has a wrong result", change, { result, expected });
-  } else {
-    const isRight = (state: State): boolean => isDeepStrictEqual(result, resultsWithoutEffect(change, state));
-    demand(possible.some(isRight), "a successful call has not committed", change, result);
-    if (change.writes[0]!.kind === "insert") counters.add("insert repeated");
+    demand(missed.length === 0, "a migration has missed records", name, missed);
   }
 }
 
-/** Returns what a call returns if it has nothing to write; otherwise null. */
-function resultsWithoutEffect(change: Change, state: State): unknown[] | null {
-  const repeated = repeatedRecord(change, state);
-  if (repeated !== null) return [repeated];
-  const records = new Map(state.records);
-  const results = change.writes.map((write) => apply(records, write));
-  return results.some(Boolean) ? null : results;
+function idsInAll(states: readonly State[]): string[] {
+  return [...states[0]!.records.keys()].filter((id) => states.every(({ records }) => records.has(id)));
 }
 
-/** Outside a transaction, an insert of the stored record succeeds. */
-function repeatedRecord({ kind, writes }: Change, { records }: State): Doc | null {
-  const { kind: writeKind, id, fields } = writes[0]!;
-  const doc = { id, ...fields };
-  return kind === "write" && writeKind === "insert" && isDeepStrictEqual(records.get(id), doc) ? doc : null;
-}
-
-function isTaken(change: Change, state: State): boolean {
-  if (repeatedRecord(change, state) !== null) return false;
-  const records = new Map(state.records);
-  return change.writes.some((write) =>
-    apply(records, write) === "taken" || state.indexes.some((index) => duplicatesIn(records, index).includes(write.id))
-  );
-}
-
-function checkRead(read: Read, result: unknown, possible: readonly State[], counters: Counters): void {
-  const { kind, index, query } = read;
-  const versions = [...new Set(possible.map(({ records }) => records))];
-  const answers = versions.map((records) => select(records.values(), index?.fields ?? [], query));
-  if (kind === "list") checkPages(read, result as Doc[][], answers);
-  else {
-    const answerOf = (rows: Row[]): unknown => kind === "count" ? rows.length : rows[0]?.doc ?? null;
-    demand(answers.some((rows) => isDeepStrictEqual(answerOf(rows), result)), `${kind}() is wrong`, read, result);
+function isRightWithoutEffect({ input, result }: Operation, before: Records): boolean {
+  if (!("steps" in input)) return false;
+  const [first] = input.steps;
+  // A transaction that writes leaves its mark.
+  if (input.kind === "transact" && !input.steps.every((one) => "query" in one)) return false;
+  // Outside a transaction, an insert of the stored record succeeds.
+  if (first?.kind === "insert") {
+    const doc = { id: first.id, ...first.fields };
+    return isDeepStrictEqual([before.get(first.id)], result) && isDeepStrictEqual([doc], result);
   }
-
-  const tagOf = ({ indexes }: State): string | undefined =>
-    indexes.find((one) => one.ready && index !== null && isSameIndex(one, index))?.tag;
-  const firstTag = tagOf(possible[0]!);
-  if (firstTag && firstTag !== tagOf(possible.at(-1)!)) counters.add("query overlapped the drop of its index");
-  if (versions.length > 1) counters.add("query overlapped a write");
-  if (kind === "getBy" && result !== null) counters.add("record found by a unique value");
-  if (kind === "list" && (result as Doc[][]).length > 1) counters.add("records listed in several pages");
+  const records = new Map(before);
+  return isDeepStrictEqual(input.steps.map((one) => run(records, one)), result) && isDeepStrictEqual(records, before);
 }
 
-/** Invariant 5. If the records have not changed meanwhile, it allows only one result. */
-function checkPages(read: Read, pages: readonly Doc[][], answers: readonly Row[][]): void {
-  const idsOf = (docs: readonly Doc[]): string[] => docs.map(({ id }) => id);
-  const found = pages.flat();
-  for (const docs of answers.length === 1 ? [found] : pages) {
-    const sorted = select(docs, read.index?.fields ?? [], read.query).map(({ doc }) => doc);
-    demand(isDeepStrictEqual(docs, sorted), "a page is out of order, or outside its query", read, docs);
-    demand(new Set(idsOf(docs)).size === docs.length, "a page repeats a record", read, idsOf(docs));
+/** A transaction reads the list of unique indexes apart from the records. */
+function mayBeTaken({ caller, input, error }: Operation, possible: readonly State[]): boolean {
+  const indexes = [...new Set([...caller.declared, ...possible.flatMap(({ indexes }) => indexes)])];
+  const hasDuplicate = (records: Records, id: string): boolean =>
+    indexes.some((index) => duplicatesIn(records, index).includes(id));
+  return possible.some((state) => {
+    const records = new Map(state.records);
+    if (input.kind === "insertMany") {
+      const { id, ...fields } = input.docs[error!.stored!]!;
+      return run(records, { kind: "insert", id, fields }) === "taken" || hasDuplicate(records, id);
+    }
+    // A migration changes no indexed field, but an index that is building may have duplicates.
+    if (!("steps" in input)) return [...records.keys()].some((id) => hasDuplicate(records, id));
+    return input.steps.some((one) =>
+      !("query" in one) && (run(records, one) === "taken" || hasDuplicate(records, String(one.fields.to ?? one.id)))
+    );
+  });
+}
+
+/** Each page is a slice of the answer in one state. A record that keeps its place is on exactly one page. */
+function checkPages(read: Read, pages: readonly Doc[][], possible: readonly State[]): void {
+  const answers = possible.map(({ records }) => select(records.values(), read.index?.fields ?? [], read.query));
+  for (const [at, page] of pages.entries()) {
+    const isSlice = answers.some((rows) => {
+      const start = at === 0 ? 0 : rows.findIndex(({ doc }) => doc.id === page[0]?.id);
+      const end = at === pages.length - 1 && start >= 0 ? undefined : start + page.length;
+      return isDeepStrictEqual(rows.slice(start, end).map(({ doc }) => doc), page);
+    });
+    demand(isSlice && page.length <= read.query.limit!, "a page fits no state", read, page);
   }
-  for (const doc of found) {
-    const hasMatched = answers.some((rows) => rows.some((row) => isDeepStrictEqual(row.doc, doc)));
-    demand(hasMatched, "a list has a record that did not exist", read, doc);
-  }
-  for (const { doc: { id }, place } of answers[0]!) {
-    // Across pages, only a record that keeps its place is sure to be seen.
-    const stays = (row: Row): boolean =>
-      row.doc.id === id && (pages.length === 1 || isDeepStrictEqual(row.place, place));
-    if (!answers.every((rows) => rows.some(stays))) continue;
-    const times = found.filter((doc) => doc.id === id).length;
-    demand(times === 1, "a list misses or repeats a record", read, id, pages.map(idsOf));
+  for (const { place, doc: { id } } of answers[0]!) {
+    if (!answers.every((rows) => rows.some((row) => isDeepStrictEqual(row.place, place)))) continue;
+    const times = pages.flat().filter((doc) => doc.id === id).length;
+    demand(times === 1, "a list misses or repeats a record", read, id, pages);
   }
 }

@@ -20,13 +20,24 @@ export interface Query {
   readonly from?: Scalar;
   readonly to?: Scalar;
   readonly reverse?: boolean;
+  readonly limit?: number;
 }
 
+/** Without an index, it selects by id. */
+export interface Read {
+  readonly kind: "getBy" | "count" | "list";
+  readonly index: Definition | null;
+  readonly query: Query;
+}
+
+/** The field `ttlMs` is also the option of the call. A rename has only the field `to`. */
 export interface Write {
-  readonly kind: "insert" | "update" | "delete";
+  readonly kind: "insert" | "put" | "update" | "delete" | "rename";
   readonly id: string;
   readonly fields: Fields;
 }
+
+export type Step = Read | Write;
 
 /** A record in an index. `place` has its values, and then its id. */
 export interface Row {
@@ -94,13 +105,25 @@ export const updated = (old: Doc, fields: Fields): Doc => ({
   updates: Number(old.updates ?? 0) + 1,
 });
 
-/** Applies a write, and returns what its call should; "taken" for an insert of an id that is in use. */
-export function apply(records: Map<string, Doc>, { kind, id, fields }: Write): Doc | boolean | null | "taken" {
+export const migrated = (old: Doc, name: string): Doc => ({ ...old, migrations: `${old.migrations ?? ""}${name} ` });
+
+/** Runs a step, and returns what its call should; "taken" for an insert of an id that is in use. */
+export function run(records: Map<string, Doc>, step: Step): unknown {
+  if ("query" in step) {
+    const docs = select(records.values(), step.index?.fields ?? [], step.query).map(({ doc }) => doc);
+    return { getBy: docs[0] ?? null, count: docs.length, list: docs.slice(0, step.query.limit) }[step.kind];
+  }
+  const { kind, id, fields } = step;
   const old = records.get(id);
   if (kind === "delete") return records.delete(id);
+  if (kind === "rename") {
+    const to = String(fields.to);
+    if (old === undefined) return false;
+    return records.set(to, { ...old, id: to }).delete(id);
+  }
   if (kind === "insert" && old !== undefined) return "taken";
   if (kind === "update" && old === undefined) return null;
-  const doc = old === undefined ? { id, ...fields } : updated(old, fields);
+  const doc = kind === "update" ? updated(old!, fields) : { id, ...fields };
   records.set(id, doc);
   return doc;
 }

@@ -4,25 +4,32 @@
  * @module
  */
 
-/** The situations of both the model test and the scenario, as named in reports. */
+/** The situations of nearly every run with tiny thresholds, as named in reports. */
 export const collectionSituations = [
   "record written during a build",
-  "record written into an undeclared index",
-  "several records written by one transaction",
-  "record written although its answer was lost",
-  "record not written after an unknown outcome",
-  "insert repeated",
+  "records migrated",
+  "indexed record put plainly",
+  "indexed record renamed",
+  "indexed record expired",
+  "indexed records deleted by their prefix",
   "duplicate refused",
-  "instance killed during its build",
-  "build continued by another instance",
-  "build failed on a duplicate",
-  "index rebuilt",
+  "leader lost during a build",
   "index pruned",
-  "record found by a unique value",
   "records listed in several pages",
   "query overlapped a write",
-  "query overlapped the drop of its index",
+  "transaction committed with a query",
+  "transaction completed a job",
 ] as const;
 
-/** Only the scenario has a cluster and a queue. */
-export const clusterSituations = ["leader lost during a build", "transaction completed a job"] as const;
+/** Those that take several runs. */
+export const rareCollectionSituations = [
+  "record written although its answer was lost",
+  "records inserted in a batch",
+  "instance killed during its build",
+  "build continued from a snapshot",
+  "build finished without a client",
+  "build failed on a duplicate",
+  "record found by a unique value",
+  "cap reached by concurrent transactions",
+  "collections run with normal thresholds",
+] as const;

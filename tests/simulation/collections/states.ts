@@ -1,146 +1,188 @@
 /**
- * Replays the committed transactions, and checks the invariants of `kv/collections/mod.ts` after each. The records that
- * should exist follow from the calls; the stored keys follow from the transactions' steps.
+ * Watches the real machines, and keeps the collection's state after each command that has changed it. A machine applies
+ * only committed commands, so the first one to apply a command dates it. Every other replica must reach the same keys.
  *
  * @module
  */
-import { isDeepStrictEqual } from "node:util";
+import { KvMachine } from "../../../kv/machine/machine.ts";
+import { type Operation as Command, operations } from "../../../kv/operations/mod.ts";
+import { valueOf } from "../../../kv/state/entry.ts";
+import { endOfPrefix } from "../../../kv/values.ts";
+import type { CommandContext } from "../../../raft/rsm/service/served_machine.ts";
 import { Violation } from "../checks/violation.ts";
 import type { Counters } from "../reports/counters.ts";
-import { type Caller, type Change, collectionName, type Operation, type Transaction } from "./history.ts";
-import { apply, type Definition, duplicatesIn, isSameIndex, type Records, select } from "./records.ts";
+import { collectionName, type History, markKey, recordPrefix } from "./history.ts";
+import { type Definition, type Doc, duplicatesIn, isSameIndex, type Records, select } from "./records.ts";
 
-type Index = Definition & { readonly tag: string; readonly ready: boolean };
+type Index = Definition & { readonly tag: string; readonly kept?: true };
+type Keys = ReadonlyMap<string, { readonly value: string; readonly version: number; readonly expiryMs: number }>;
 
-/** The collection at one moment. */
+/** The collection after a command. */
 export interface State {
+  /** When the command was first applied, in the time of the history. */
+  readonly at: number;
+  readonly clusterTimeMs: number;
+  readonly command: Command["kind"] | null;
+  readonly keys: Keys;
+  /** Without the expired ones. */
   readonly records: Records;
   readonly indexes: readonly Index[];
+  readonly failures: readonly Definition[];
 }
 
-const recordPrefix = `${collectionName}/`;
-const catalogKey = `${collectionName}@meta/catalog`;
-export const entryPrefix = `${collectionName}@i/`;
+const entryPrefix = `${collectionName}@i/`;
 
 /** Throws unless the condition holds. `details` become JSON. */
 export function demand(condition: boolean, problem: string, ...details: unknown[]): asserts condition {
   if (!condition) throw new Violation("collections", `${problem}: ${JSON.stringify(details)}`);
 }
 
+export const isBuilding = ({ indexes }: State): boolean => indexes.some(({ kept }) => !kept);
+
+/** Whether the store has neither an index to build, nor entries of a withdrawn one. */
+export function isSettled(state: State): boolean {
+  const isStray = (key: string): boolean =>
+    key.startsWith(entryPrefix) && !state.indexes.some(({ tag }) => key.startsWith(`${entryPrefix}${tag}/`));
+  return !isBuilding(state) && ![...state.keys.keys()].some(isStray);
+}
+
+/** Returns the records of a state that are still live at a later cluster time. */
+export function liveAt({ records, keys }: Pick<State, "records" | "keys">, timeMs: number): Records {
+  const live = [...records].filter(([id]) => keys.get(recordPrefix + id)!.expiryMs > timeMs);
+  return live.length === records.size ? records : new Map(live);
+}
+
 export class States {
-  /** What each call that has committed should return. */
-  readonly results = new Map<Operation, unknown[]>();
-  readonly #commits: readonly Transaction[];
-  /** The state before all commits, and after each. */
-  readonly #states: State[] = [{ records: new Map(), indexes: [] }];
+  readonly all: State[] = [
+    { at: 0, clusterTimeMs: 0, command: null, keys: new Map(), records: new Map(), indexes: [], failures: [] },
+  ];
+  readonly #history: History;
   readonly #counters: Counters;
-  readonly #storedRecords = new Map<string, unknown>();
-  /** The keys and values of each tag that the catalog has ever had. */
-  readonly #entries = new Map<string, Map<string, string>>();
-  /** The last instance that has filled each tag. */
-  readonly #builders = new Map<string, Caller>();
+  /** The keys after each command, by its sequence number and time. */
+  readonly #texts = new Map<string, string>();
+  readonly #machines = new WeakSet<KvMachine>();
+  #lastText = "";
+  /** It changes when the shard moves. */
+  #offsetMs = 0;
+  #nextBuild = Promise.withResolvers<Definition>();
 
-  constructor(commits: readonly Transaction[], counters: Counters) {
-    this.#commits = commits;
+  constructor(history: History, counters: Counters) {
+    this.#history = history;
     this.#counters = counters;
-    for (const commit of commits) {
-      const before = this.#states.at(-1)!;
-      const records = commit.isMaintenance ? before.records : this.#applyCall(commit.operation, before);
-      const after = { records, indexes: this.#applySteps(commit, before) };
-      this.#checkStore(after, commit);
-      this.#states.push(after);
-    }
   }
 
-  /** Returns the states that the store may have had between two times. */
-  between(startedAt: number, endedAt: number): State[] {
-    const first = this.#commits.findLastIndex(({ acknowledgedAt }) => acknowledgedAt < startedAt) + 1;
-    const last = this.#commits.findIndex(({ sentAt }) => sentAt > endedAt);
-    return this.#states.slice(first, last < 0 ? undefined : last + 1);
+  get last(): State {
+    return this.all.at(-1)!;
   }
 
-  #applyCall(operation: Operation, { records: before, indexes }: State): Records {
-    const { caller, input } = operation;
-    const { writes } = input as Change;
-    demand(!this.results.has(operation), "a call has committed twice", input);
-    const records = new Map(before);
-    const results = writes.map((write) => apply(records, write));
-    demand(!results.includes("taken"), "an insert has overwritten a record", input);
-    this.results.set(operation, results);
-
-    const isReady = (one: Definition): boolean => indexes.some((index) => index.ready && isSameIndex(index, one));
-    const hasStored = results.some((result) => typeof result === "object" && result !== null);
-    const unprotected = caller.declared.filter((one) => one.unique && !isReady(one));
-    demand(!hasStored || unprotected.length === 0, "a write has ignored its own unique index", input, unprotected);
-
-    const isUndeclared = (index: Index): boolean => !caller.declared.some((one) => isSameIndex(one, index));
-    if (indexes.some(({ ready }) => !ready)) this.#counters.add("record written during a build");
-    if (indexes.some(isUndeclared)) this.#counters.add("record written into an undeclared index");
-    if (results.filter(Boolean).length > 1) this.#counters.add("several records written by one transaction");
-    return records;
+  /** Resolves with an index after the next command that leaves it unfinished. */
+  nextBuild(): Promise<Definition> {
+    return this.#nextBuild.promise;
   }
 
-  /** Returns the indexes after the commit. */
-  #applySteps(commit: Transaction, before: State): readonly Index[] {
-    let { indexes } = before;
-    for (const step of commit.steps) {
-      if (step.kind !== "put" && step.kind !== "delete") continue;
-      const { key } = step;
-      const value = "value" in step ? String(step.value) : null;
-      if (key === catalogKey) {
-        indexes = JSON.parse(value!).indexes;
-        this.#checkCatalog(before.indexes, indexes, commit);
-      } else if (key.startsWith(entryPrefix)) this.#writeEntry(key, value, commit, before);
-      else if (key.startsWith(recordPrefix)) {
-        const id = key.slice(recordPrefix.length);
-        if (value === null) this.#storedRecords.delete(id);
-        else this.#storedRecords.set(id, JSON.parse(value));
+  /** Watches all machines until the result is disposed of. */
+  watch(fail: (error: unknown) => void): Disposable {
+    const { apply } = KvMachine.prototype;
+    const applied = this.#applied.bind(this);
+    KvMachine.prototype.apply = function (command, context) {
+      const outcome = apply.call(this, command, context);
+      try {
+        applied(this, command, context);
+      } catch (error) {
+        fail(error);
       }
-    }
-    return indexes;
+      return outcome;
+    };
+    return { [Symbol.dispose]: () => void (KvMachine.prototype.apply = apply) };
   }
 
-  #writeEntry(key: string, value: string | null, { operation, isMaintenance }: Transaction, before: State): void {
-    const index = before.indexes.find(({ tag }) => key.startsWith(`${entryPrefix}${tag}/`));
-    demand(index !== undefined, "a dropped index was written", key);
-    const entries = this.#entries.get(index.tag)!;
-    if (isMaintenance) {
-      const lastBuilder = this.#builders.get(index.tag) ?? operation.caller;
-      if (lastBuilder !== operation.caller) this.#counters.add("build continued by another instance");
-      this.#builders.set(index.tag, operation.caller);
-    } else if (value === null && entries.has(key)) {
-      const isOwn = (operation.input as Change).writes.some(({ id }) => id === entries.get(key));
-      demand(isOwn, "a write has deleted the entry of another record", key, operation.input);
-    }
-    if (value === null) entries.delete(key);
-    else entries.set(key, value);
+  /** Returns the states that the store has had between two times. A read may see an expiry before any command does. */
+  between(startedAt: number, endedAt: number): State[] {
+    const { all } = this;
+    const first = all.findLastIndex(({ at }) => at < startedAt);
+    return all.slice(first, all.findLastIndex(({ at }) => at < endedAt) + 1).flatMap((state, offset) => {
+      const untilMs = all[first + offset + 1]?.clusterTimeMs ?? Infinity;
+      const expiries = [...state.records.keys()].map((id) => state.keys.get(recordPrefix + id)!.expiryMs);
+      const due = expiries.filter((timeMs) => timeMs < Infinity && timeMs <= untilMs).sort((one, other) => one - other);
+      return [state, ...due.map((timeMs) => ({ ...state, records: liveAt(state, timeMs) }))];
+    });
   }
 
-  #checkCatalog(before: readonly Index[], after: readonly Index[], { operation }: Transaction): void {
-    for (const { tag, ready } of after) {
-      if (before.some((old) => old.tag === tag)) continue;
-      demand(!ready && !this.#entries.has(tag), "a dropped index has returned, or a new one is ready", tag);
-      this.#entries.set(tag, new Map());
+  #applied(machine: KvMachine, command: Command, { sequence, clusterTimeMs }: CommandContext): void {
+    const { store, expiries } = machine.state;
+    // The controller and the other shard lack this key.
+    if (store.versionOf(markKey) === 0) return;
+    const named = operations.keysOf(command);
+    if (named.length > 0 && !named.some((key) => key.startsWith(collectionName))) return;
+    const keys = new Map<string, NonNullable<ReturnType<Keys["get"]>>>();
+    let text = "";
+    for (const [key, entry] of store.entries.range(collectionName, endOfPrefix(collectionName))) {
+      const value = String(valueOf(entry));
+      const expiryMs = expiries.expiryOf(key) || Infinity;
+      keys.set(key, { value, version: entry.version, expiryMs });
+      text += `${key} ${entry.version} ${expiryMs < Infinity && expiryMs} ${expiryMs > clusterTimeMs} ${value}\n`;
     }
-    for (const old of before.filter(({ ready }) => ready)) {
-      const successor = after.find((index) => index.ready && isSameIndex(index, old));
-      if (successor?.tag === old.tag) continue;
-      const isUnused = operation.input.kind === "sync" &&
-        !operation.caller.declared.some((one) => isSameIndex(one, old));
-      demand(successor !== undefined || isUnused, "a ready index was dropped without a prune", old);
-      this.#counters.add(successor === undefined ? "index pruned" : "index rebuilt");
+    const isRestored = !this.#machines.has(machine) && keys.has(`${collectionName}@meta/progress`);
+    if (isRestored) this.#counters.add("build continued from a snapshot");
+    this.#machines.add(machine);
+
+    const known = this.#texts.get(`${sequence} ${clusterTimeMs}`);
+    if (known !== undefined) return demand(known === text, "replicas differ", command.kind, known, text);
+    const before = this.last;
+    if (machine.placement.offsetMs !== this.#offsetMs && isBuilding(before)) {
+      this.#counters.add("shard moved during a build");
     }
+    this.#offsetMs = machine.placement.offsetMs;
+    if (text !== this.#lastText) {
+      this.#lastText = text;
+      this.#add(before, command, stateOf(keys, command, clusterTimeMs, this.#history.now()));
+    }
+    this.#texts.set(`${sequence} ${clusterTimeMs}`, this.#lastText);
   }
 
-  #checkStore({ records, indexes }: State, { operation: { input } }: Transaction): void {
-    demand(isDeepStrictEqual(this.#storedRecords, records), "the stored records are wrong", input);
-    for (const index of indexes.filter(({ ready }) => ready)) {
-      const duplicates = duplicatesIn(records, index);
-      demand(duplicates.length === 0, "a ready unique index has duplicates", index, duplicates);
-      const entries = this.#entries.get(index.tag)!;
-      const found = [...entries.keys()].sort().map((key) => entries.get(key));
-      const expected = select(records.values(), index.fields).map(({ doc }) => doc.id);
-      demand(String(found) === String(expected), "a ready index has wrong entries", index, { found, expected });
+  #add(before: State, command: Command, after: State): void {
+    this.all.push(after);
+    checkEntries(after);
+    const isPrune = command.kind === "declareIndexes" && command.change === "prune";
+    for (const old of before.indexes.filter(({ kept }) => kept)) {
+      if (after.indexes.some(({ tag, kept }) => kept && tag === old.tag)) continue;
+      demand(isPrune, "a kept index was dropped without a prune", old);
+      this.#counters.add("index pruned");
     }
+    for (const failure of after.failures.filter((one) => !before.failures.some((old) => isSameIndex(old, one)))) {
+      demand(duplicatesIn(after.records, failure).length > 0, "a build has failed without a duplicate", failure);
+      this.#counters.add("build failed on a duplicate");
+    }
+    const hasExpired = liveAt(before, after.clusterTimeMs) !== before.records;
+    if (hasExpired && after.indexes.length > 0) this.#counters.add("indexed record expired");
+    const building = after.indexes.find(({ kept }) => !kept);
+    if (building === undefined) return;
+    this.#nextBuild.resolve(building);
+    this.#nextBuild = Promise.withResolvers();
+  }
+}
+
+function stateOf(keys: Keys, { kind }: Command, clusterTimeMs: number, at: number): State {
+  const records = new Map<string, Doc>();
+  for (const [key, { value, expiryMs }] of keys) {
+    if (!key.startsWith(recordPrefix) || expiryMs <= clusterTimeMs) continue;
+    const doc = { ...JSON.parse(value), id: key.slice(recordPrefix.length) };
+    demand(("ttlMs" in doc) === (expiryMs < Infinity), "a record has lost or gained a TTL", doc);
+    records.set(doc.id, doc);
+  }
+  const { indexes = [], failures = [] } = JSON.parse(keys.get(`${collectionName}@meta/catalog`)?.value ?? "{}");
+  return { at, clusterTimeMs, command: kind, keys, records, indexes, failures };
+}
+
+/** Invariant 4 of `kv/state/collections/mod.ts`. */
+function checkEntries({ command, keys, records, indexes }: State): void {
+  for (const index of indexes.filter(({ kept }) => kept)) {
+    const duplicates = duplicatesIn(records, index);
+    demand(duplicates.length === 0, "a kept unique index has duplicates", command, index, duplicates);
+    const prefix = `${entryPrefix}${index.tag}/`;
+    const isExpired = (id: string): boolean => keys.has(recordPrefix + id) && !records.has(id);
+    const found = [...keys].flatMap(([key, { value }]) => key.startsWith(prefix) && !isExpired(value) ? [value] : []);
+    const expected = select(records.values(), index.fields).map(({ doc }) => doc.id);
+    demand(String(found) === String(expected), "a kept index has wrong entries", command, index, { found, expected });
   }
 }

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { Clerk, KvServer } from "../../../kv/mod.ts";
+import { Clerk, KvServer, type KvServerOptions } from "../../../kv/mod.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { ShardController } from "../../../kv/shards/client/controller.ts";
 import { controllerClusterName, shardOf } from "../../../kv/shards/config.ts";
@@ -24,24 +24,31 @@ export interface Clients {
 /** The name of the queue, and the hash tag of the keys that its jobs write. */
 export const queueName = "{q}";
 
+type StoreOptions = Pick<KvServerOptions, "quotaBytes" | "maxRaftState">;
+
 const shardCount = 2;
 const queueShard = shardOf("q", shardCount);
 
 export class QueueStore {
-  readonly cluster: SimulatedCluster<KvServer | ShardServer, { quotaBytes: number }, null, unknown>;
+  readonly cluster: SimulatedCluster<KvServer | ShardServer, StoreOptions, null, unknown>;
   readonly isSharded: boolean;
   /** The nodes of a plain store that run the last release, with its server. */
   readonly olderServers = new Map<string, Pick<typeof KvServer, "start">>();
   /** The group that has the queue, or to which it is moving. */
   #group = 1;
 
-  constructor(simulation: Simulation, size: number, isSharded: boolean) {
+  constructor(
+    simulation: Simulation,
+    size: number,
+    isSharded: boolean,
+    options: Pick<StoreOptions, "maxRaftState"> = {},
+  ) {
     this.isSharded = isSharded;
     const kind = { start: (options: NodeOptions) => this.#startServer(options), connect: () => null };
     const onStopped = (cause: unknown): void => {
       if (cause !== null) simulation.scheduler.fail(cause);
     };
-    this.cluster = new SimulatedCluster(simulation, kind, { size, onStopped, quotaBytes: 1024 * 1024 });
+    this.cluster = new SimulatedCluster(simulation, kind, { ...options, size, onStopped, quotaBytes: 1024 * 1024 });
   }
 
   /** The node that serves the queue, or any of its group during an election. */

@@ -5,7 +5,7 @@
  *
  * @module
  */
-import { clusterSituations, collectionSituations } from "../collections/situations.ts";
+import { collectionSituations, rareCollectionSituations } from "../collections/situations.ts";
 import { nonVoterEvents } from "../non_voters/operator.ts";
 import { stopSituations, voterSituations } from "../queues/stops/situations.ts";
 
@@ -154,7 +154,8 @@ export const rareNames = [
   ...stopSituations,
   ...voterSituations,
   ...collectionSituations,
-  ...clusterSituations,
+  ...rareCollectionSituations,
+  "shard moved during a build",
   "leadership transferred",
   "joint configuration committed",
   "new configuration committed",
