@@ -5,43 +5,14 @@
  * @module
  */
 import { assertEquals, assertRejects } from "@std/assert";
-import { fileURLToPath } from "node:url";
 import { collection, CollectionError } from "../../../kv/collections/mod.ts";
 import type { Clerk } from "../../../mod.ts";
-import { configFlags } from "../../support/deno_config.ts";
 import { Machines } from "../../support/machines.ts";
-import { Subprocess } from "../../support/subprocess.ts";
 import { until } from "../../support/until.ts";
-import { declarations, type InstanceOptions, randomFields, seeded, teams } from "./collection_instance.ts";
+import { declarations, randomFields, seeded, teams } from "./collection_instance.ts";
+import { ids, type InstanceOptions, Instances } from "./instances.ts";
 
-const program = fileURLToPath(new URL("collection_instance.ts", import.meta.url));
-const command = [Deno.execPath(), "run", "-qA", ...await configFlags(), program];
-const ids = ["n1", "n2", "n3"];
-
-/** The instances. Their nodes have the addresses and directories of some {@link Machines}. */
-class App implements AsyncDisposable {
-  readonly running = new Map<string, Subprocess>();
-  readonly #all: Subprocess[] = [];
-  readonly #machines: Machines;
-
-  constructor(machines: Machines) {
-    this.#machines = machines;
-  }
-
-  start(id: string, release: InstanceOptions["release"]): Subprocess {
-    const peers = Object.fromEntries(ids.map((id) => [id, this.#machines.peers[id]!]));
-    const node = { id, listen: peers[id], peers, dataDir: this.#machines.dataDir(id) };
-    const instance = new Subprocess([...command, JSON.stringify({ node, release })]);
-    this.running.set(id, instance);
-    this.#all.push(instance);
-    return instance;
-  }
-
-  async stop(id: string): Promise<void> {
-    const instance = this.running.get(id)!;
-    assertEquals(await instance.stop("SIGTERM"), 0, instance.printed);
-  }
-
+class App extends Instances {
   async redeploy(id: string, release: InstanceOptions["release"]): Promise<void> {
     await this.stop(id);
     this.start(id, release);
@@ -56,29 +27,6 @@ class App implements AsyncDisposable {
       const goal = count() + 20;
       return instance.until(`writes of ${id}`, () => count() >= goal);
     }));
-  }
-
-  /** Returns the ids that all instances have reported with this word. */
-  reported(word: "kept" | "deleted"): string[] {
-    return this.#all.flatMap(({ output }) => output.match(new RegExp(`(?<=^${word} ).*(?=\n)`, "gm")) ?? []);
-  }
-
-  /** Kills the leader, and returns its name. If it is none of `candidates`, the first of them is made the leader. */
-  async killLeader(...candidates: string[]): Promise<string> {
-    const machines = this.#machines;
-    for (;;) {
-      for (const id of candidates) {
-        if ((await machines.status(id))?.role !== "leader") continue;
-        const instance = this.running.get(id)!;
-        assertEquals(await instance.stop("SIGKILL"), 128 + 9, instance.printed);
-        return id;
-      }
-      await machines.balsaOk("leader", "transfer", candidates[0]!, ...machines.serversFlag(...ids));
-    }
-  }
-
-  async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#all.map((instance) => instance[Symbol.asyncDispose]()));
   }
 }
 
@@ -110,7 +58,7 @@ async function assertExact(clerk: Clerk) {
 
 Deno.test("indexes stay exact through a rolling deploy, two killed leaders, a rollback, a restore and an import", async () => {
   await using machines = new Machines(...ids, "restored", "imported");
-  await using app = new App(machines);
+  await using app = new App(machines, "collection_instance.ts");
   await using clerk = machines.client(...ids);
   for (const id of ids) app.start(id, "old");
   const old = collection(clerk, "app/users");

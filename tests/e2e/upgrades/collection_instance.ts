@@ -6,17 +6,13 @@
  */
 import { assertEquals } from "@std/assert";
 import { collection } from "../../../kv/collections/mod.ts";
-import { KvServer, type KvServerOptions } from "../../../mod.ts";
+import { KvServer } from "../../../mod.ts";
+import type { InstanceOptions } from "./instances.ts";
 
 export const declarations = {
   old: {},
   new: { unique: { email: ["email"] }, indexes: { byTeam: ["team", "score"] } },
 } as const;
-
-export interface InstanceOptions {
-  readonly node: KvServerOptions;
-  readonly release: keyof typeof declarations;
-}
 
 /** The records from "seed-0" on, which the test inserts. */
 export const seeded = 10_000;
