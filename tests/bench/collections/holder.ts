@@ -1,5 +1,5 @@
 /**
- * `holder.ts RECORDS ADDRESS DIRECTORY`: an embedded node that stores records without an index, and then prints a line.
+ * `holder.ts RECORDS DIRECTORY`: an embedded node that stores records, builds their indexes, and prints the build's seconds.
  * For each number on its input, it reads pages for so many seconds, and prints their mean time in microseconds.
  *
  * @module
@@ -9,16 +9,19 @@ import process from "node:process";
 import { collection } from "../../../kv/collections/mod.ts";
 import { KvServer } from "../../../mod.ts";
 import { measureAtOnce } from "../measure.ts";
-import { below, declaration, expect, fill, pageRecords, teamOf, teams, userOf } from "./users.ts";
+import { below, declaration, expect, pageRecords, teamOf, teams, usersBelow } from "./users.ts";
 
-const [records, listen, dataDir = ""] = [Number(Deno.args[0]), Deno.args[1], Deno.args[2]];
-await using server = await KvServer.start({ listen, dataDir, onEvent() {} });
+const [records, dataDir = ""] = [Number(Deno.args[0]), Deno.args[1]];
+await using server = await KvServer.start({ listen: "none", dataDir, onEvent() {} });
 await using clerk = server.clerk({ timeoutMs: 60_000 });
-const bare = collection(clerk, "users");
-await fill(records, (n) => bare.insert(userOf(n)));
-console.log("filled");
+await collection(clerk, "users").insertMany(usersBelow(records));
 
 const users = collection(clerk, "users", declaration);
+const startMs = performance.now();
+await users.sync();
+const buildMs = performance.now() - startMs;
+expect(await users.count({ index: "email" }) === records && await users.count({ index: "byTeam" }) === records);
+console.log(buildMs / 1_000);
 
 /** Starts anywhere in the index, so that the processor's cache does not hold a large store's pages. */
 async function readPage(): Promise<void> {

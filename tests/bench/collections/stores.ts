@@ -8,7 +8,7 @@
 import { DatabaseSync } from "node:sqlite";
 import { collection } from "../../../kv/collections/mod.ts";
 import type { Clerk } from "../../../mod.ts";
-import { declaration, expect, fill, pageRecords, type User, userOf } from "./users.ts";
+import { declaration, expect, pageRecords, type User, userOf, usersBelow } from "./users.ts";
 
 const kvdexPackage = "jsr:@olli/kvdex@3.6.7";
 
@@ -25,16 +25,29 @@ export interface Store {
   getByEmail(email: string): Awaitable<User | null>;
   /** Returns a page of a team's newest members. */
   newest(team: string): Awaitable<readonly User[]>;
+  count(team: string): Awaitable<number>;
 }
 
-export function openBalsa(clerk: Clerk): Store {
+/** Works on whole tables, each with a name of its own. */
+export interface Loader {
+  /** Stores the first users in a new table. */
+  load(table: string, count: number, isIndexed: boolean): Awaitable<unknown>;
+  /** Builds both indexes of a table that has none. */
+  build(table: string): Awaitable<void>;
+}
+
+export function openBalsa(clerk: Clerk): Store & Loader {
   const users = collection(clerk, "users", declaration);
   return {
+    load: (table, count, isIndexed) =>
+      collection(clerk, table, isIndexed ? declaration : {}).insertMany(usersBelow(count)),
+    build: (table) => collection(clerk, table, declaration).sync(),
     async fill(count) {
-      const ids: string[] = [];
-      await fill(count, async (n) => ids[n] = (await users.insert(userOf(n))).id);
-      return ids;
+      await users.sync();
+      await users.insertMany(usersBelow(count));
+      return await Array.fromAsync(users.scan(), ({ id }) => id);
     },
+    count: (team) => users.count({ index: "byTeam", equals: [team] }),
     insert: async (user) => (await users.insert(user)).id,
     move: async (id, team) => expect(await users.update(id, (old) => ({ ...old, team })) !== null),
     delete: async (id) => expect(await users.delete(id)),
@@ -46,11 +59,23 @@ export function openBalsa(clerk: Clerk): Store {
 }
 
 /** The fields are columns, the id is the row's own, and the statements are prepared. */
-export function openSqlite(path: string): Store {
+export function openSqlite(path: string): Store & Loader {
   const database = new DatabaseSync(path);
-  database.exec(`pragma journal_mode = wal; pragma synchronous = full;
-    create table users (id integer primary key, email text unique, team text, createdAt integer, bio text);
-    create index byTeam on users (team, createdAt)`);
+  database.exec("pragma journal_mode = wal; pragma synchronous = full");
+  const build = (table: string): void =>
+    database.exec(`create unique index ${table}ByEmail on ${table} (email);
+      create index ${table}ByTeam on ${table} (team, createdAt)`);
+  function load(table: string, count: number, isIndexed: boolean): void {
+    database.exec(
+      `begin; create table ${table} (id integer primary key, email text, team text, createdAt integer, bio text)`,
+    );
+    if (isIndexed) build(table);
+    const insert = database.prepare(`insert into ${table} values (null, :email, :team, :createdAt, :bio)`);
+    for (const user of usersBelow(count)) insert.run(user);
+    database.exec("commit");
+  }
+  load("users", 0, true);
+  const members = database.prepare("select count(*) as count from users where team = ?");
   const insert = database.prepare("insert into users values (null, :email, :team, :createdAt, :bio)");
   const move = database.prepare("update users set team = ? where id = ?");
   const remove = database.prepare("delete from users where id = ?");
@@ -58,6 +83,9 @@ export function openSqlite(path: string): Store {
   const byEmail = database.prepare("select * from users where email = ?");
   const newest = database.prepare(`select * from users where team = ? order by createdAt desc limit ${pageRecords}`);
   return {
+    load,
+    build,
+    count: (team) => members.get(team)?.count as number,
     fill(count) {
       database.exec("begin");
       const ids = Array.from({ length: count }, (_, n) => String(insert.run(userOf(n)).lastInsertRowid));
@@ -101,6 +129,7 @@ export async function openKvdex(path: string): Promise<Store | null> {
     },
     move: async (id, team) => expect((await users.update(id, { team }, { strategy: "merge-shallow" })).ok),
     delete: (id) => users.delete(id),
+    count: (team) => users.countBySecondaryIndex("team", team),
     get: async (id) => (await users.find(id))?.value,
     getByEmail: async (email) => (await users.findByPrimaryIndex("email", email))?.value,
     async newest(team) {

@@ -25,12 +25,8 @@ export function userOf(n: number): User {
   return { email: emailOf(n), team: teamOf(n), createdAt: n, bio: "x".repeat(100) };
 }
 
-/** Calls `insert` with each number below `count`, 256 at a time. */
-export async function fill(count: number, insert: (n: number) => Promise<unknown>): Promise<void> {
-  let next = 0;
-  await Promise.all(Array.from({ length: 256 }, async () => {
-    while (next < count) await insert(next++);
-  }));
+export function* usersBelow(count: number): Generator<User> {
+  for (let n = 0; n < count; n++) yield userOf(n);
 }
 
 export function expect(isRight: boolean): void {

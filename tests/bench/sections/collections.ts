@@ -1,12 +1,10 @@
 /**
- * A collection on one embedded node: its calls beside SQLite and kvdex, and how a page and a backfill grow with it.
+ * A collection on one embedded node: its calls beside SQLite and kvdex, and how a page and a build grow with it.
  *
  * @module
  */
 import { fileURLToPath } from "node:url";
 import { linesOf } from "../../simulation/swarm.ts";
-import { freeAddress } from "../../support/free_ports.ts";
-import type { Backfill } from "../collections/backfill.ts";
 import type { Comparison } from "../collections/compare.ts";
 import { pageRecords, teams } from "../collections/users.ts";
 import { inTurns, median } from "../measure.ts";
@@ -38,7 +36,7 @@ async function comparisonTable(records: number, seconds: number): Promise<Table>
     rows: results.map(({ call, inFlight, roundTrips, perSecond: [balsa = [], sqlite = [], kvdex] }) => [
       call,
       inFlight,
-      roundTrips,
+      roundTrips ?? "-",
       shownRange(balsa),
       shownRange(sqlite),
       ...kvdex === undefined ? ["-", "-"] : [shownRange(kvdex), median(balsa) / median(kvdex)],
@@ -49,16 +47,15 @@ async function comparisonTable(records: number, seconds: number): Promise<Table>
 /** A process with a store, whose indexes are built. */
 interface Holder {
   readonly records: number;
-  readonly backfill: Backfill;
+  readonly buildSeconds: number;
   /** Reads pages, and returns their mean time in microseconds. */
   timePages(seconds: number): Promise<number>;
 }
 
 async function startHolder(processes: PeerProcesses, records: number): Promise<Holder> {
-  const address = freeAddress();
   // The quota follows the heap's limit.
   const heap = "--v8-flags=--max-old-space-size=4096";
-  const command = commandOf("holder.ts", heap, records, address, `${processes.directory}/${records}`);
+  const command = commandOf("holder.ts", heap, records, `${processes.directory}/${records}`);
   const child = processes.start(...command, { stdin: "piped", stdout: "piped", stderr: "inherit" });
   const input = child.stdin.getWriter();
   const lines = linesOf(child.stdout);
@@ -67,10 +64,9 @@ async function startHolder(processes: PeerProcesses, records: number): Promise<H
     if (value === undefined) throw new Error(`Cannot measure ${records} records: their node has exited`);
     return value;
   };
-  await nextLine();
   return {
     records,
-    backfill: JSON.parse(await outputOf(...commandOf("backfill.ts", "--v8-flags=--expose-gc", address))),
+    buildSeconds: Number(await nextLine()),
     async timePages(seconds) {
       await input.write(new TextEncoder().encode(`${seconds}\n`));
       return Number(await nextLine());
@@ -84,17 +80,15 @@ async function growthTable(sizes: readonly number[], seconds: number): Promise<T
   for (const records of sizes) holders.push(await startHolder(processes, records));
   const pages = await inTurns(holders, pageTrials, (holder) => holder.timePages(2 * seconds / pageTrials));
   return {
-    title: "A page of 20, and a backfill of both indexes, by the number of records",
-    note: "pages start anywhere, in interleaved trials; each backfill runs once, in a client process of its own",
-    columns: ["records", "page µs", "multiple", "backfill s", "µs per record", "client's heap MiB", "resident MiB"],
-    rows: holders.map(({ records, backfill }, at) => [
+    title: "A page of 20, and a build of both indexes, by the number of records",
+    note: "pages start anywhere, in interleaved trials; each build runs once",
+    columns: ["records", "page µs", "multiple", "build s", "µs per record"],
+    rows: holders.map(({ records, buildSeconds }, at) => [
       records,
       shownRange(pages[at] ?? []),
       median(pages[at] ?? []) / median(pages[0] ?? []),
-      backfill.seconds,
-      1e6 * backfill.seconds / records,
-      backfill.heapBytes / 2 ** 20,
-      backfill.residentBytes / 2 ** 20,
+      buildSeconds,
+      1e6 * buildSeconds / records,
     ]),
   };
 }
