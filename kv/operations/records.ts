@@ -166,11 +166,14 @@ function countInQuery(state: KvState, live: ReadableKeys, source: Source, isWhol
   return stored - expired.filter((key) => key.startsWith(records) && endsWithId(key, records.length)).length;
 }
 
-/** Returns null unless the collection is declared and the index is kept. The count is wrong if the work is exceeded. */
+/**
+ * Returns null if the index is not kept. As in a query, ids need no declaration; only an empty range asks for one. The
+ * count is wrong if the work is exceeded.
+ */
 export function countInCommand(state: KvState, it: RecordRange, nowMs: number): number | null {
   const source = sourceOf(state, it, true);
-  if (source?.collection === undefined) return null;
-  if (isEmptyRange(it)) return 0;
+  if (source === null) return null;
+  if (isEmptyRange(it)) return source.collection === undefined ? null : 0;
   const { work } = state.store.collections;
   work.visit(2);
   return count(state, keysAt(state, nowMs), source, () => work.isExceeded);

@@ -140,7 +140,6 @@ function checkQueries(driver: Driver, random: SeededRandom): number {
     const limit = 1 + random.integer(6);
     assert.deepEqual(driver.ids("c", index, { ...bounds, limit, reverse }), reverse ? ids.toReversed() : ids);
     assert.equal(driver.count("c", index, bounds), ids.length);
-    if (driver.catalog("c") === null) return;
     const count = ids.length + random.integer(2);
     const comparison = { kind: "records", key: "c/", index: index ? specOf(index) : "", ...bounds, count } as const;
     const context = { sequence: driver.sequence, clusterTimeMs: driver.nowMs };
