@@ -116,12 +116,13 @@ async function changed(tx: Attempt, { handle, change }: Migration, id: string, e
 
 /** See `Collection.drop`. The indexes go first, so that the deletion of a record costs no entries. */
 export async function drop(call: Call, handle: Handle): Promise<void> {
-  while (await takeStep(call, handle, "prune") !== 0);
+  while (await takeStep(call, handle, "drop") !== 0);
   for (let last: string | null = ""; last !== null;) {
     const { entries, cursor } = await find(call, handle, idsAfter(last, batchLimits.records));
     await commit(call, { then: entries.map(({ key }) => step.delete(key)) });
     last = cursor;
   }
   await call.clerk.deletePrefix(handle.name + migrationsSuffix, call.limits());
+  // A query may have declared its index again.
   while (await takeStep(call, handle, "drop") !== 0);
 }

@@ -5,7 +5,7 @@ import { ClerkError, KvServer } from "../../../mod.ts";
 import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
-import { afterEach, errorOf, name, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
+import { afterEach, errorOf, importRecords, name, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
 
 const smallBatches = () => overrideThresholds((name) => name === "collectionBatch.records" ? 4 : undefined);
 const idOf = (n) => String(n).padStart(2, "0");
@@ -131,6 +131,15 @@ test("a migration names the record that it cannot store", async (users) => {
   assertEquals(code, "taken");
   assertMatch(message, /Cannot store "01": ".*00" has the same email/);
   assertMatch((await errorOf(users.migrate("null", () => null))).message, /Cannot migrate "00"/);
+});
+
+test("drop frees a full store, also of records that were only imported", async (users, world) => {
+  await importRecords(world, 3);
+  for (let size = 2 ** 19, n = 0; size >= 1; size >>= 1) {
+    while (await outcomeOf(world.clerk.put(`${n++}`, "x".repeat(size))) === "ok");
+  }
+  await users.drop();
+  assertEquals(await users.count(), 0);
 });
 
 testBoth("drop deletes all keys of a collection, and no others", async (users, { clerk }) => {

@@ -2,7 +2,7 @@
 import { assertEquals, assertMatch } from "@std/assert";
 import { collection, transact } from "../../../kv/collections/mod.ts";
 import { assertBetween, fail, numbers } from "../client/queue/world.ts";
-import { emailsOf, errorOf, name, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
+import { emailsOf, errorOf, name, outcomeOf, outside, red, requestsOf, test, testBoth, usersOf } from "./shop.ts";
 
 const member = (id, n = 0) => ({ id, email: id, team: "red", n });
 
@@ -150,4 +150,56 @@ test("a duplicate among the writes of tx.add ends the transaction", async (users
   const then = [{ kind: "put", key: `${name}/b`, value: '{"email":"a"}' }];
   const { code, holder } = await errorOf(transact(clerk, (tx) => tx.add({ then })));
   assertEquals([code, holder], ["taken", "a"]);
+});
+
+test("a query may find a collection that nobody has written yet, and guards that too", async (users, { clerk }) => {
+  const notes = collection(clerk, "notes");
+  const limits = { timeoutMs: 2_000 };
+  const read = async () => [await notes.count(), await notes.count({ from: "b", to: "a" }), await notes.list()];
+  assertEquals(await transact(clerk, read, limits), [0, 0, { records: [], cursor: null }]);
+  assertEquals(await clerk.count(), 0);
+  let runs = 0;
+  const { n } = await transact(clerk, async () => {
+    const count = await notes.count();
+    if (runs++ === 0) await outside(() => clerk.putJson("notes/a", {}));
+    return await users.insert(member("a", count));
+  }, limits);
+  assertEquals(n, 1);
+});
+
+test("insertMany refuses an iterator that an earlier attempt has used up", async (users, { clerk }) => {
+  async function* rows() {
+    yield member("a");
+  }
+  // The first attempt fails, because the collection is new.
+  for (const [at, source] of [rows(), [member("a")].values(), ReadableStream.from(rows())].entries()) {
+    const { message } = await errorOf(transact(clerk, () => collection(clerk, `new${at}`).insertMany(source)));
+    assertMatch(message, /create it within the function/);
+  }
+  assertEquals(await transact(clerk, () => users.insertMany(rows())), 1);
+  assertEquals(await transact(clerk, () => users.insertMany([].values())), 0);
+});
+
+test(
+  "two records swap their unique values, also after an outdated read has caused an error",
+  async (users, { clerk }) => {
+    await users.insertMany([member("a"), member("b")]);
+    const set = (id, fields) => users.update(id, (old) => ({ ...old, ...fields }));
+    await transact(clerk, async () => {
+      if ((await users.get("a")).n === 0) fail(await outside(set, "a", { n: 1 }));
+      await Promise.all([set("a", { email: "b" }), set("b", { email: "a" })]);
+    });
+    assertEquals(emailsOf(await users.list()), ["b", "a"]);
+  },
+);
+
+test("a record that a page has returned is not read again, and neither is a new id", async (users, { clerk }) => {
+  await users.insert(member("a"));
+  const requests = requestsOf(clerk);
+  await transact(clerk, async () => {
+    await users.list();
+    await users.update("a", (old) => ({ ...old, n: 1 }));
+    await users.insert({ email: "b" });
+  });
+  assertEquals(requests, ["records", "transaction"]);
 });
