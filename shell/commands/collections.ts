@@ -14,7 +14,9 @@ import {
   parseCatalog,
   parseJson,
   type RecordsQuery,
+  ShardClerk,
   specOf,
+  tagOf,
 } from "../../kv/internal.ts";
 import { failureText } from "./collection_transfer.ts";
 import { printEntries, terminalLimit } from "./ranges.ts";
@@ -110,6 +112,10 @@ const withoutBrackets = (field: string): string => field.replace(/\[\]$/, "");
 
 async function query(context: ShellContext, flags: Flags, name: string, words: readonly string[]): Promise<void> {
   const { output } = context;
+  // The query would read only one shard.
+  if (context.clerk instanceof ShardClerk && tagOf(name) === null) {
+    throw new UsageError(`Cannot query ${JSON.stringify(name)}: on shards, a collection's name needs a hash tag`);
+  }
   const given = words.map((word) => {
     const [, field, text = ""] = /^([^=]+)=(.*)$/s.exec(word) ?? [];
     const part = encodeValue(parseJson(text)) ?? encodeValue(text);

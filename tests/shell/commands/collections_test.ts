@@ -156,6 +156,7 @@ slow.test("every query survives a backup, and an export into shards; restricted 
   assertEquals(withoutTags(await run(sharded, "export")), withoutTags(exported));
   assertEquals(await run(sharded, "collections"), await run(clerk, "collections"));
   assertStringIncludes(await importText(sharded, oldExport(users, "w"), 1), "needs a hash tag");
+  assertStringIncludes(await run(sharded, "collections w --count", 2), "needs a hash tag");
 
   const admin = await stack.use(new TokensClient([source.address])).add({ name: "admin", admin: true });
   const tokens = stack.use(new TokensClient([source.address], { token: admin }));
