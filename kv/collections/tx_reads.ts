@@ -7,7 +7,7 @@
  * @module
  */
 import type { Attempt } from "./attempt.ts";
-import { ensureIndexes, findIndex, loadState } from "./builder.ts";
+import { ensureIndexes, loadState } from "./builder.ts";
 import { type Handle, type Index, indexOf } from "./handle.ts";
 import { entriesIn } from "./own_writes.ts";
 import { find, type Found } from "./queries.ts";
@@ -15,6 +15,7 @@ import { contains, type Range, rangeAt, upTo } from "./ranges.ts";
 import { taken } from "./requests.ts";
 import { ClerkError, type Value } from "../client/mod.ts";
 import { maxPageKeys } from "../limits.ts";
+import { findIndex } from "../state/collections/catalog.ts";
 import { specOf } from "../state/collections/index_keys.ts";
 import { labelOf } from "../state/collections/refusals.ts";
 

@@ -6,15 +6,16 @@
  */
 import type { KeyCalls } from "../../mod.ts";
 import {
-  type BuildFailure,
   catalogSuffix,
   ClerkError,
+  describeFailure,
+  findFailure,
+  findIndex,
   formatCatalog,
   type InternalClerkError,
   nameOfCatalog,
   numberOf,
   parseCatalog,
-  specOf,
   step,
 } from "../../kv/internal.ts";
 import type { ImportedKey } from "./import_formats.ts";
@@ -37,18 +38,6 @@ export function portable(entry: ImportedKey): ImportedKey[] {
   if (catalog === null) return [entry];
   const indexes = catalog.indexes.map(({ tag, fields, unique }) => ({ tag, fields, unique, ready: false }));
   return [{ key, value: formatCatalog({ indexes, failures: [] }) }];
-}
-
-/** Says why an index could not be built. */
-export function failureText({ code, id, holder }: BuildFailure): string {
-  const reasons = {
-    taken: `has the same value as ${JSON.stringify(holder)}`,
-    notAnObject: "is no JSON object",
-    unindexable: "does not fit the index",
-    leased: "has a lease",
-    storeFull: "found the store full",
-  };
-  return `the record ${JSON.stringify(id)} ${reasons[code]}`;
 }
 
 /** The postponed records must fit into one transaction. */
@@ -110,14 +99,12 @@ async function build(context: ShellContext, name: string, imported: ImportedKey[
     return [];
   }
   const { value } = await call(context, "get", "", (options) => clerk.getWithVersion(name + catalogSuffix, options));
-  const { indexes = [], failures = [] } = parseCatalog(value) ?? {};
-  return wanted.flatMap((definition) => {
-    const index = indexes.find((one) => specOf(one) === specOf(definition));
-    if (index?.kept) return [];
-    const failure = index?.failure ?? failures.find((one) => specOf(one) === specOf(definition));
+  const catalog = parseCatalog(value);
+  return wanted.filter((definition) => !findIndex(catalog, definition)?.kept).map((definition) => {
+    const failure = findFailure(catalog, definition);
     const problem = failure
-      ? `${failureText(failure)}; correct that, and import again or call sync()`
+      ? `${describeFailure(name, definition, failure)}; correct that, and import again or call sync()`
       : "the store has not declared it; on shards, a collection's name needs a hash tag";
-    return [`Cannot build the index on ${definition.fields.join()} of ${JSON.stringify(name)}: ${problem}`];
+    return `Cannot build the index on ${definition.fields.join()} of ${JSON.stringify(name)}: ${problem}`;
   });
 }

@@ -9,6 +9,7 @@ import {
   catalogSuffix,
   ClerkError,
   type Definition,
+  describeFailure,
   encodeValue,
   indexesSuffix,
   parseCatalog,
@@ -18,7 +19,6 @@ import {
   specOf,
   tagOf,
 } from "../../kv/internal.ts";
-import { failureText } from "./collection_transfer.ts";
 import { printEntries, terminalLimit } from "./ranges.ts";
 import { type Flags, wideOption } from "../common/command.ts";
 import { CommandFailed, UsageError } from "../common/failure.ts";
@@ -101,7 +101,11 @@ async function summaryOf(context: ShellContext, { key, value }: RangeEntry) {
   const withdrawn = failures.map((failure) => ({ ...failure, failure, tag: null, kept: false }));
   const indexes = [...declared, ...withdrawn].map(({ tag, fields, unique, kept, failure }) => {
     const { keys: entries, bytes } = sizeOf(tag === null ? "" : `${name}${indexesSuffix}${tag}/`);
-    const state = failure ? `failed: ${failureText(failure)}` : kept ? "ready" : "building";
+    const state = failure
+      ? `failed: ${describeFailure(name, { fields, unique }, failure)}`
+      : kept
+      ? "ready"
+      : "building";
     return { fields, unique, state, entries, bytes };
   });
   const { keys: records, bytes } = sizeOf(`${name}/`);

@@ -14,6 +14,7 @@ import { type Definition, isObject, nameProblem, parseObject, specOf } from "./i
 import { maxIndexes, maxSpecBytes } from "../../limits.ts";
 import type { Value } from "../../values.ts";
 import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /** What follows a collection's name in the keys that only the store writes. */
 export const indexesSuffix = "@i/";
@@ -105,6 +106,26 @@ export function parseCatalog(stored: Value | null): (Catalog & { readonly hasTwi
     return failure !== null && isDefinition(one) ? [{ fields: one.fields, unique: one.unique, ...failure }] : [];
   });
   return { indexes: [...bySpec.values()], failures: withdrawn, hasTwins: bySpec.size < listed.length };
+}
+
+/** Returns the index with this definition. */
+export const findIndex = (catalog: Catalog | null, definition: Definition): StoredIndex | undefined =>
+  catalog?.indexes.find((stored) => specOf(stored) === specOf(definition));
+
+/** Returns why the last build of this definition has failed. */
+export const findFailure = (catalog: Catalog | null, definition: Definition): BuildFailure | undefined =>
+  findIndex(catalog, definition)?.failure ?? catalog?.failures.find((one) => specOf(one) === specOf(definition));
+
+/** Words a failure for a client. The store never uses it. */
+export function describeFailure(name: string, { fields }: Definition, { code, id, holder }: BuildFailure): string {
+  if (code === "storeFull") return "the store is full";
+  const problem = {
+    taken: `has the same ${fields.join(" and ")} as ${quote(`${name}/${holder}`)}`,
+    notAnObject: "is no JSON object",
+    unindexable: `has an object or over 4 KiB in ${fields.join(" or ")}, or too many index entries`,
+    leased: "has a lease",
+  }[code];
+  return `${quote(`${name}/${id}`)} ${problem}`;
 }
 
 /** Returns the value of a catalog's key. */

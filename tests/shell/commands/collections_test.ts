@@ -113,7 +113,7 @@ slow.test("an import replaces records that have swapped unique values, and repor
   const twin = { dan: { email: "a" } };
   assertStringIncludes(await importText(clerk, oldExport(twin), 1), '"{u}/dan": the record "ada" has the same email');
   await assertQueries(clerk);
-  const failure = 'the record "dan" has the same value as "ada"';
+  const failure = '"v/dan" has the same email as "v/ada"';
   assertStringIncludes(await importText(clerk, oldExport({ ...users, ...twin }, "v"), 1), `email of "v": ${failure}`);
   assertMatch(
     await run(clerk, "collections --prefix v"),
