@@ -4,8 +4,7 @@
  *
  * @module
  */
-import type { Check, ReadRange, TableAnswer, TableQuery } from "../state/open_kv/messages.ts";
-import { maxChecks } from "../state/open_kv/table.ts";
+import { type Check, maxChecks, type ReadRange, type TableAnswer, type TableQuery } from "../state/open_kv/messages.ts";
 import { type Clock, sleep } from "../../raft/common/ports/clock.ts";
 
 /** Polling interval for watched keys, in milliseconds. */

@@ -13,7 +13,7 @@ import { ForeignStateError } from "./snapshot.ts";
 import { entriesIn } from "./snapshot_entries.ts";
 import { innerSlices } from "../../raft/rsm/service/session_snapshot.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
-import type { OpenKvEntry } from "../state/open_kv/snapshot.ts";
+import type { OpenKvEntry } from "../state/open_kv/snapshot_entries.ts";
 import { cancellable, untilAborted } from "../../raft/common/async/cancellable.ts";
 
 /** The contents of a backup. */

@@ -13,8 +13,8 @@ import {
   magic,
   ttlsFrame,
 } from "./snapshot.ts";
-import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/snapshot.ts";
-import { remainingMsOf } from "../state/expiries.ts";
+import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/snapshot_entries.ts";
+import { remainingMsOf } from "../values.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";

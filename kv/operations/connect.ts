@@ -7,8 +7,11 @@
 import {
   type AtomicWrite,
   type Check,
+  keySuffixBytes,
   type KvEntry,
   type KvValue,
+  maxChecks,
+  maxQueryEntries,
   type Mutation,
   type ReadRange,
   type ReadRangeOutput,
@@ -16,7 +19,6 @@ import {
   type TableQuery,
   writeStatuses,
 } from "../state/open_kv/messages.ts";
-import { keySuffixBytes, maxChecks, maxQueryEntries } from "../state/open_kv/table.ts";
 import type { OperationDefinition } from "./operation.ts";
 import { type Definition, type ListLimits, record } from "../../raft/common/encoding/shape.ts";
 import { type IntegerLimits, maxCounter, ShapeError, type TextLimits } from "../../raft/common/encoding/fields.ts";

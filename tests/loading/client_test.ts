@@ -9,11 +9,12 @@ import { eagerImportsOf, importsOf, resolveImport } from "../tidy/source.ts";
 const root = new URL("../../", import.meta.url);
 
 /** A little above today's number. Each module costs a program that imports the sources about half a millisecond. */
-const maxModules = 255;
+const maxModules = 245;
 
 /** What no call of a Clerk runs. */
 const foreignCode = [
   /^kv\/(?:kv_server\.ts|adapters|connect|http|server|shards)\b/,
+  /^kv\/state\/(?:store|expiries|open_kv\/table|packed\/packed_map)\.ts/,
   /^raft\/(?:backup|storage|testing)\//,
   /^raft\/node\/(?!contracts\/)/,
   /^raft\/rsm\/(?:admin|machine|replicate|service\/server|settings)\//,

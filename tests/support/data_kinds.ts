@@ -5,7 +5,7 @@
  */
 import type { Operation } from "../../kv/operations/mod.ts";
 import type { AsSent } from "./operations.ts";
-import { setMutationOf } from "../../kv/state/open_kv/snapshot.ts";
+import { setMutationOf } from "../../kv/state/open_kv/snapshot_entries.ts";
 
 /** A write that fills a store. */
 export type FillingWrite = Extract<

@@ -23,6 +23,18 @@ export const writeStatuses = { success: 1, checkFailure: 2 } as const;
 /** The status of a successful read. */
 export const readSuccess = 1;
 
+/**
+ * Maximum number of entries that one query may request across all its ranges. This limits the number of keys and CBOR
+ * items in an answer.
+ */
+export const maxQueryEntries = 1000;
+
+/** Maximum number of checks in a write or a query. */
+export const maxChecks = 100;
+
+/** Number of bytes that a `setVersionstampedKey` mutation appends to its key. */
+export const keySuffixBytes = 22;
+
 /** A condition: the key has this version. */
 export interface Check {
   /** The key. */

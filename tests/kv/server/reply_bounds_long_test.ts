@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { mutationTypes } from "../../../kv/state/open_kv/messages.ts";
-import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
+import { setMutationOf } from "../../../kv/state/open_kv/snapshot_entries.ts";
 import { maxKeyBytes, maxPageBytes, maxPageKeys, maxPageLeases } from "../../../kv/limits.ts";
 import { answerShape } from "../../../kv/operations/answers.ts";
 import type { Operation } from "../../../kv/operations/mod.ts";

@@ -3,7 +3,7 @@ import { assert, assertEquals, assertNotEquals } from "@std/assert";
 import { idempotencyReserveBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import type { BareOperation } from "../../../kv/operations/mod.ts";
-import { setMutationOf } from "../../../kv/state/open_kv/snapshot.ts";
+import { setMutationOf } from "../../../kv/state/open_kv/snapshot_entries.ts";
 import type { Outcome } from "../../../kv/state/store.ts";
 import { slow } from "../../support/slow.ts";
 
