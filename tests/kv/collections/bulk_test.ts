@@ -135,9 +135,7 @@ test("a migration names the record that it cannot store", async (users) => {
 
 test("drop frees a full store, also of records that were only imported", async (users, world) => {
   await importRecords(world, 3);
-  for (let size = 2 ** 19, n = 0; size >= 1; size >>= 1) {
-    while (await outcomeOf(world.clerk.put(`${n++}`, "x".repeat(size))) === "ok");
-  }
+  await world.fill();
   await users.drop();
   assertEquals(await users.count(), 0);
 });
