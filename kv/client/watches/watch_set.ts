@@ -18,7 +18,7 @@ import type { KeyChange, WatchReading, WatchSelection } from "../../state/watche
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
-import { allowManyListeners } from "../../../raft/common/async/signals.ts";
+import { offAbort, onAbort } from "../../../raft/common/runtime/abort_listeners.ts";
 
 const thresholds = defineThresholds("kvWatchSet", {
   /**
@@ -126,7 +126,7 @@ export class WatchSet {
     const id = ++this.#lastMemberId;
     const { promise, resolve, reject } = Promise.withResolvers<Changes>();
     const cancel = (): void => this.#cancel(id);
-    signal.addEventListener("abort", cancel);
+    onAbort(signal, cancel);
     this.#members.set(id, { member, resolve, reject, signal, cancel });
     this.#added.set(id, member);
     this.#scheduleSending();
@@ -170,7 +170,7 @@ export class WatchSet {
     const entry = this.#members.get(id);
     if (entry === undefined) return;
     const { member, resolve, signal, cancel } = entry;
-    signal.removeEventListener("abort", cancel);
+    offAbort(signal, cancel);
     this.#members.delete(id);
     this.#added.delete(id);
     resolve({ kind: "changes", changes, index: Math.max(index, member.index), offset, isAll: false });
@@ -227,9 +227,7 @@ export class WatchSet {
   }
 
   #newSeries({ shard, wait }: Member): Series {
-    const stop = new AbortController();
-    allowManyListeners(stop.signal);
-    return { id: this.#options.nextId(), shard, wait, stop, sent: 0, answered: 0 };
+    return { id: this.#options.nextId(), shard, wait, stop: new AbortController(), sent: 0, answered: 0 };
   }
 
   async #poll(series: Series): Promise<void> {

@@ -7,6 +7,7 @@
  * @module
  */
 import type { Clock, Timer } from "../ports/clock.ts";
+import { offAbort, onAbort } from "../runtime/abort_listeners.ts";
 
 /** Does a little work, and charges for it. Returns whether it has more. */
 type Step = () => boolean;
@@ -59,13 +60,13 @@ export class Pacer {
     return new Promise((resolve) => {
       const step = (): boolean => {
         this.#waiting.delete(step);
-        signal?.removeEventListener("abort", step);
+        offAbort(signal, step);
         if (!signal?.aborted) this.charge(cost);
         resolve();
         return false;
       };
       if (signal?.aborted) return resolve();
-      signal?.addEventListener("abort", step);
+      onAbort(signal, step);
       this.run(step);
     });
   }

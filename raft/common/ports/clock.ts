@@ -6,6 +6,7 @@
  * @module
  */
 import { afterEvents, monotonicMs, startTimer } from "../runtime/host_time.ts";
+import { offAbort, onAbort } from "../runtime/abort_listeners.ts";
 
 /** A timer. */
 export interface Timer {
@@ -46,15 +47,15 @@ export interface Clock {
 export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
-    const onAbort = (): void => {
+    const abort = (): void => {
       timer.cancel();
       reject(signal?.reason);
     };
     const timer = clock.after(delayMs, () => {
-      signal?.removeEventListener("abort", onAbort);
+      offAbort(signal, abort);
       resolve();
     });
-    signal?.addEventListener("abort", onAbort, { once: true });
+    onAbort(signal, abort);
   });
 }
 
