@@ -211,3 +211,21 @@ Deno.test("SessionTable: a session that leaves the others less than an eighth of
     assertEquals([...ids, large].filter((id) => table.peek(id) !== undefined), [...expected]);
   }
 });
+
+Deno.test("SessionTable: a result is measured when it comes and goes, however many are kept, and the sum is exact", () => {
+  let measured = 0;
+  const table = new SessionTable<string>((result) => (measured++, result.length));
+  table.open(1, 0);
+  const random = new SeededRandom(1);
+  const count = 600;
+  for (let at = 1; at <= count; at++) {
+    // Commands arrive out of order and repeatedly, and some are lost.
+    const lowest = Math.max(1, at - 200 - at % 7);
+    execute(table, 1, at + random.integer(5), lowest, "x".repeat(at % 11));
+    const session = table.peek(1)!;
+    assertEquals(session.bytes, session.results().map(([, result]) => result).join("").length);
+  }
+  table.find(1, 2 ** 40, 0);
+  assertEquals(table.memoryBytes, tableWithSession().memoryBytes);
+  assert(measured <= 2 * count, `${measured}`);
+});
