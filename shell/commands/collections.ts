@@ -14,6 +14,7 @@ import {
   indexesSuffix,
   parseCatalog,
   parseJson,
+  parseObject,
   type RecordsQuery,
   ShardClerk,
   specOf,
@@ -151,8 +152,9 @@ async function query(context: ShellContext, flags: Flags, name: string, words: r
   do {
     const page = await ask(context, { ...range, cursor, limit: Math.min(left, 1000), reverse: flags.isSet("reverse") });
     if (page?.kind !== "range") throw new CommandFailed(`Cannot query ${JSON.stringify(name)}: its index was removed`);
-    if (isTable) shown.push(...page.entries);
-    else printEntries(context, flags, page.entries);
+    const records = page.entries.map(withIdOfKey);
+    if (isTable) shown.push(...records);
+    else printEntries(context, flags, records);
     left -= page.entries.length;
     cursor = page.cursor;
   } while (cursor !== null && left > 0 && !output.isClosed);
@@ -160,6 +162,13 @@ async function query(context: ShellContext, flags: Flags, name: string, words: r
   if (cursor !== null && left === 0) {
     output.note(`There are more records; to continue, add --cursor c${Buffer.from(cursor).toString("hex")}`);
   }
+}
+
+/** A plain put may store any `id`. As in the library, the key's id counts. */
+function withIdOfKey(entry: RangeEntry): RangeEntry {
+  const id = entry.key.slice(entry.key.lastIndexOf("/") + 1);
+  const record = parseObject(entry.value);
+  return record?.id === undefined || record.id === id ? entry : { ...entry, value: JSON.stringify({ ...record, id }) };
 }
 
 /** Returns the range of the given values in the shortest index that begins with their fields, in any order. */

@@ -93,6 +93,14 @@ slow.test("collections lists indexes and sizes, and queries by fields in pages",
   }
 });
 
+Deno.test("collections shows the id of the key, as the library does", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  await clerk.put("u/4", '{"id":"99","n":1}');
+  assertEquals(await run(clerk, "collections u"), 'u/4\t{"id":"4","n":1}');
+  assertStringIncludes(await run(clerk, "collections u", 0, true), '{"id":"4","n":1}');
+});
+
 Deno.test("an export omits every entry, and no other key", () => {
   const records = Object.fromEntries(awkward.map(({ id, code, tags }) => [id, { email: code, team: code, tags }]));
   const kept = oldExport(records).split("\n").flatMap((line) => portable(JSON.parse(line)));
