@@ -26,6 +26,9 @@ const distinctMembers = fill((n) => `{"${n.toString(36)}":0}`);
 const nested = `{"list":${"[".repeat(5e5)}${"]".repeat(5e5)}}`;
 const manyEntries = (n: number) => ({ a: listOf(44, (at) => at * 1e3 + n), b: listOf(45, (at) => at) });
 const longEntries = (n: number) => ({ a: [`${n}`.padEnd(1_300)], b: listOf(120, (at) => at) });
+const uuid = (n: number): string => `${Math.imul(n, 0x9e3779b1) >>> 0}`.padEnd(36, "f");
+const eight = listOf(8, (n) => by(`f${n}`, "at"));
+const line = (n: number) => ({ at: n, ...Object.fromEntries(listOf(8, (at) => [`f${at}`, uuid(8 * n + at)])) });
 const wide = listOf(116, (n) => by(`f${n}`, "text"));
 
 interface Case {
@@ -88,6 +91,23 @@ const cases: Record<string, Case> = {
   },
   "inserts with two indexes": steps((n) => put(`u/new${n}`, user(n, "new"))),
   "updates of two indexes": steps((n) => put(`u/${n}`, user(n, "new"))),
+  "updates that change no entry": steps((n) => put(`u/${n}`, { ...user(n), seen: 1 })),
+  "deletions with two indexes": steps((n) => remove(`u/${n * 7919 % 50_000}`)),
+  "inserts with eight indexes of random ids": {
+    prepare(driver) {
+      driver.declare("l", ...eight);
+      stored("l", 5_000, line)(driver);
+    },
+    ...steps((n) => put(`l/${uuid(n)}`, line(5_000 + n)), 2_500),
+  },
+  "updates that keep 1,980 entries each": {
+    prepare: stored("x", 30, manyEntries),
+    ...steps((n) => put(`x/${n}`, { ...manyEntries(n), seen: 1 }), 30),
+  },
+  "inserts of 116 escaped values each": {
+    prepare: (driver) => driver.declare("w", ...wide),
+    ...steps((n) => put(`w/${n}`, { text: `${n}`.padEnd(1_300) }), 100),
+  },
   "inserts with 116 indexes": {
     prepare: (driver) => driver.declare("w", ...wide),
     ...steps((n) => put(`w/${n}`, { text: n * 7919 % 1e3 })),

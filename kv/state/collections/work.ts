@@ -69,15 +69,20 @@ export class Work {
     this.#addFor(key, 1 + value.length / 128 + marks / 4);
   }
 
-  /** Counts computing a record's entries, and writing them. */
+  /** Counts computing a record's entries. */
   index(key: string, indexes: readonly Indexer[], entries: readonly (readonly IndexEntry[])[]): void {
     // An index that cannot hold the record may take as long to find that out.
     let units = entries.length < indexes.length ? maxRecordEntries : 0;
     for (let at = 0; at < entries.length; at++) {
       units += (indexes[at] as Indexer).paths.length / 16;
-      for (const entry of entries[at] as IndexEntry[]) units += 3 + entry.key.length / 32;
+      for (const entry of entries[at] as IndexEntry[]) units += 1 + entry.key.length / 64;
     }
     this.#addFor(key, units);
+  }
+
+  /** Counts the entries that a record loses and gains. Those that an update leaves as they are cost nothing here. */
+  changeEntries(key: string, removed: number, added: number): void {
+    this.#addFor(key, 4 * removed + 1.5 * added);
   }
 
   #addFor(key: string, units: number): void {

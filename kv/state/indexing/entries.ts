@@ -84,14 +84,17 @@ export class EntryChanges {
     position = 0,
   ): void {
     const { store } = this.#tables;
-    for (const { key, isUnique } of without(old, next)) {
+    const removed = without(old, next);
+    const added = without(next, old);
+    store.collections.work.changeEntries(records + id, removed.length, added.length);
+    for (const { key, isUnique } of removed) {
       const mayLack = isUnique || !index.isKept;
       if (mayLack && store.entry(key)?.value !== id) continue;
       this.#removed ??= new Set();
       this.#removed.add(key);
       this.bytes -= store.bytesOf(key, id);
     }
-    for (const { key, isUnique } of without(next, old)) {
+    for (const { key, isUnique } of added) {
       this.#added.push({ key, isUnique, index, records, id, position });
     }
   }
@@ -170,10 +173,10 @@ export function settle(
       if (indexes.length > 0 && leases.leaseOf(key) !== 0) return refused("leased", position);
     }
     const old = entriesIn(store, indexes, key, indexed);
-    if (work.isExceeded) return refused("tooMuchWork", position);
     for (let at = 0; at < indexes.length; at++) {
       entries.replace(collection, indexes[at] as Index, id, old?.[at], next?.[at], position);
     }
+    if (work.isExceeded) return refused("tooMuchWork", position);
   }
   const taken = entries.findTaken(nowMs);
   return taken === null ? entries : refused("taken", taken.position, labelOf(taken.index.stored), taken.holder);

@@ -1,0 +1,51 @@
+/** The rule of thumb for the work of a transaction, in docs/modelling.md and docs/limits.md. */
+import { assert, assertEquals } from "@std/assert";
+import { collection, transact } from "../../../kv/collections/mod.ts";
+import { KvServer } from "../../../mod.ts";
+import { slow } from "../../support/slow.ts";
+import { numbers } from "../client/queue/world.ts";
+import { errorOf } from "./shop.ts";
+
+const uuid = (): string => crypto.randomUUID();
+const fields = ["order", "customer", "product", "seller", "depot", "batch", "coupon", "carrier"];
+const indexesOf = (count: number) => Object.fromEntries(fields.slice(0, count).map((one) => [one, [one, "at"]]));
+const lineOf = (count: number) => ({
+  id: uuid(),
+  ...Object.fromEntries(fields.slice(0, count).map((one) => [one, uuid()])),
+  at: Date.now(),
+  quantity: 1,
+});
+
+slow.test("an order of 1,200 lines with eight indexes of UUIDs commits with its stock", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const products = collection(clerk, "shop/products", { unique: { sku: ["sku"] }, indexes: { byName: ["name"] } });
+  const lines = collection(clerk, "shop/lines", { indexes: indexesOf(8) });
+  await lines.sync();
+  const name = "white hanging heart t-light holder";
+  await products.insertMany(numbers(1_200).map((sku) => ({ id: uuid(), sku, name, cents: 50, stock: 9 })));
+  await transact(clerk, () =>
+    Promise.all(
+      numbers(1_200).map(async (sku) => {
+        const { id } = (await products.getBy("sku", sku))!;
+        await products.update(id, (old) => ({ ...old, stock: old.stock - 1 }));
+        await lines.insert(lineOf(8));
+      }),
+    ));
+  assertEquals([await lines.count(), (await products.getBy("sku", 7))?.stock], [1_200, 8]);
+});
+
+slow.test("10,000 new index entries fit, or 5,000 changed ones, and a refusal says how far it got", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const lines = collection(clerk, "shop/lines", { indexes: indexesOf(4) });
+  await lines.sync();
+  const added = await transact(clerk, () => Promise.all(numbers(2_500).map(() => lines.insert(lineOf(4)))));
+  const change = (count: number) =>
+    transact(clerk, () => Promise.all(added.slice(0, count).map(({ id }) => lines.put({ ...lineOf(4), id }))));
+  await change(1_250);
+  const { message } = await errorOf(change(2_500));
+  const fitted = Number(/after (\d+) of its 2500 operations\); split it/.exec(message)?.[1]);
+  assert(fitted >= 1_250, message);
+  await change(fitted);
+});
