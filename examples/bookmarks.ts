@@ -88,10 +88,14 @@ await next.sync({
   },
 });
 
-const renamed = collection(clerk, "app/owners", { schema: typed<{ title: string; checked: number }>() });
 type Either = { name?: string; title?: string; checked: number };
+const renamed = collection(clerk, "app/owners", { schema: typed<Either>() });
+const withTitle = ({ name = "", ...old }: Either) => ({ title: name, ...old });
 
-await renamed.migrate("name-to-title", ({ name = "", ...old }: Either) => ({ title: name, ...old }), {
+await renamed.update("guest", (old) => ({ ...withTitle(old), checked: 1 }));
+console.log((await renamed.list()).records.map((owner) => withTitle(owner).title)); // [ "Ada", "Guest" ]
+
+await renamed.migrate("name-to-title", withTitle, {
   onProgress({ done, total }) {
     console.log(done, total); // 2 2
   },

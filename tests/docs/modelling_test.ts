@@ -1,4 +1,7 @@
-/** The page on modelling data shows `examples/bookmarks.ts`, which `deno task check:types` checks. */
+/**
+ * The page on modelling data shows `examples/bookmarks.ts`, which `deno task check:types` checks. Its block for Zod runs
+ * in `tests/ecosystem/schemas_long_test.ts`.
+ */
 import { assert, assertEquals } from "@std/assert";
 import { slow } from "../support/slow.ts";
 
@@ -7,7 +10,7 @@ const read = (path: string): string => Deno.readTextFileSync(new URL(path, root)
 const program = read("examples/bookmarks.ts");
 
 Deno.test("docs/modelling.md: its blocks are exactly the example", () => {
-  const blocks = [...read("docs/modelling.md").matchAll(/^```.+\n([^]*?)^```/gm)].map(([, code]) => code);
+  const blocks = [...read("docs/modelling.md").matchAll(/^```\w+\n([^]*?)^```/gm)].map(([, code]) => code);
   assertEquals(blocks.join("\n"), program.slice(program.indexOf("import ")));
 });
 

@@ -1,5 +1,6 @@
 /** Collections with the schemas of Zod and Valibot: the real packages beside the packed tarball, on Node and in tsc. */
 import { assertEquals } from "@std/assert";
+import { blocksOf } from "../docs/guide_blocks.ts";
 import { install, writeFiles } from "./install.ts";
 import { Program } from "./program.ts";
 
@@ -109,6 +110,16 @@ Deno.test("collections take the schemas of Zod and Valibot", async (test) => {
   const node = await install(cwd, ["typescript", "valibot", "zod"]);
   const run = (...args: string[]) => new Program([node, "--no-warnings", ...args], cwd).succeeds();
 
+  await test.step("the block of docs/modelling.md prints what its comment says", async () => {
+    const page = Deno.readTextFileSync(new URL("../../docs/modelling.md", import.meta.url));
+    const { text } = blocksOf(page).find(({ isElsewhere }) => isElsewhere)!;
+    const start = `import { KvServer } from "@balsa/balsa";
+      import { collection } from "@balsa/balsa/collections";
+      const server = await KvServer.inMemory();
+      const clerk = server.clerk();`;
+    writeFiles(cwd, { "guide.mts": `${start}\n${text}await server.close({ graceMs: 0 });` });
+    assertEquals((await run("guide.mts")).trim(), /\/\/ (.*)\n$/.exec(text)![1]);
+  });
   for (const [library, schema] of Object.entries(schemas)) {
     const file = `${library}.mts`;
     writeFiles(cwd, { [file]: schema + program });
