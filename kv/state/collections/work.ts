@@ -75,14 +75,14 @@ export class Work {
     let units = entries.length < indexes.length ? maxRecordEntries : 0;
     for (let at = 0; at < entries.length; at++) {
       units += (indexes[at] as Indexer).paths.length / 16;
-      for (const entry of entries[at] as IndexEntry[]) units += 1 + entry.key.length / 64;
+      for (const entry of entries[at] as IndexEntry[]) units += 0.5 + entry.key.length / 96;
     }
     this.#addFor(key, units);
   }
 
-  /** Counts the entries that a record loses and gains. Those that an update leaves as they are cost nothing here. */
-  changeEntries(key: string, removed: number, added: number): void {
-    this.#addFor(key, 4 * removed + 1.5 * added);
+  /** Counts writing or deleting a record's entries. Most updates leave most entries as they are. */
+  changeEntries(key: string, entries: readonly IndexEntry[]): void {
+    for (const entry of entries) this.#addFor(key, 3 + entry.key.length / 96);
   }
 
   #addFor(key: string, units: number): void {

@@ -86,7 +86,7 @@ export class EntryChanges {
     const { store } = this.#tables;
     const removed = without(old, next);
     const added = without(next, old);
-    store.collections.work.changeEntries(records + id, removed.length, added.length);
+    store.collections.work.changeEntries(records + id, [...removed, ...added]);
     for (const { key, isUnique } of removed) {
       const mayLack = isUnique || !index.isKept;
       if (mayLack && store.entry(key)?.value !== id) continue;
