@@ -37,6 +37,17 @@ Deno.test("start: a sole voter answers the first call, although its replay takes
     assertEquals(await server.clerk().get("k"), "30");
   }));
 
+Deno.test("start: a long replay is not repeated, although the log is short", () =>
+  afterKill(1, takeOneSecond, async (cluster, simulation) => {
+    await cluster.start("n1");
+    await simulation.sleep(1_000);
+    cluster.kill("n1");
+    const beganMs = simulation.nowMs;
+    const server = await cluster.start("n1");
+    assertEquals(await server.clerk().get("k"), "30");
+    assertLess(simulation.nowMs - beganMs, 1_000);
+  }));
+
 Deno.test("start: a member of a larger cluster does not wait for a leader", () =>
   afterKill(3, takeOneSecond, async (cluster, simulation) => {
     const beganMs = simulation.nowMs;
