@@ -3,7 +3,6 @@ import { assert, assertEquals } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
 import { type TableAnswer, type TableQuery, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
 import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
-import { setThresholds } from "../../support/thresholds.ts";
 import { until } from "../../support/until.ts";
 import { bytesOf, LocalTable, mutation } from "./store.ts";
 
@@ -22,7 +21,7 @@ class FailingTable extends LocalTable {
   watch(): Promise<Response> {
     const body = watch.encode({ keys: [{ key: "a" }] }) as BodyInit;
     const init = { method: "POST", headers: { authorization: "Bearer abc" }, body };
-    return this.#handle(new Request("http://127.0.0.1/v3/watch", init), { remoteAddr: "one connection" });
+    return this.#handle(new Request("http://127.0.0.1/v3/watch", init), { remoteAddr: { port: 1 } });
   }
 
   untilPolled(): Promise<void> {
@@ -32,20 +31,17 @@ class FailingTable extends LocalTable {
 }
 
 for (const [reason, status] of [["forbidden", 403], ["invalid", 422], ["closed", 503]] as const) {
-  for (const [state, pollsUntilIdle] of [["a busy", 100], ["an idle", 1]] as const) {
-    Deno.test(`KV Connect: "${reason}" ends ${state} watch, and opening it again gives status ${status}`, async () => {
-      using _thresholds = setThresholds({ "connectGateway.pollsUntilIdle": pollsUntilIdle });
-      const table = new FailingTable();
-      const reader = (await table.watch()).body!.getReader();
-      await reader.read();
-      const next = reader.read();
-      await table.untilPolled();
-      table.failure = reason;
-      assert((await next).done);
-      const refused = await table.watch();
-      assertEquals([refused.status, await refused.text()], [status, `injected ${reason}`]);
-    });
-  }
+  Deno.test(`KV Connect: "${reason}" ends a watch, and opening it again gives status ${status}`, async () => {
+    const table = new FailingTable();
+    const reader = (await table.watch()).body!.getReader();
+    await reader.read();
+    const next = reader.read();
+    await table.untilPolled();
+    table.failure = reason;
+    assert((await next).done);
+    const refused = await table.watch();
+    assertEquals([refused.status, await refused.text()], [status, `injected ${reason}`]);
+  });
 }
 
 Deno.test("KV Connect: refused watches do not count towards their connection's limit", async () => {
@@ -73,16 +69,13 @@ for (const reason of ["timeout", "overloaded"] as const) {
   });
 }
 
-for (const [state, pollsUntilIdle] of [["a busy", 100], ["an idle", 1]] as const) {
-  Deno.test(`KV Connect: ${state} watch that is cancelled does not wait for another poll`, async () => {
-    using _thresholds = setThresholds({ "connectGateway.pollsUntilIdle": pollsUntilIdle });
-    const table = new FailingTable();
-    const reader = (await table.watch()).body!.getReader();
-    await reader.read();
-    void reader.read();
-    await table.untilPolled();
-    const { reads } = table;
-    await reader.cancel();
-    assertEquals(table.reads, reads);
-  });
-}
+Deno.test("KV Connect: a watch that is cancelled does not wait for another poll", async () => {
+  const table = new FailingTable();
+  const reader = (await table.watch()).body!.getReader();
+  await reader.read();
+  void reader.read();
+  await table.untilPolled();
+  const { reads } = table;
+  await reader.cancel();
+  assertEquals(table.reads, reads);
+});

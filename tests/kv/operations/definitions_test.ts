@@ -180,7 +180,8 @@ function sampleQueries() {
   const random = new SeededRandom("queries");
   return queries.definitions.map(definitionOf).map((definition) => {
     // Random ranges may exceed their joint limit.
-    if (definition.kind === "connect") return { ...definition, query: { kind: "connect", ranges: [], unless: [] } };
+    const { kind } = definition;
+    if (kind.startsWith("connect")) return { ...definition, query: { kind, ranges: [], unless: [] } };
     // A random list of keys may be empty.
     const drawn = Array.from({ length: 8 }, () => itemFrom(queries, randomBytesOf(definition, random)));
     return { ...definition, query: drawn.find((query) => queries.keysOf(query).length > 0) ?? drawn[0] };

@@ -90,3 +90,14 @@ export function connectQuery(client: Client): Promise<void> {
     checkTable(client, values.map(({ key, value }) => ({ key, data: value })));
   });
 }
+
+/** Tests the long poll `connectWatch`. No key has the version that it names, so it must be answered with the keys. */
+export function connectWatch(client: Client): Promise<void> {
+  const ranges = [rangeOf(client, "m", 1_000)];
+  const unless = [{ key: prefixOf(client), version: -1 }];
+  client.args.needsAllKeys();
+  return client.call(() => client.service.wait({ kind: "connectWatch", ranges, unless }, { waitMs: 100 }), (found) => {
+    const keys = expectAnswer("connect", found).ranges[0]?.values.map(({ key }) => key);
+    expectSame(keys, [...client.model.table.keys()].sort(), "the list of the table's keys");
+  });
+}

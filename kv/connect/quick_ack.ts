@@ -1,0 +1,51 @@
+/**
+ * Makes TCP acknowledge the first part of a large request at once.
+ *
+ * Deno's client sends a body of over a kilobyte in parts, and Nagle's algorithm holds the second back until the first
+ * is acknowledged. A server that has nothing to send does that only after 40 ms. Deno offers neither the socket option
+ * against this nor a request's socket, so this module asks the C library for both.
+ *
+ * @module
+ */
+
+/** A body with at most this many bytes is sent in one part. */
+const maxSinglePartBytes = 1_000;
+
+/** The search for a socket ends at this file descriptor. Linux assigns the lowest free one. */
+const maxDescriptor = 1_024;
+
+/** IPPROTO_TCP and TCP_QUICKACK. */
+const tcpLevel = 6;
+const quickAckOption = 12;
+
+const functions = {
+  getpeername: { parameters: ["i32", "buffer", "buffer"], result: "i32" },
+  setsockopt: { parameters: ["i32", "i32", "i32", "buffer", "u32"], result: "i32" },
+} as const;
+
+let library: Deno.DynamicLibrary<typeof functions> | null | undefined;
+
+/** Call it before reading the body. It does nothing unless this is Deno on Linux, with the permission for FFI. */
+export function acknowledgeFirstPart(request: Request, peerPort: number | undefined): void {
+  if (peerPort === undefined || Number(request.headers.get("content-length")) <= maxSinglePartBytes) return;
+  if (library === undefined) library = openLibrary();
+  if (library === null) return;
+  // An address begins with its family and its port, for IPv4 and IPv6 alike.
+  const address = new DataView(new ArrayBuffer(4));
+  const length = new Uint32Array(1);
+  for (let descriptor = 0; descriptor < maxDescriptor; descriptor++) {
+    address.setUint32(0, 0);
+    library.symbols.getpeername(descriptor, address, length.fill(address.byteLength));
+    if (address.getUint16(2) !== peerPort) continue;
+    if (library.symbols.setsockopt(descriptor, tcpLevel, quickAckOption, Int32Array.of(1), 4) === 0) return;
+  }
+}
+
+function openLibrary(): Deno.DynamicLibrary<typeof functions> | null {
+  if (globalThis.Deno?.build.os !== "linux") return null;
+  try {
+    return Deno.permissions.querySync({ name: "ffi" }).state === "granted" ? Deno.dlopen("libc.so.6", functions) : null;
+  } catch {
+    return null; // This system has another C library.
+  }
+}

@@ -1,0 +1,93 @@
+/**
+ * Holds the long polls that wait for a lock, or for a key of `Deno.openKv`. A lock's waiter is identified by its
+ * *ticket*, the number that it got when it joined the lock's queue.
+ *
+ * @module
+ */
+import { maxWaitingGrants, maxWaitingWatches } from "../limits.ts";
+import { answerShape, type KvAnswer } from "../operations/answers.ts";
+import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
+import type { Clock } from "../../raft/common/ports/clock.ts";
+import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
+import { byteCost, type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
+
+/** Holds `lockGrant` and `connectWatch` queries, and delegates all other queries to `others`. */
+export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
+  readonly #state: ReadableState;
+  readonly #grants: KeyedPolls<number>;
+  readonly #tableWatches: KeyedPolls<string>;
+  readonly #others: Waiting<KvQuery, KvAnswer>;
+
+  constructor(state: ReadableState, clock: Clock, others: Waiting<KvQuery, KvAnswer>) {
+    this.#state = state;
+    this.#grants = new KeyedPolls(clock, () => maxWaitingGrants);
+    this.#tableWatches = new KeyedPolls(clock, () => maxWaitingWatches);
+    this.#others = others;
+    this.restored();
+  }
+
+  /** Call it when the tables have been replaced. */
+  restored(): void {
+    this.#state.locks.onGranted = (ticket) => this.#grants.wakeKey(ticket);
+    this.#state.table.onChanged = (key) => this.#tableWatches.wakeKey(key);
+    this.#grants.wakeAll();
+    this.#tableWatches.wakeAll();
+  }
+
+  /**
+   * See {@link Waiting}. A replica applies only committed grants, so it is safe even for a lagging replica to report a
+   * grant. But it would report an older value of the table as a change, so those are left to {@link wait}.
+   */
+  check(query: KvQuery): KvAnswer | null {
+    if (query.kind !== "lockGrant") return this.#others.check(query);
+    const answer = answerOf(this.#state, query);
+    return "token" in answer && answer.token !== 0 ? answer : null;
+  }
+
+  /** See {@link Waiting}. */
+  wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
+    const answer = (isClosing: boolean): number => {
+      const found = isClosing ? null : answerOf(this.#state, query);
+      waiter.answer(found);
+      return 1 + byteCost * ((found && answerShape.bytesOf?.(found)) ?? 0);
+    };
+    if (query.kind === "lockGrant") return this.#grants.holdFor([query.ticket], { ...waiter, answer });
+    if (query.kind !== "connectWatch") return this.#others.wait(query, waiter);
+    if (this.#state.table.holdsAll(query.unless)) {
+      return this.#tableWatches.holdFor(query.unless.map(({ key }) => key), { ...waiter, answer });
+    }
+    answer(false);
+    return true;
+  }
+
+  /** See {@link Waiting}. */
+  close(): void {
+    this.#grants.close();
+    this.#tableWatches.close();
+    this.#others.close();
+  }
+}
+
+/** Long polls that are woken by key. */
+class KeyedPolls<Key> extends LongPolls {
+  /** No set is empty. */
+  readonly #byKey = new Map<Key, Set<LongPoll>>();
+
+  /** Holds a poll until one of its keys is woken. Returns false if there are too many. */
+  holdFor(keys: readonly Key[], unheld: LongPoll): boolean {
+    const release = (): void => {
+      for (const key of keys) {
+        const polls = this.#byKey.get(key);
+        if (polls?.delete(poll) && polls.size === 0) this.#byKey.delete(key);
+      }
+    };
+    const poll = { ...unheld, release };
+    if (!this.hold(poll)) return false;
+    for (const key of keys) this.#byKey.set(key, (this.#byKey.get(key) ?? new Set<LongPoll>()).add(poll));
+    return true;
+  }
+
+  wakeKey(key: Key): void {
+    if (this.size > 0) this.#byKey.get(key)?.forEach((poll) => this.wake(poll));
+  }
+}
