@@ -42,6 +42,7 @@ import { steady, steadyBulk, steadyMap, steadyRecovery, steadySingle, steadyTabl
 import { tls } from "./sections/tls.ts";
 import { idleWatches, watches } from "./sections/watches.ts";
 import { web } from "./sections/web.ts";
+import { wide } from "./sections/wide.ts";
 import { type BenchArguments, benchArguments, type Sizes, usage } from "./sizes.ts";
 
 const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = {
@@ -65,6 +66,7 @@ const sections: Readonly<Record<string, (sizes: Sizes) => Promise<Findings>>> = 
   "web": web,
   "embedded": embedded,
   "collections": collections,
+  "wide": wide,
   "short-programs": shortPrograms,
   "expiry": expiry,
   "steady-expiry": steadyExpiry,

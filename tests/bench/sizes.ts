@@ -36,6 +36,10 @@ export interface Sizes {
   readonly trials: number;
   /** The letters of the mixes that the part "mixes" runs. */
   readonly mixes: readonly string[];
+  /** The groups and rows that the part "wide" runs. An empty list selects all. */
+  readonly rows: readonly string[];
+  /** The factor on the amounts of data in the part "wide". */
+  readonly scale: number;
 }
 
 const mixLetters = allMixes.map((mix) => mix.letter);
@@ -56,6 +60,8 @@ export const defaultSizes: Sizes = {
   shardedMebibytes: 1024,
   trials: 30,
   mixes: mixLetters,
+  rows: [],
+  scale: 1,
 };
 
 /** The sizes for a smoke test, which takes under a minute and gives rough results. */
@@ -74,6 +80,8 @@ export const quickSizes: Sizes = {
   shardedMebibytes: 16,
   trials: 2,
   mixes: mixLetters,
+  rows: [],
+  scale: 0.05,
 };
 
 /** The sizes for a comparison with other systems. A trial takes minutes. Half of the trials run in reverse order. */
@@ -99,6 +107,7 @@ and also run RELEASE if it is set. The "steady" parts take --value-bytes N, and 
 The part "short-programs" runs each program --trials times, and two of them also on RUNTIME.
 The part "queue" fills a queue with five jobs for each of --keys. Its BullMQ needs Valkey, and Node 24 or later.
 The part "collections" stores up to ten records for each of --keys. KVDEX may name the URL of a local kvdex.
+The part "wide" takes --rows GROUP,GROUP.ROW… and --scale N, and runs its clients and embedded nodes on RUNTIME.
 With DENO_TOKIO_EVENT_INTERVAL=61, nodes poll their sockets as Deno does by default.`;
 
 /** The parsed command line. */
@@ -129,12 +138,13 @@ const sizeOptions = [
   "text-mebibytes",
   "sharded-mebibytes",
   "trials",
+  "scale",
 ] as const;
 
 /** Parses the command line. Throws if it is invalid. */
 export function benchArguments(args: readonly string[]): BenchArguments {
   const line = new CommandLine(args, {
-    options: [...sizeOptions, "members", "mixes", "only", "against", "json", "html", "chart"],
+    options: [...sizeOptions, "members", "mixes", "rows", "only", "against", "json", "html", "chart"],
     switches: ["quick"],
   });
   const [only, against, chart] = [line.string("only"), line.string("against"), line.string("chart")];
@@ -171,6 +181,8 @@ export function benchArguments(args: readonly string[]): BenchArguments {
       shardedMebibytes: size("sharded-mebibytes", base.shardedMebibytes),
       trials: size("trials", base.trials),
       mixes: line.string("mixes")?.split(",").map(readMix) ?? base.mixes,
+      rows: line.string("rows")?.split(",") ?? base.rows,
+      scale: size("scale", base.scale),
     },
     only: only?.split(",") ?? [],
     against: against === undefined ? null : readPeers(against),

@@ -22,9 +22,11 @@ export const valkeyAdvice =
 /** The flags with which Redis and Valkey listen on loopback, and sync each write before they reply. */
 export const durableFlags = ["--bind", "127.0.0.1", "--appendonly", "yes", "--appendfsync", "always", "--save", ""];
 
-/** Installs ioredis in `directory`. */
-export async function installIoredis(directory: string): Promise<void> {
-  await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@5"]);
+export const bullMqPackage = "bullmq@6.9";
+
+/** Installs ioredis in `directory`, and any other packages. */
+export async function installIoredis(directory: string, ...others: string[]): Promise<void> {
+  await outputOf("npm", ["install", "--prefer-offline", "--no-audit", "--prefix", directory, "ioredis@5", ...others]);
 }
 
 const serverPrefix = "server-";

@@ -15,14 +15,17 @@ export interface ValkeySettings {
 }
 
 /** The part of ioredis that is used here. */
-interface Connection {
+export interface Connection {
+  call(command: string, ...args: (string | number)[]): Promise<unknown>;
+  multi(commands: string[][]): { exec(): Promise<unknown> };
+  subscribe(...channels: string[]): Promise<unknown>;
   mget(keys: string[]): Promise<unknown>;
   zrangebylex(key: string, ...range: (string | number)[]): Promise<string[]>;
   get(key: string): Promise<unknown>;
   pipeline(commands: string[][]): { exec(): Promise<[error: Error | null, reply: unknown][]> };
   config(action: "set", name: string, value: string): Promise<unknown>;
   psubscribe(pattern: string): Promise<unknown>;
-  on(event: "pmessage", listener: () => void): void;
+  on(event: "message" | "pmessage", listener: () => void): void;
   disconnect(): void;
 }
 

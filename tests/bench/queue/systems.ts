@@ -7,7 +7,7 @@ import { fileURLToPath } from "node:url";
 import { Subprocess } from "../../support/subprocess.ts";
 import { LoadedCluster } from "../load.ts";
 import { missingPackages, outputOf, PeerProcesses } from "../peers/processes.ts";
-import { startValkey, valkeyAdvice, valkeyPackages } from "../peers/valkey.ts";
+import { bullMqPackage, installIoredis, startValkey, valkeyAdvice, valkeyPackages } from "../peers/valkey.ts";
 import type { Load, Workloads } from "./workloads.ts";
 
 const programs = {
@@ -68,15 +68,7 @@ export async function startBullMq(stack: AsyncDisposableStack): Promise<QueueCli
   }
   const processes = stack.use(await PeerProcesses.create());
   const { directory } = processes;
-  await outputOf("npm", [
-    "install",
-    "--prefer-offline",
-    "--no-audit",
-    "--prefix",
-    directory,
-    "bullmq@6.9",
-    "ioredis@5",
-  ]);
+  await installIoredis(directory, bullMqPackage);
   const start = async (name: string, replicas: number): Promise<QueueClient> => {
     const port = await startValkey(processes, replicas);
     return stack.use(new QueueClient(name, ["node", programs.bullMq, directory, `${port}`]));
