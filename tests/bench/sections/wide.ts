@@ -12,7 +12,8 @@ import { showStep } from "../progress.ts";
 import { type Findings, shownRange } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 import { groups, selectRows } from "../wide/groups.ts";
-import { Lacking, type Message, type Outcome, type Reply, type Settings } from "../wide/host.ts";
+import type { Message, Outcome, Reply, Settings } from "../wide/host.ts";
+import { Lacking } from "../wide/row.ts";
 import { type ServerName, Servers } from "../wide/servers.ts";
 
 /** With more, a whole run would take too long. */

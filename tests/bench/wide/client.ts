@@ -6,7 +6,8 @@
 import process from "node:process";
 import { inTurns } from "../measure.ts";
 import { groups } from "./groups.ts";
-import { Lacking, send, settings } from "./host.ts";
+import { send, settings } from "./host.ts";
+import { Lacking } from "./row.ts";
 
 const { group, rows, trials, turnSeconds } = settings();
 for (const [row, [, open]] of Object.entries(groups[group] ?? {})) {

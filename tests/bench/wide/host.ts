@@ -10,7 +10,7 @@ import process from "node:process";
 import { createInterface } from "node:readline";
 import { Clerk, KvServer } from "../../../mod.ts";
 import { connectValkey } from "../peers/valkey_client.ts";
-import { type Both, lazy } from "./row.ts";
+import { type Both, Lacking, lazy } from "./row.ts";
 import type { ServerName, Started } from "./servers.ts";
 
 /** The argument of the process, as JSON. */
@@ -26,9 +26,6 @@ export interface Settings {
 export type Outcome = { readonly row: string } & ({ readonly us: Both<number[]> } | { readonly lacks: string });
 export type Message = { readonly start: ServerName } | Outcome;
 export type Reply = { readonly started: unknown } | { readonly lacks: string };
-
-/** Skips a row. The message names what is missing. */
-export class Lacking extends Error {}
 
 export const settings: () => Settings = lazy(() => JSON.parse(process.argv[2] ?? ""));
 

@@ -19,6 +19,9 @@ export type Row = readonly [peer: string, open: (cleanup: AsyncDisposableStack) 
 /** Rows by name. They share a process and its servers. */
 export type Group = Readonly<Record<string, Row>>;
 
+/** Skips a row. The message names what is missing. */
+export class Lacking extends Error {}
+
 /** `at` counts the calls of a side. */
 export type Call = (at: number) => unknown;
 

@@ -15,9 +15,8 @@ import { LoadedCluster } from "../load.ts";
 import { EtcdCluster, etcdServer } from "../peers/etcd.ts";
 import { missingPackages, type Packages, PeerProcesses } from "../peers/processes.ts";
 import { bullMqPackage, installIoredis, startValkey, valkeyPackages } from "../peers/valkey.ts";
-import { Lacking } from "./host.ts";
 import { startApp } from "./program.ts";
-import { keyOf, lazy, pool, text } from "./row.ts";
+import { keyOf, Lacking, lazy, pool, text } from "./row.ts";
 
 /** A group's servers, which are started on demand and stopped together. */
 export class Servers implements AsyncDisposable {
