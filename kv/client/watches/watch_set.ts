@@ -5,7 +5,7 @@
  * A watch is a member from when its consumer asks for changes until it gets some, so a slow consumer delays no other
  * watch. A watch that the set cannot serve is *handed back*: it gets its position without changes, and then sends one
  * poll of its own, which reports the error, tries other servers or follows a shard. Only a refusal of the access
- * token fails the members directly.
+ * token fails the members directly. Watches of the same keys that join together at the same position share a member.
  *
  * @module
  */
@@ -15,10 +15,9 @@ import { clerkWatchWaitMs, maxWatchSetEdits } from "../../limits.ts";
 import type { KvAnswer, WatchSetAnswer } from "../../operations/answers.ts";
 import type { KvQuery } from "../../operations/queries.ts";
 import type { KeyChange, WatchReading, WatchSelection } from "../../state/watches.ts";
-import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
+import { type Clock, type Timer, yieldToEvents } from "../../../raft/common/ports/clock.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import type { ServiceWaitOptions } from "../../../raft/rsm/service/client/contracts/options.ts";
-import { offAbort, onAbort } from "../../../raft/common/runtime/abort_listeners.ts";
 
 const thresholds = defineThresholds("kvWatchSet", {
   /**
@@ -43,7 +42,7 @@ const routeCheckMs = 1_000;
 /** Sends a long poll. */
 export type Wait = (query: KvQuery, options: ServiceWaitOptions) => Promise<KvAnswer>;
 
-/** A watch that waits in a set. */
+/** What one or more watches wait for in a set. */
 export interface Member extends WatchSelection {
   readonly shard: number;
   readonly wait: Wait;
@@ -55,13 +54,17 @@ export interface Member extends WatchSelection {
 
 type Changes = Extract<WatchReading, { readonly kind: "changes" }>;
 
-/** A member's pending {@link WatchSet.join}. */
-interface Entry {
-  readonly member: Member;
+/** A watch that waits in a set. The set calls one of its functions, once. */
+export interface Waiter {
   readonly resolve: (reading: Changes) => void;
   readonly reject: (error: ClerkError) => void;
-  readonly signal: AbortSignal;
-  readonly cancel: () => void;
+}
+
+/** A member and its watches, of which there is at least one. */
+export interface Entry {
+  readonly id: number;
+  readonly member: Member;
+  readonly waiters: Set<Waiter>;
 }
 
 interface WatchSetOptions {
@@ -90,6 +93,8 @@ export class WatchSet {
   readonly #options: WatchSetOptions;
   readonly #members = new Map<number, Entry>();
   #lastMemberId = 0;
+  /** The entry that was last created for each key, until the next poll. Only these can be shared. */
+  readonly #latest = new Map<string, Entry>();
   /** The edits that have not been sent. */
   readonly #added = new Map<number, Member>();
   #removed: { readonly id: number }[] = [];
@@ -117,20 +122,30 @@ export class WatchSet {
     return isWorthwhile && this.clock.monotonicMs() >= this.#disabledUntilMs;
   }
 
-  /** Resolves when the member has changes, or is handed back, as by aborting `signal`. May reject with "forbidden". */
-  join(member: Member, signal: AbortSignal): Promise<Changes> {
+  /** Resolves `waiter` when the member has changes, or is handed back. May reject it with "forbidden". */
+  join(member: Member, waiter: Waiter): Entry {
+    const latest = this.#latest.get(member.key);
+    if (latest !== undefined && this.#added.has(latest.id) && areEqual(latest.member, member)) {
+      latest.waiters.add(waiter);
+      return latest;
+    }
     if (this.#members.size === 0) {
       this.#expectAnswer();
       this.#checkRoutes();
     }
-    const id = ++this.#lastMemberId;
-    const { promise, resolve, reject } = Promise.withResolvers<Changes>();
-    const cancel = (): void => this.#cancel(id);
-    onAbort(signal, cancel);
-    this.#members.set(id, { member, resolve, reject, signal, cancel });
-    this.#added.set(id, member);
+    const entry = { id: ++this.#lastMemberId, member, waiters: new Set<Waiter>().add(waiter) };
+    this.#members.set(entry.id, entry);
+    this.#latest.set(member.key, entry);
+    this.#added.set(entry.id, member);
     this.#scheduleSending();
-    return promise;
+    return entry;
+  }
+
+  /** Hands a watch back. */
+  leave({ id, member, waiters }: Entry, waiter: Waiter): void {
+    if (waiters.size === 1) return this.#cancel(id);
+    waiters.delete(waiter);
+    waiter.resolve(readingOf([], member.index, 0));
   }
 
   /** Hands back all members, and accepts none for `forMs` milliseconds. */
@@ -146,8 +161,9 @@ export class WatchSet {
     this.#sendTimer?.cancel();
     // While this timer is set, no poll is scheduled. The last member cancels it.
     this.#sendTimer = this.clock.after(0, () => this.#fail(error));
-    for (const [id, { reject }] of this.#members.entries().take(maxWatchSetEdits)) {
-      reject(error);
+    for (const { id, waiters } of this.#members.values().take(maxWatchSetEdits)) {
+      for (const waiter of waiters) waiter.reject(error);
+      waiters.clear();
       this.#settle(id);
     }
   }
@@ -169,12 +185,16 @@ export class WatchSet {
   #settle(id: number, changes: readonly KeyChange[] = [], index = 0, offset = 0): void {
     const entry = this.#members.get(id);
     if (entry === undefined) return;
-    const { member, resolve, signal, cancel } = entry;
-    offAbort(signal, cancel);
+    const { member, waiters } = entry;
     this.#members.delete(id);
     this.#added.delete(id);
-    resolve({ kind: "changes", changes, index: Math.max(index, member.index), offset, isAll: false });
+    const reading = readingOf(changes, Math.max(index, member.index), offset);
+    const needsCopies = waiters.size > 1 && changes.some(({ value }) => typeof value !== "string");
+    for (const waiter of waiters) {
+      waiter.resolve(needsCopies ? { ...reading, changes: changes.map(withOwnBytes) } : reading);
+    }
     if (this.#members.size > 0) return;
+    this.#latest.clear();
     this.#endSeries();
     this.#routeTimer?.cancel();
     this.#sendTimer?.cancel();
@@ -217,8 +237,9 @@ export class WatchSet {
 
   /** Waits for the next turn of the event loop, by when prompt consumers have joined again. */
   #scheduleSending(): void {
-    this.#sendTimer ??= this.clock.after(0, () => {
+    this.#sendTimer ??= yieldToEvents(this.clock, () => {
       this.#sendTimer = null;
+      this.#latest.clear();
       const [first] = this.#added.values();
       this.#series ??= this.#newSeries(this.#stayingMember ?? first as Member);
       const series = this.#series;
@@ -272,4 +293,18 @@ export class WatchSet {
       if (member.addedBy <= sequence) member.index = Math.max(member.index, indexes.get(member.shard) ?? 0);
     }
   }
+}
+
+function areEqual(a: Member, b: Member): boolean {
+  return a.index === b.index && a.shard === b.shard && a.isPrefix === b.isPrefix && a.reportsExpiry === b.reportsExpiry;
+}
+
+function readingOf(changes: readonly KeyChange[], index: number, offset: number): Changes {
+  return { kind: "changes", changes, index, offset, isAll: false };
+}
+
+/** A consumer may modify the bytes that it gets. */
+function withOwnBytes(change: KeyChange): KeyChange {
+  const { value } = change;
+  return typeof value === "string" ? change : { ...change, value: value.slice() };
 }

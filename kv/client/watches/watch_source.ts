@@ -31,7 +31,9 @@ export class StoreWatchSource implements WatchSource {
   }
 
   ask(from: WatchPosition, waitMs: number, signal: AbortSignal): Promise<WatchReading> {
-    return this.#timed(waitMs, this.#poller.ask(from, waitMs, signal));
+    const reading = this.#poller.ask(from, waitMs, signal);
+    // A set has its own deadline.
+    return this.#poller.progress === null ? this.#timed(waitMs, reading) : reading;
   }
 
   readAll(signal: AbortSignal): Promise<WatchedState> {

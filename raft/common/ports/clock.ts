@@ -60,9 +60,11 @@ export function sleep(clock: Clock, delayMs: number, signal?: AbortSignal): Prom
 }
 
 /** Calls `callback` as soon as the event loop has run. */
-export function yieldToEvents(clock: Clock, callback: () => void): void {
-  if (clock.afterEvents === undefined) clock.after(0, callback);
-  else clock.afterEvents(callback);
+export function yieldToEvents(clock: Clock, callback: () => void): Timer {
+  if (clock.afterEvents === undefined) return clock.after(0, callback);
+  let isCancelled = false;
+  clock.afterEvents(() => isCancelled || callback());
+  return { cancel: () => void (isCancelled = true) };
 }
 
 /** The maximum delay of `setTimeout`, in milliseconds. A timer with a longer delay fires immediately. */

@@ -1,8 +1,9 @@
 /** How a client's watch set treats a server that loses it. */
-import { assertEquals } from "@std/assert";
+import { assertEquals, assertNotStrictEquals } from "@std/assert";
 import { WatchSet } from "../../../../kv/client/watches/watch_set.ts";
 import type { KvAnswer } from "../../../../kv/operations/answers.ts";
-import { test } from "./watch_set_cluster.ts";
+import { ManualClock } from "../../../support/manual_clock.ts";
+import { heldAt, nextValue, started, test, watcherOf } from "./watch_set_cluster.ts";
 
 test("watches poll alone if a server drops every set, but not if it only loses some", async (cluster) => {
   const { clock } = cluster.platform();
@@ -16,9 +17,42 @@ test("watches poll alone if a server drops every set, but not if it only loses s
     };
     const set = new WatchSet({ clock, nextId: () => polls, isReassigned: null });
     const member = { key: "a", isPrefix: false, shard: 0, index: 1, addedBy: Infinity };
-    await set.join({ ...member, wait }, new AbortController().signal);
+    await new Promise((resolve, reject) => set.join({ ...member, wait }, { resolve, reject }));
     return polls;
   };
   assertEquals(await countPolls(() => false), 3);
   assertEquals(await countPolls((poll) => poll % 3 === 0), 20);
+});
+
+test("equal watches wait as one, but each ends alone and gets its own bytes", async (cluster, simulation) => {
+  const watcher = watcherOf(cluster);
+  await watcher.put("a", "old");
+  const watches = await started(watcher, Array(20).fill("a"));
+  const fromIndex = await watches[0]!.started;
+  const earlier = watcher.watch({ key: "a" }, { fromIndex: fromIndex - 1 });
+  const wider = watcher.watch({ prefix: "a" }, { fromIndex });
+  const [first, ...values] = watches.map(nextValue);
+  const others = [earlier, wider].map(nextValue);
+  await simulation.sleep(100);
+  assertEquals(heldAt(cluster), 2);
+  await watches[0]!.return();
+  await watcher.put("ab", "longer");
+  await watcher.put("a", Uint8Array.of(1));
+  assertEquals(await Promise.all([first, ...others]), [false, "old", "longer"]);
+  assertEquals(await Promise.all(values), Array(19).fill(Uint8Array.of(1)));
+  assertNotStrictEquals(await values[0], await values[1]);
+});
+
+Deno.test("watch set: a watch joins again without waiting for a timer, which takes a millisecond or more", () => {
+  const callbacks: (() => void)[] = [];
+  const set = new WatchSet({
+    clock: Object.assign(new ManualClock(), { afterEvents: (callback: () => void) => void callbacks.push(callback) }),
+    nextId: () => 1,
+    isReassigned: null,
+  });
+  let polls = 0;
+  const wait = (): Promise<KvAnswer> => new Promise(() => polls++);
+  set.join({ key: "a", isPrefix: false, shard: 0, index: 1, addedBy: Infinity, wait }, Promise.withResolvers());
+  for (const callback of callbacks) callback();
+  assertEquals(polls, 1);
 });
