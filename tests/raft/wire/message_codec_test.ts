@@ -3,7 +3,14 @@ import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/ass
 import { crc32 } from "node:zlib";
 import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { decodeMessage, encodeMessage, encodeMessageFrame, withOwnBytes } from "../../../raft/wire/message_codec.ts";
+import { joined } from "../../../raft/wire/frame.ts";
+import {
+  decodeMessage,
+  encodeMessage,
+  encodeMessageChunks,
+  encodeMessageFrame,
+  withOwnBytes,
+} from "../../../raft/wire/message_codec.ts";
 import { mutate } from "../common/encoding/random_values.ts";
 import { itemOf, withChecksum } from "./checked_item.ts";
 import { sampleMessages } from "./sample_messages.ts";
@@ -51,6 +58,18 @@ Deno.test("message codec: decoded commands share the frame's buffer instead of b
   const message = decodeMessage(item);
   assert(message?.type === "AppendEntries" && message.entries[0]?.kind === "command");
   assertStrictEquals(message.entries[0].data.buffer, item.buffer);
+});
+
+Deno.test("message codec: the chunks of a message are its frame, and share the memory of long commands", () => {
+  const commands = [100_000, 10, 5_000].map((length) => Uint8Array.from({ length }, (_, at) => at));
+  const entries = commands.map((data, at) =>
+    ({ kind: "command", index: 1 + at, term: 1, clusterTimeMs: 9, elapsedMs: at, data }) as const
+  );
+  const fields = { from: "n1", to: "n2", term: 1, leaderCommit: 0, readRound: 0, usesLease: false };
+  const message = { type: "AppendEntries", ...fields, prevLog: { index: 0, term: 0 }, entries } as const;
+  const chunks = encodeMessageChunks(message);
+  assertEquals(commands.map((data) => chunks.includes(data)), [true, false, true]);
+  assertEquals(joined(chunks), encodeMessageFrame(message));
 });
 
 Deno.test("message codec: a message copied by withOwnBytes stays intact when the original buffer is overwritten", () => {

@@ -15,7 +15,7 @@ import {
   numberOfPing,
   PartAssembler,
 } from "../../../raft/wire/frame.ts";
-import { decodeMessage, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
+import { decodeMessage, encodeMessageChunks, encodeMessageFrame } from "../../../raft/wire/message_codec.ts";
 import { Outbox } from "../../../raft/wire/outbox.ts";
 import { ManualClock } from "../../support/manual_clock.ts";
 import { slow } from "../../support/slow.ts";
@@ -53,7 +53,7 @@ class Link {
   }
 
   send(message: PeerMessage): void {
-    this.outbox.send(message, encodeMessageFrame(message));
+    this.outbox.send(message, encodeMessageChunks(message));
   }
 
   async pass(durationMs: number): Promise<void> {
@@ -215,7 +215,7 @@ Deno.test("outbox: on a high-latency link, a heartbeat during a snapshot transfe
     if (isPart(item)) parts++;
   });
   const outbox = new Outbox(write, clock);
-  const send = (message: PeerMessage): void => outbox.send(message, encodeMessageFrame(message));
+  const send = (message: PeerMessage): void => outbox.send(message, encodeMessageChunks(message));
   const heartbeat = { ...append(8, 0), prevLog: { index: 0, term: 0 } };
   let released = 0;
   clock.advanceNow(roundTripMs);
@@ -260,7 +260,7 @@ Deno.test("outbox: the latency is first measured ahead of the first long message
   const record = framed((item) => frames.push(numberOfPing(item) === null ? "message" : "ping"));
   const outbox = new Outbox(record, new ManualClock());
   for (const message of [append(2, 0), append(2, 1_000), append(3, 1_000)]) {
-    outbox.send(message, encodeMessageFrame(message));
+    outbox.send(message, encodeMessageChunks(message));
   }
   assertEquals(frames, ["message", "ping", "message", "message"]);
 });
