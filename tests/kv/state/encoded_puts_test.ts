@@ -1,7 +1,10 @@
 /** Text that stays in UTF-8 from its command to the store must behave as a string does. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
+import { maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Operation, operations } from "../../../kv/operations/mod.ts";
+import { CorruptStateError } from "../../../kv/state/corruption.ts";
+import { LongText } from "../../../kv/state/entry.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { CborReader } from "../../../raft/common/encoding/cbor_reader.ts";
 import { Utf8Text } from "../../../raft/common/encoding/utf8_text.ts";
@@ -13,9 +16,9 @@ import { setThresholds } from "../../support/thresholds.ts";
 
 const putOf = (value: string): Operation => ({ kind: "put", key: "k", value });
 
-Deno.test("encoded puts: only text of 200 bytes to 8 KiB stays encoded, and is written back unchanged", () => {
-  const puts = [199, 200, 8192, 8193].map((bytes) => received(putOf(textOfBytes("é", bytes))));
-  assertEquals(puts.map(({ decoded }) => decoded.value instanceof Utf8Text), [false, true, true, false]);
+Deno.test("encoded puts: only text of at least 200 bytes stays encoded, and is written back unchanged", () => {
+  const puts = [199, 200, maxValueBytes].map((bytes) => received(putOf(textOfBytes("é", bytes))));
+  assertEquals(puts.map(({ decoded }) => decoded.value instanceof Utf8Text), [false, true, true]);
   for (const { decoded, bytes } of puts) assertEquals(received(decoded).bytes, bytes);
 });
 
@@ -27,6 +30,20 @@ Deno.test("encoded puts: invalid UTF-8 is refused when the command is decoded", 
     bytes.set(end, bytes.length - end.length);
     assertThrows(() => operations.read(new CborReader(bytes)), CborError, "a string is not valid UTF-8");
   }
+});
+
+Deno.test("encoded puts: long text shares a buffer that it nearly fills, and a snapshot checks it there", () => {
+  const { bytes } = received(putOf("x".repeat(100_000)));
+  const snapshotAfterDamage = (otherBytes: number): unknown => {
+    const buffer = new Uint8Array(bytes.length + otherBytes);
+    buffer.set(bytes);
+    const machine = new KvMachine();
+    machine.apply(operations.read(new CborReader(buffer)), { sequence: 1, clusterTimeMs: 1 });
+    buffer.fill(0x79);
+    return [...machine.snapshot()];
+  };
+  assertThrows(() => snapshotAfterDamage(1_000), CorruptStateError);
+  snapshotAfterDamage(10_000);
 });
 
 function drawOperation(random: SeededRandom): Operation {
@@ -46,7 +63,7 @@ function drawOperation(random: SeededRandom): Operation {
   ]);
 }
 
-slow.test("encoded puts: results, history and snapshots equal those of strings, and keep no byte of a command", () => {
+slow.test("encoded puts: results, history and snapshots equal those of strings, and keep only a long command", () => {
   for (const smallStoreKeys of [0, 20]) {
     using _ = setThresholds({
       "kvEntry.smallStoreKeys": smallStoreKeys,
@@ -71,7 +88,10 @@ slow.test("encoded puts: results, history and snapshots equal those of strings, 
       const context = { sequence, clusterTimeMs: sequence };
       const { decoded, bytes } = received(operation);
       assertEquals(withBytes.apply(decoded, context), withStrings.apply(operation, context));
-      bytes.fill(0xff);
+      const steps = decoded.kind === "transaction" ? decoded.then : [decoded];
+      if (!steps.some((step) => "value" in step && step.value instanceof Utf8Text && LongText.suits(step.value))) {
+        bytes.fill(0xff);
+      }
       assertAlike((machine) => machine.statistics());
       const from = { index: Math.max(1, sequence - random.integer(60)), offset: 0 };
       assertAlike(({ history }) => history.read({ key: "", isPrefix: true }, from, 20_000));
