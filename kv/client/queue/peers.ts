@@ -10,7 +10,6 @@
 import { persist, type WorkerContext } from "./context.ts";
 import { step } from "../transactions/step.ts";
 import type { HeldLock } from "../locks/lock.ts";
-import { allowManyListeners } from "../../../raft/common/async/signals.ts";
 
 /** The workers that have free slots, as one of them sees it. */
 export class Peers {
@@ -21,6 +20,8 @@ export class Peers {
   #isAnnounced = false;
   /** Whether a write has failed since the last "new", so that the workers may not know of each other. */
   #hasFailed = false;
+  /** The number of other workers' "new" that are not yet answered. */
+  #repeatRequests = 0;
 
   /** The worker's key is the name of its `lock`. */
   constructor(context: WorkerContext, lock: HeldLock) {
@@ -67,7 +68,17 @@ export class Peers {
       if (event.kind === "snapshot" || event.key === this.#lock.name) continue;
       const rest = this.#all.filter((key) => key !== event.key);
       this.#all = event.kind === "put" ? [...rest, event.key].sort() : rest;
-      if (event.kind === "put" && event.value === "new" && this.#isAnnounced) void this.#write("");
+      if (event.kind === "put" && event.value === "new") void this.#repeat();
+    }
+  }
+
+  /** Repeats the announcement. Workers start together, so those that ask during one write share the next. */
+  async #repeat(): Promise<void> {
+    if (this.#repeatRequests++ > 0) return;
+    while (this.#repeatRequests > 0) {
+      const answered = this.#repeatRequests;
+      if (this.#isAnnounced) await this.#write("");
+      this.#repeatRequests -= answered;
     }
   }
 
@@ -85,7 +96,6 @@ export class Peers {
     if (value === "new") this.#hasFailed = false;
     if (signal.aborted) return;
     const write = value === null ? step.delete(name) : step.put(name, value);
-    allowManyListeners(signal);
     const limits = { timeoutMs: settings.leaseMs, signal, isBookkeeping: true };
     await clerk.transaction({ compare: [{ lock: name, token }], then: [write] }, limits).catch(() => {
       this.#hasFailed = true;

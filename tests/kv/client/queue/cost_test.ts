@@ -26,6 +26,17 @@ slow(test)("eight idle workers share the jobs, with one claim for each", async (
   assertEquals(new Set(world.runs.map(({ machine }) => machine)).size, 8);
 });
 
+test(
+  "workers that start together announce themselves a few times, not once for each other",
+  async (world, simulation) => {
+    const writes = world.calls("transaction");
+    for (const _ of numbers(12)) world.work();
+    await simulation.sleep(400);
+    assertBetween(writes.length, 2 * 12, 4 * 12);
+    assertEquals(Object.keys(await world.stored("workers/")).length, 12);
+  },
+);
+
 for (const [state, maxWaitMs] of [["busy", 20], ["closed", 20], ["dead", 100]] as const) {
   test(`the share of a ${state} worker starts within ${maxWaitMs} ms`, async (world, simulation) => {
     await world.add("first");
