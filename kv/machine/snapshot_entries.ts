@@ -27,12 +27,17 @@ import { FrameReader } from "../../raft/common/encoding/snapshot_frames.ts";
  * because the leases come only after the entries. `leased_keys.ts` adds the TTLs of those keys. A full snapshot's
  * TTLs count from `nowMs`, or from the snapshot's time if that is later.
  */
-export async function* entriesIn(
+export async function* entriesIn(...args: Parameters<typeof entryBatchesIn>): AsyncGenerator<SnapshotEntry> {
+  for await (const entries of entryBatchesIn(...args)) yield* entries;
+}
+
+/** Like {@link entriesIn}, but yields the entries of each chunk together. */
+export async function* entryBatchesIn(
   chunks: AsyncIterable<Uint8Array>,
   onOpenKvEntry: (entry: OpenKvEntry) => void = () => {},
   hasTtls = false,
   nowMs = 0,
-): AsyncGenerator<SnapshotEntry> {
+): AsyncGenerator<SnapshotEntry[]> {
   const decoder = new EntryDecoder(hasTtls, nowMs);
   const openKvEntries: OpenKvEntry[] = [];
   let table: OpenKvEntryReader | null = null;
@@ -46,7 +51,7 @@ export async function* entriesIn(
     } catch (error) {
       throw decoder.hasHeader ? error : new ForeignStateError();
     }
-    yield* decoder.takeEntries();
+    yield decoder.takeEntries();
     openKvEntries.splice(0).forEach(onOpenKvEntry);
   }
   if (!decoder.hasHeader) throw new ForeignStateError();

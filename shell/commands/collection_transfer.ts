@@ -25,10 +25,13 @@ import { call, type ShellContext } from "../common/session.ts";
 /** The keys of entries and of a build's progress. They come before their catalog, so only their form can identify them. */
 const derivedKey = /^[^@]+@(?:i\/[0-9a-z]{1,8}\/(?:(?:-|b[01]|n[0-9a-f]*|s[^#]*)#|~progress$)|meta\/progress$)/;
 
-/** Returns what an export holds of a key: nothing of an index, and a catalog without the state of its builds. */
-export function portable(entry: ImportedKey): ImportedKey[] {
+/** Returns what an export holds of keys: nothing of an index, and a catalog without the state of its builds. */
+export function portable(entries: readonly ImportedKey[]): readonly ImportedKey[] {
+  return entries.some(({ key }) => key.includes("@")) ? entries.flatMap(portableKey) : entries;
+}
+
+function portableKey(entry: ImportedKey): ImportedKey[] {
   const { key, value } = entry;
-  if (!key.includes("@")) return [entry];
   if (derivedKey.test(key) && typeof value === "string") {
     const isProgress = /^\{"(tag|after)":.*"done":\d/s.test(value);
     const isEntry = key.includes("#") && !value.includes("/") && (key.endsWith("#") || key.endsWith(`#${value}`));
