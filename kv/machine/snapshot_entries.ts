@@ -112,11 +112,12 @@ class EntryDecoder {
   }
 
   #entriesFrame(items: readonly CborValue[]): void {
+    const hasTtls = this.#ttlsMs.size > 0 || this.#remainingMs.length > 0;
     for (let at = 0; at + 2 < items.length; at += 3) {
       const value = items[at + 2];
       const kept = value instanceof Uint8Array ? value.slice() : String(value);
       const entry = { key: String(items[at]), version: Number(items[at + 1]), value: kept };
-      const ttlMs = this.#ttlsMs.get(entry.key) ?? this.#remainingMs[at / 3] ?? 0;
+      const ttlMs = hasTtls ? this.#ttlsMs.get(entry.key) ?? this.#remainingMs[at / 3] ?? 0 : 0;
       this.#entries.push(ttlMs === 0 ? entry : { ...entry, ttlMs });
     }
     this.#ttlsMs.clear();

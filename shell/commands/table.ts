@@ -16,7 +16,8 @@ import { queueCommand } from "./queue.ts";
 import { rangeCommands } from "./ranges.ts";
 import { tokenCommands } from "./tokens.ts";
 import { transactionCommand } from "./transaction.ts";
-import { transferCommands } from "./transfer.ts";
+import { exportCommand } from "./export.ts";
+import { importCommand } from "./import/command.ts";
 import { upgradeCommands } from "./upgrade.ts";
 import { watchCommand } from "./watch.ts";
 import { UsageError } from "../common/failure.ts";
@@ -34,7 +35,8 @@ export const keyCommands: readonly ShellCommand[] = [
   lockCommand,
   locksCommand,
   queueCommand,
-  ...transferCommands,
+  exportCommand,
+  importCommand,
 ];
 
 /** The commands that are also available on the command line: key commands and cluster administration. */

@@ -12,7 +12,7 @@ import { RecordedOutput } from "../fakes.ts";
 async function exported(...words: string[]) {
   const output = new RecordedOutput();
   const exitCode = await runProgram(["disk", "export", ...words], output);
-  const entries = output.results.map((line) => JSON.parse(line));
+  const entries = output.results.flatMap((text) => text.split("\n")).map((line) => JSON.parse(line));
   return { exitCode, entries, keys: entries.map(({ key }) => key).sort(), notes: output.notes.join("\n") };
 }
 

@@ -5,7 +5,7 @@ import { Clerk, KvServer, ShardClerk, ShardController, ShardServer } from "../..
 import { openBackup, restoreBackup, saveBackup, TokensClient } from "../../../raft/mod.ts";
 import { printKeys } from "../../../shell/cli/snapshot.ts";
 import { entriesOf as entriesOfBackup } from "../../../kv/machine/backup_reading.ts";
-import { portable } from "../../../shell/commands/collection_transfer.ts";
+import { portable } from "../../../shell/commands/import/collections.ts";
 import { Flags } from "../../../shell/common/command.ts";
 import { LineRunner } from "../../../shell/repl/line_runner.ts";
 import { awkward } from "../../releases/data/collection_data.ts";
@@ -103,11 +103,11 @@ Deno.test("collections shows the id of the key, as the library does", async () =
 
 Deno.test("an export omits every entry, and no other key", () => {
   const records = Object.fromEntries(awkward.map(({ id, code, tags }) => [id, { email: code, team: code, tags }]));
-  const kept = oldExport(records).split("\n").flatMap((line) => portable([JSON.parse(line)]));
+  const kept = oldExport(records).split("\n").flatMap((line) => portable(JSON.parse(line)) ?? []);
   assertEquals(kept.map(({ key }) => key), [...awkward.map(({ id }) => `{u}/${id}`), "{u}@meta/catalog"]);
   assertEquals(JSON.parse(kept.at(-1)!.value as string).indexes, indexes.map((one) => ({ ...one, ready: false })));
   for (const key of ["ada@i/a/b", "ada@i/a/s#1", "ada@meta/progress", "ada@meta/catalog", "ada@i/a/~progress"]) {
-    assertEquals(portable([{ key, value: "{}" }]), [{ key, value: "{}" }]);
+    assertEquals(portable({ key, value: "{}" }), { key, value: "{}" });
   }
 });
 

@@ -1,6 +1,6 @@
 import { assertEquals, assertRejects } from "@std/assert";
 import { gzipSync } from "node:zlib";
-import { textBytes } from "../../../shell/commands/import_formats.ts";
+import { textBytes } from "../../../shell/commands/import/bytes.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 
 Deno.test("import names archives and damaged gzip files", async () => {

@@ -1,4 +1,4 @@
-/** `import` refuses a `.env` file, reads CSV, and warns if a file may be either. */
+/** `import` refuses what may be a `.env` file, and reads CSV. */
 import { assertEquals } from "@std/assert";
 import { join } from "node:path";
 import { KvServer } from "../../../kv/mod.ts";
@@ -7,14 +7,14 @@ import { fakeContext } from "../fakes.ts";
 import { slow } from "../../support/slow.ts";
 
 /** Returns the exit code, whether the output names the format, and the stored keys. */
-async function imported(name: string, text: string): Promise<unknown[]> {
+async function imported(name: string, text: string, flags = ""): Promise<unknown[]> {
   const directory = await Deno.makeTempDir();
   try {
     await using server = await KvServer.inMemory();
     await using clerk = server.clerk();
     await Deno.writeTextFile(join(directory, name), text);
     const { context, output } = fakeContext({ clerk });
-    const code = await new LineRunner(context).run(`import '${join(directory, name)}'`);
+    const code = await new LineRunner(context).run(`import '${join(directory, name)}' ${flags}`);
     const { entries } = await clerk.range();
     return [code, output.notes.join().includes("looks like a .env file"), ...entries.map(({ key }) => key)];
   } finally {
@@ -39,9 +39,9 @@ slow.test("import: refuses a .env file, and stores nothing", async () => {
   for (const [name, text] of files) assertEquals(await imported(name, text), [1, true], text);
 });
 
-Deno.test("import: reads CSV with a warning if only its first key suggests a .env file", async () => {
-  assertEquals(await imported("roles", "\nCN=alice,admin\n"), [0, true, "CN=alice"]);
-  assertEquals(await imported("roles", "CN=alice;admin\n"), [0, true, "CN=alice"]);
+Deno.test("import: --format settles a file that may be CSV or a .env file", async () => {
+  assertEquals(await imported("roles", "\nCN=alice,admin\n"), [1, true]);
+  assertEquals(await imported("roles", "CN=alice;admin\n", "--format csv"), [0, false, "CN=alice"]);
 });
 
 Deno.test("import: reads CSV whose keys have an equals sign", async () => {

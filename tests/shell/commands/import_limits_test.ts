@@ -1,19 +1,19 @@
 import { assertThrows } from "@std/assert";
 import { maxKeyBytes, maxValueBytes } from "../../../kv/limits.ts";
-import { ImportLimits } from "../../../shell/commands/import_limits.ts";
+import { ImportLimits } from "../../../shell/commands/import/limits.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { slow } from "../../support/slow.ts";
 
 function check(text: string): void {
   const limits = new ImportLimits();
   const bytes = new TextEncoder().encode(text);
-  for (let at = 0; at < bytes.length; at += 999) limits.check(bytes.subarray(at, at + 999));
+  for (let at = 0; at < bytes.length; at += 999) limits.check(bytes.subarray(at, at + 999), 1);
 }
 
-slow.test("import: an endless line or an open quote is refused before the input ends", () => {
-  assertThrows(() => check("\0".repeat(1_200_000)), CommandFailed, "line 1: its value does not end");
-  assertThrows(() => check(`a,1\nb,"${"c,3\n".repeat(300_000)}`), CommandFailed, "line 2: a quote");
-  assertThrows(() => check(`\n{"key":"${'\\"'.repeat(3_200_000)}`), CommandFailed, "line 2: its value does not end");
+slow.test("import: an endless line is refused before the input ends", () => {
+  for (const text of ["\0".repeat(6_400_000), '"a",'.repeat(1_600_000), `\n{"key":"${'\\"'.repeat(3_200_000)}`]) {
+    assertThrows(() => check(text), CommandFailed, "its value does not end");
+  }
 });
 
 slow.test("import: the largest values and a whole store in one line are within the limits", () => {

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import type { KeyCalls } from "../../mod.ts";
+import type { KeyCalls } from "../../../mod.ts";
 import {
   catalogSuffix,
   ClerkError,
@@ -17,30 +17,27 @@ import {
   numberOf,
   parseCatalog,
   step,
-} from "../../kv/internal.ts";
-import type { ImportedKey } from "./import_formats.ts";
-import { CommandFailed } from "../common/failure.ts";
-import { call, type ShellContext } from "../common/session.ts";
+} from "../../../kv/internal.ts";
+import type { ImportedKey } from "./entries.ts";
+import { CommandFailed } from "../../common/failure.ts";
+import { call, type ShellContext } from "../../common/session.ts";
 
 /** The keys of entries and of a build's progress. They come before their catalog, so only their form can identify them. */
 const derivedKey = /^[^@]+@(?:i\/[0-9a-z]{1,8}\/(?:(?:-|b[01]|n[0-9a-f]*|s[^#]*)#|~progress$)|meta\/progress$)/;
 
-/** Returns what an export holds of keys: nothing of an index, and a catalog without the state of its builds. */
-export function portable(entries: readonly ImportedKey[]): readonly ImportedKey[] {
-  return entries.some(({ key }) => key.includes("@")) ? entries.flatMap(portableKey) : entries;
-}
-
-function portableKey(entry: ImportedKey): ImportedKey[] {
+/** Returns what an export holds of a key: null for an index, and a catalog without the state of its builds. */
+export function portable(entry: ImportedKey): ImportedKey | null {
   const { key, value } = entry;
+  if (!key.includes("@")) return entry;
   if (derivedKey.test(key) && typeof value === "string") {
     const isProgress = /^\{"(tag|after)":.*"done":\d/s.test(value);
     const isEntry = key.includes("#") && !value.includes("/") && (key.endsWith("#") || key.endsWith(`#${value}`));
-    if (isProgress || isEntry) return [];
+    if (isProgress || isEntry) return null;
   }
   const catalog = nameOfCatalog(key) === null ? null : parseCatalog(value);
-  if (catalog === null) return [entry];
+  if (catalog === null) return entry;
   const indexes = catalog.indexes.map(({ tag, fields, unique }) => ({ tag, fields, unique, ready: false }));
-  return [{ key, value: formatCatalog({ indexes, failures: [] }) }];
+  return { key, value: formatCatalog({ indexes, failures: [] }) };
 }
 
 /** The postponed records must fit into one transaction. */
@@ -55,7 +52,7 @@ export class ImportedCollections {
 
   /** Takes note of a key that was stored. */
   stored({ key, value }: ImportedKey): void {
-    this.#postponed.delete(key);
+    if (this.#postponed.size > 0) this.#postponed.delete(key);
     const name = nameOfCatalog(key);
     if (name !== null) this.#catalogs.set(name, value);
   }

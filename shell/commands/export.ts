@@ -1,0 +1,107 @@
+/**
+ * The `export` command. It writes keys and values as JSON Lines. Each line is `{"key":…,"value":…}`, or
+ * `{"key":…,"bytes":"<hexadecimal>"}` for a binary value.
+ *
+ * @module
+ */
+import { encodeHex } from "jsr:@std/encoding@^1.0.0/hex";
+import type { RangeEntry, ShardClerk, SnapshotEntry } from "../../mod.ts";
+import { Clerk, type OpenKvEntry, type Page } from "../../kv/internal.ts";
+import { portable } from "./import/collections.ts";
+import type { ImportedKey } from "./import/entries.ts";
+import { clearProgress, showProgress } from "../common/progress.ts";
+import { noteWildcard } from "./wildcard.ts";
+import type { Flags } from "../common/command.ts";
+import { printLines } from "../common/output.ts";
+import { counted } from "../common/render.ts";
+import { call, type CallOptions, type ShellCommand, type ShellContext } from "../common/session.ts";
+
+/** The `export` command. */
+export const exportCommand: ShellCommand = {
+  name: "export",
+  usage: "[--prefix P]",
+  description: "Print all keys and values as JSON Lines",
+  options: [["--prefix <prefix>", "Only keys with this prefix"]],
+  run: exportKeys,
+};
+
+/** Formats an entry as a line of `export` output. */
+export function keyLine({ key, value, ttlMs }: ImportedKey): string {
+  return JSON.stringify(typeof value === "string" ? { key, value, ttlMs } : { key, bytes: encodeHex(value), ttlMs });
+}
+
+/**
+ * Formats a `Deno.openKv` entry as a line of `export` output. The key and the value stay in Deno's encoding, because
+ * they can contain JavaScript types that JSON cannot represent.
+ */
+export function openKvLine({ key, data, encoding, expiresAtMs }: OpenKvEntry): string {
+  return JSON.stringify({ openKv: key, [encoding]: encodeHex(data), ...(expiresAtMs === 0 ? {} : { expiresAtMs }) });
+}
+
+/**
+ * Prints a point-in-time snapshot of all keys. In a sharded store, each page is consistent, but different pages may be
+ * from different times.
+ */
+async function exportKeys(context: ShellContext, flags: Flags): Promise<void> {
+  const prefix = flags.text("prefix") ?? "";
+  const { output, clerk } = context;
+  // Show a progress bar on standard error only if the keys go to a file or a pipe. If the keys went to the terminal
+  // too, they would be mixed up with the bar.
+  const isShown = output.isStderrTerminal && !output.isTerminal;
+  const total = isShown ? await call(context, "export", prefix, (options) => clerk.count({ prefix, ...options })) : 0;
+  let read = 0;
+  let exported = 0;
+  let openKvKeys = 0;
+  const openKvLines: string[] = [];
+  const print = (entries: readonly SnapshotEntry[]): void => {
+    const lines = entries.map(portable).filter((entry) => entry !== null).map(keyLine);
+    printLines(output, [...openKvLines.splice(0), ...lines]);
+    read += entries.length;
+    exported += lines.length;
+    if (isShown) showProgress(output, total === 0 ? 1 : read / total, `${read} of ${total} keys exported`);
+  };
+  if (clerk instanceof Clerk) {
+    await exportSnapshot(context, clerk, prefix, print, (entry) => {
+      openKvLines.push(openKvLine(entry));
+      openKvKeys++;
+    });
+  } else await exportPages(context, clerk, prefix, print);
+  if (isShown) clearProgress(output);
+  const others = openKvKeys === 0 ? "" : `, and ${counted(openKvKeys, "Deno.openKv key")}`;
+  if (output.isStderrTerminal) output.note(`${counted(exported, "key")} exported${others}`);
+  if (exported === 0) noteWildcard(output, "export --prefix", prefix);
+}
+
+async function exportSnapshot(
+  context: ShellContext,
+  clerk: Clerk,
+  prefix: string,
+  print: (entries: readonly RangeEntry[]) => void,
+  onOpenKvEntry: (entry: OpenKvEntry) => void,
+): Promise<void> {
+  // Deno.openKv keys are binary, so --prefix cannot select them.
+  const options = { prefix, ttls: true, signal: context.signal, ...(prefix === "" && { onOpenKvEntry }) };
+  const batches = clerk["snapshotBatches"](options, context.signal);
+  while (!context.output.isClosed) {
+    const { done, value } = await call(context, "export", prefix, () => batches.next());
+    print(done ? [] : value);
+    if (done) return;
+  }
+}
+
+async function exportPages(
+  context: ShellContext,
+  clerk: ShardClerk,
+  prefix: string,
+  print: (entries: readonly RangeEntry[]) => void,
+): Promise<void> {
+  let cursor: string | null = null;
+  do {
+    const from: string | null = cursor;
+    const read = (options: CallOptions): Promise<Page<RangeEntry>> =>
+      clerk["rangeWithTtls"]({ prefix, cursor: from, ...options });
+    const page: Page<RangeEntry> = await call(context, "export", prefix, read);
+    print(page.entries);
+    cursor = page.cursor;
+  } while (cursor !== null && !context.output.isClosed);
+}

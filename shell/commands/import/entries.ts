@@ -1,0 +1,82 @@
+/**
+ * What the readers of all formats share: the entries that they find, and the limits of those.
+ *
+ * @module
+ */
+import type { SnapshotEntry } from "../../../mod.ts";
+import { maxKeyBytes, maxKeyTtlMs, maxValueBytes, type OpenKvEntry } from "../../../kv/internal.ts";
+import { quote } from "../../../raft/internal.ts";
+import { CommandFailed } from "../../common/failure.ts";
+
+/** A key to import. It has `ttlMs` if it expires. */
+export type ImportedKey = Pick<SnapshotEntry, "key" | "value" | "ttlMs">;
+
+/** An entry to import. */
+export type ImportedEntry = ImportedKey | { readonly openKv: OpenKvEntry };
+
+/** Receives an entry, and the number of the line on which it starts. */
+export type OnEntry = (entry: ImportedEntry, line: number) => void;
+
+/** Reads a file line by line, and passes its entries to an {@link OnEntry}. Its methods throw {@link CommandFailed}. */
+export interface ImportReader {
+  /** Name of the file's format, or "" for Balsa's own format. */
+  readonly form: string;
+  /** Notes for the user about what was not imported. */
+  readonly remarks: readonly string[];
+  /** Reads the next line, which may have a trailing CR. */
+  read(text: string, line: number): void;
+  /** Throws if the file ends too early. */
+  end(): void;
+}
+
+/** Returns the refusal of a file, whose cause is on `line`. */
+export function lineError(line: number, problem: string): CommandFailed {
+  return new CommandFailed(`Cannot import line ${line}: ${problem}`);
+}
+
+/** Returns whether a line looks like a comment, or like the fence of a code block that was copied from Markdown. */
+export function isComment(text: string): boolean {
+  return /^\s*(?:#+(?:\s|$)|\/\/(?:\s|$)|```\w*\s*$)/.test(text);
+}
+
+/** Throws if no store would accept a key or its value. */
+export function checkLimits({ key, value }: ImportedKey, line: number): void {
+  if (key === "") throw lineError(line, "the key is empty");
+  if (exceeds(key, maxKeyBytes)) {
+    throw lineError(line, `the key ${quote(key)} is too long; use at most ${maxKeyBytes} bytes`);
+  }
+  if (exceeds(value, maxValueBytes)) {
+    throw lineError(line, `the value of ${quote(key)} is too long; use at most ${maxValueBytes} bytes`);
+  }
+  if (!key.isWellFormed() || (typeof value === "string" && !value.isWellFormed())) {
+    throw lineError(line, "a \\u escape is half of a surrogate pair; complete it, or remove it");
+  }
+}
+
+function exceeds(data: string | Uint8Array, maxBytes: number): boolean {
+  if (typeof data !== "string") return data.length > maxBytes;
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so a short string need not be encoded.
+  return 3 * data.length > maxBytes && new TextEncoder().encode(data).length > maxBytes;
+}
+
+/** Adds a TTL, given as a number or as its digits. With null or "", the key does not expire. */
+export function withTtl(entry: ImportedKey, given: unknown, line: number): ImportedKey {
+  if (given === undefined || given === null || given === "") return entry;
+  const ttlMs = typeof given === "string" && /^\d+$/.test(given) ? Number(given) : given;
+  if (typeof ttlMs === "number" && Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) {
+    return { ...entry, ttlMs };
+  }
+  throw lineError(line, `"ttlMs" is ${JSON.stringify(given)}; use an integer from 1 to ${maxKeyTtlMs}`);
+}
+
+/** Matches the name of a field or column that seems to say when a key expires. */
+export const expiryName = /(?<![a-z])ttl|expir/i;
+
+/** Parses JSON; returns undefined if `text` is none. */
+export function tryParse(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}

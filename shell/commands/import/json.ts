@@ -1,0 +1,326 @@
+/**
+ * The JSON formats that `import` reads.
+ *
+ * | format | keys and values |
+ * |---|---|
+ * | Balsa | `{"key":…,"value":…}`, with hexadecimal `"bytes"` instead of `"value"` for binary data, and `"ttlMs"` if the key expires; lines from `scan --json` also have a version |
+ * | `Deno.openKv` | `{"openKv":…}` with the key as Deno encodes it (one character per byte); see `../export.ts` |
+ * | etcd | `etcdctl get -w json`: the whole response, or its entries; keys and values in base64 |
+ * | Consul | `consul kv export`, or the response of `/v1/kv/?recurse`; values in base64 |
+ * | base64 | `{"encoding":"base64","key":…,"value":…}`, and `"ttlMs"` if the key expires; for scripts that cannot escape JSON |
+ * | an object | a single JSON object that maps keys to values |
+ *
+ * In Balsa's format, a `"value"` that is not a string is stored as its JSON, and the fields may have any letter case.
+ *
+ * JSON values may be in an array or concatenated, and may span any number of lines. An unknown field is an error,
+ * because its data would otherwise be lost. The error names the field.
+ *
+ * A format is recognized by both the names and the types of its fields. Names alone would be ambiguous: a plain object
+ * of keys and values may happen to have a key named `flags` (as in Consul) or `header` (as in etcd).
+ *
+ * @module
+ */
+import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
+import { decodeHex } from "jsr:@std/encoding@^1.0.0/hex";
+import type { OpenKvEntry } from "../../../kv/internal.ts";
+import { quote } from "../../../raft/internal.ts";
+import { didYouMean } from "../../common/failure.ts";
+import {
+  expiryName,
+  type ImportedEntry,
+  type ImportedKey,
+  type ImportReader,
+  isComment,
+  lineError,
+  type OnEntry,
+  tryParse,
+  withTtl,
+} from "./entries.ts";
+import { JsonValues, type RawValue } from "./json_values.ts";
+
+type Members = Readonly<Record<string, unknown>>;
+
+/** The export format of another store, whose entries have more fields than key and value. */
+interface ForeignForm {
+  readonly name: string;
+  /** Returns whether an object is an entry of this format. */
+  readonly matches: (members: Members) => boolean;
+  /** All fields that an entry may have. */
+  readonly members: readonly string[];
+  /** Fields that Balsa cannot store. Each field name maps to the note that is printed if an entry has that field. */
+  readonly lost: Readonly<Record<string, string>>;
+  readonly read: (members: Members) => { readonly key: unknown; readonly value: unknown };
+}
+
+const foreignForms: readonly ForeignForm[] = [
+  {
+    name: "etcd",
+    matches: (entry) => "key" in entry && ("create_revision" in entry || "mod_revision" in entry),
+    members: ["key", "value", "create_revision", "mod_revision", "version", "lease"],
+    lost: { lease: "Keys that lost their lease and no longer expire" },
+    read: ({ key, value = "" }) => ({ key: fromBase64(key), value: fromBase64(value) }),
+  },
+  {
+    name: "Consul",
+    matches: (entry) => "key" in entry && typeof entry["flags"] === "number",
+    members: ["key", "value", "flags", "namespace", "partition"],
+    lost: { flags: "Keys whose flags were dropped" },
+    read: ({ key, value }) => ({ key, value: fromBase64(value ?? "") }),
+  },
+  {
+    name: "Consul",
+    matches: (entry) =>
+      "Key" in entry && ["LockIndex", "Flags", "CreateIndex"].some((name) => typeof entry[name] === "number"),
+    members: ["Key", "Value", "Flags", "LockIndex", "CreateIndex", "ModifyIndex", "Session", "Namespace", "Partition"],
+    lost: {
+      Flags: "Keys whose flags were dropped",
+      Session: "Keys that were locked in Consul but are not locked in Balsa",
+    },
+    read: ({ Key, Value }) => ({ key: Key, value: fromBase64(Value ?? "") }),
+  },
+  {
+    name: "base64",
+    matches: (entry) => "key" in entry && entry["encoding"] === "base64",
+    members: ["encoding", "key", "value", "ttlMs"],
+    lost: {},
+    read: ({ key, value }) => ({ key: fromBase64(key), value: fromBase64(value) }),
+  },
+];
+
+/** Returns whether an object is a whole response of etcd. A response without keys has no `kvs`. */
+function isEtcdResponse(members: Members): boolean {
+  const { header } = members;
+  return typeof header === "object" && header !== null && ("kvs" in members || "revision" in header);
+}
+
+/** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
+function fromBase64(text: unknown): string | Uint8Array | null {
+  if (typeof text !== "string") return null;
+  // `decodeBase64` rejects the line breaks that encoders insert, so they are removed. Wrong padding indicates a
+  // truncated value, but `decodeBase64` accepts it, so the padding is checked here.
+  const digits = text.replace(/[\t\n\f\r ]/g, "");
+  const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
+  if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
+  const bytes = decodeBase64(digits);
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return bytes;
+  }
+}
+
+const ownForm = 'it must be {"key":"…","value":"…"} or {"key":"…","bytes":"<hexadecimal>"}';
+
+/** Reads all JSON formats. */
+export class JsonReader implements ImportReader {
+  readonly #onEntry: OnEntry;
+  readonly #values = new JsonValues();
+  readonly #forms = new Set<string>();
+  /** For each note about a dropped field, the number of affected entries. */
+  readonly #lost = new Map<string, number>();
+  readonly #remarks: string[] = [];
+  /**
+   * The file's first JSON value, if it is an object without a `key` field. If no other JSON value follows, the object
+   * is read as a map of keys to values.
+   */
+  #object: RawValue | null = null;
+
+  constructor(onEntry: OnEntry) {
+    this.#onEntry = onEntry;
+  }
+
+  get form(): string {
+    return [...this.#forms].filter((form) => form !== "").join(", ");
+  }
+
+  get remarks(): readonly string[] {
+    const counted = [...this.#lost].map(([what, count]) => `${what}: ${count}`);
+    return [...this.#remarks, ...counted];
+  }
+
+  read(text: string, line: number): void {
+    // Fast path: a line is almost always exactly one value.
+    const whole = this.#values.isAtTopLevel && text.startsWith("{") ? tryParse(text) : undefined;
+    if (whole !== undefined) return this.#readValue(whole, { text, line, isInArray: false });
+    // No line starts within a string, so this can only be a comment.
+    const code = isComment(text) || /^\s*\/\//.test(text) ? "" : text;
+    for (const found of this.#values.read(code, line)) this.#readValue(parse(found), found);
+  }
+
+  end(): void {
+    this.#values.end();
+    if (this.#object !== null) this.#readMembers(this.#object);
+  }
+
+  #readValue(value: unknown, found: RawValue): void {
+    for (const entry of this.#entriesOf(value, found)) this.#onEntry(entry, found.line);
+  }
+
+  #entriesOf(value: unknown, found: RawValue): ImportedEntry[] {
+    const { line, isInArray } = found;
+    if (typeof value !== "object" || value === null || Array.isArray(value)) throw lineError(line, ownForm);
+    if (this.#object !== null) throw lineError(this.#object.line, `it has no "key"; ${ownForm}`);
+    const members = value as Members;
+    if (isEtcdResponse(members)) return this.#etcdResponse(members, found);
+    const foreign = foreignForms.find(({ matches }) => matches(members));
+    if (foreign !== undefined) return [this.#foreignEntry(foreign, members, line)];
+    if ("openKv" in members && openKvEncodings.some((name) => name in members)) {
+      return [{ openKv: openKvEntry(members, line) }];
+    }
+    const isAlone = !isInArray && this.#forms.size === 0;
+    const own = ownMembers(members);
+    // A single object with "Key", but without "Value", maps keys to values.
+    if ("key" in members || ("key" in own && (!isAlone || "value" in own || "bytes" in own))) {
+      this.#forms.add("");
+      return [ownEntry(own, found)];
+    }
+    if (!isAlone) throw lineError(line, `it has no "key"; ${ownForm}`);
+    this.#object = found;
+    return [];
+  }
+
+  #etcdResponse({ kvs = [], more }: Members, { line }: RawValue): ImportedEntry[] {
+    const [etcd] = foreignForms;
+    if (!Array.isArray(kvs) || etcd === undefined) throw lineError(line, '"kvs" in the etcd response is not an array');
+    // Detect an export made with `--keys-only`, which omits all values. etcd also omits an empty value, so a missing
+    // value is suspicious only if no entry has one.
+    if (kvs.length > 0 && kvs.every((entry) => entry?.value === undefined)) {
+      throw lineError(
+        line,
+        "no key in the etcd response has a value; export without --keys-only. " +
+          "If all values are really empty, import the output of: jq '.kvs'",
+      );
+    }
+    if (more === true) {
+      this.#remarks.push("etcd has more keys than this response contains: export them without --limit");
+    }
+    this.#forms.add(etcd.name);
+    return kvs.map((entry) => this.#foreignEntry(etcd, entry, line));
+  }
+
+  #foreignEntry(form: ForeignForm, members: Members, line: number): ImportedEntry {
+    checkMembers(members, form.members, line);
+    const { key, value } = form.read(members);
+    if (typeof key !== "string") {
+      throw lineError(line, `the ${form.name} key is not valid UTF-8, and Balsa requires UTF-8 keys`);
+    }
+    if (typeof value !== "string" && !(value instanceof Uint8Array)) {
+      throw lineError(
+        line,
+        `the value of ${quote(key)} is not base64${
+          form.name === "base64" ? "" : `, although ${form.name} exports values in base64`
+        }`,
+      );
+    }
+    this.#forms.add(form.name);
+    for (const [name, what] of Object.entries(form.lost)) {
+      if (members[name]) this.#lost.set(what, (this.#lost.get(what) ?? 0) + 1);
+    }
+    return withTtl({ key, value }, members["ttlMs"], line);
+  }
+
+  /** Reads an object that maps keys to values. `JSON.parse` would hide a repeated key, and turn 1.10 into 1.1. */
+  #readMembers({ text, line }: RawValue): void {
+    this.#forms.add("an object");
+    const parts = new JsonValues(",:");
+    let key: string | null = null;
+    for (const [at, members] of `[${text.trim().slice(1, -1)}]`.split("\n").entries()) {
+      for (const part of parts.read(members, line + at)) {
+        const value = parse(part);
+        if (key === null) {
+          key = String(value);
+          continue;
+        }
+        if (typeof value === "object") {
+          const what = value === null ? "null" : Array.isArray(value) ? "an array" : "an object";
+          throw lineError(
+            part.line,
+            `the value of ${quote(key)} is ${what}; write it as a string, for example with jq's tojson`,
+          );
+        }
+        this.#onEntry({ key, value: typeof value === "string" ? value : part.text }, part.line);
+        key = null;
+      }
+    }
+  }
+}
+
+function parse({ text, line }: RawValue): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    throw lineError(line, `it is not JSON (${error instanceof Error ? error.message : error}); ${ownForm}`);
+  }
+}
+
+/** `JSON.rawJSON`, which TypeScript does not declare. `JSON.stringify` writes its argument unchanged. */
+const { rawJSON } = JSON as JSON & { readonly rawJSON: (text: string) => unknown };
+
+/** Returns an entry's field "value" as compact JSON. Numbers keep their digits, so that a 64-bit id is not rounded. */
+function jsonOfValue({ text, line }: RawValue): string {
+  const keep = (_key: string, value: unknown, context?: { readonly source?: string }): unknown =>
+    typeof value === "number" && context?.source !== undefined ? rawJSON(context.source) : value;
+  try {
+    return JSON.stringify(ownMembers(JSON.parse(text, keep))["value"]);
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw lineError(line, "its value is nested too deeply; write it as a string");
+  }
+}
+
+function checkMembers(members: Members, known: readonly string[], line: number): void {
+  const unknown = Object.keys(members).find((name) => !known.includes(name));
+  if (unknown === undefined) return;
+  const hint = expiryName.test(unknown)
+    ? ' give the TTL of an expiring key in milliseconds as "ttlMs"'
+    : didYouMean(unknown, known) || ` the allowed fields are ${known.join(", ")}`;
+  throw lineError(line, `the field ${quote(unknown)} is unknown, and its data would be lost;${hint}`);
+}
+
+const ownFields = ["key", "value", "bytes", "version", "ttlMs"];
+
+/** Gives the fields of Balsa's format their usual letter case. Of "key" and "Key", the second stays, and is unknown. */
+function ownMembers(members: Members): Members {
+  if (Object.keys(members).every((name) => ownFields.includes(name))) return members;
+  const renamed = new Map<string, unknown>();
+  for (const [name, value] of Object.entries(members)) {
+    const own = ownFields.find((field) => field.toLowerCase() === name.trim().toLowerCase()) ?? name;
+    renamed.set(own in members || renamed.has(own) ? name : own, value);
+  }
+  return Object.fromEntries(renamed);
+}
+
+function ownEntry(members: Members, found: RawValue): ImportedKey {
+  checkMembers(members, ownFields, found.line);
+  return withTtl(keyAndValue(members, found), members["ttlMs"], found.line);
+}
+
+function keyAndValue(members: Members, found: RawValue): ImportedKey {
+  const { line } = found;
+  const { key, value, bytes } = members;
+  if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(line, ownForm);
+  if (typeof value === "string") return { key, value };
+  if (value !== undefined) return { key, value: jsonOfValue(found) };
+  if (isHex(bytes)) return { key, value: decodeHex(bytes) };
+  throw lineError(line, ownForm);
+}
+
+/** Returns whether `text` is lower-case hex, as `export` writes it. */
+function isHex(text: unknown): text is string {
+  return typeof text === "string" && text.length % 2 === 0 && !/[^\da-f]/.test(text);
+}
+
+const openKvEncodings = ["v8", "le64", "bytes"] as const;
+
+function openKvEntry(members: Members, line: number): OpenKvEntry {
+  checkMembers(members, ["openKv", ...openKvEncodings, "expiresAtMs"], line);
+  const { openKv: key, expiresAtMs = 0 } = members;
+  const [encoding, ...others] = openKvEncodings.filter((name) => name in members);
+  const hex = encoding && members[encoding];
+  const isKey = typeof key === "string" && /^[\0-\xff]+$/.test(key);
+  const isValue = isHex(hex) && others.length === 0;
+  if (encoding === undefined || !isKey || !isValue || typeof expiresAtMs !== "number") {
+    throw lineError(line, "it is not a Deno.openKv entry in the format that balsa export writes");
+  }
+  return { key, data: decodeHex(hex), encoding, expiresAtMs };
+}

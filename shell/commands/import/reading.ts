@@ -1,0 +1,121 @@
+/**
+ * Turns the text of a file into entries. The first lines choose the reader: `json.ts`, `scan_output.ts`, or `table.ts`
+ * with a layout from `layout.ts`.
+ *
+ * @module
+ */
+import { readLines, TextError } from "../../../raft/internal.ts";
+import { CommandFailed } from "../../common/failure.ts";
+import { portable } from "./collections.ts";
+import { checkLimits, type ImportedEntry, type ImportReader, isComment, type OnEntry } from "./entries.ts";
+import { refuseEnvFile } from "./env.ts";
+import { JsonReader } from "./json.ts";
+import { findLayout, type TableOptions } from "./layout.ts";
+import { ImportLimits } from "./limits.ts";
+import type { Repeats } from "./repeats.ts";
+import { isFilled } from "./rows.ts";
+import { ScanReader } from "./scan_output.ts";
+import { TableReader } from "./table.ts";
+
+/** What the command line says about the input. */
+export interface ReadOptions extends TableOptions {
+  /** Undefined for standard input. */
+  readonly path: string | undefined;
+  readonly format: "csv" | "scan" | null;
+}
+
+/** The head of a file, which chooses its reader, has this many lines besides blanks and comments, or this length. */
+const headLines = 100;
+const maxHeadLength = 4 * 1024 * 1024;
+
+/** One pass over a file. */
+export class Reading {
+  /** Null until the head has been read. */
+  reader: ImportReader | null = null;
+  readonly #options: ReadOptions;
+  readonly #repeats: Repeats | null;
+  readonly #head: string[] = [];
+  #headLength = 0;
+  #headRows = 0;
+  #line = 0;
+  #entries: ImportedEntry[] = [];
+
+  constructor(options: ReadOptions, repeats: Repeats | null) {
+    this.#options = options;
+    this.#repeats = repeats;
+  }
+
+  /**
+   * Yields the entries in batches, and throws {@link CommandFailed} at the first fault. A batch is held back until the
+   * next has been read, so a short stream, or a truncated line of JSON with a whole store, is refused whole.
+   */
+  async *batches(text: AsyncIterable<Uint8Array>): AsyncGenerator<readonly ImportedEntry[]> {
+    const limits = new ImportLimits();
+    const onBlock = (block: Uint8Array): void => limits.check(block, this.#line + 1);
+    let held: readonly ImportedEntry[] = [];
+    try {
+      for await (const lines of readLines(text, { keepsCr: true, onBlock })) {
+        for (const line of lines) this.#read(line);
+        if (this.#entries.length === 0) continue;
+        yield held;
+        held = this.#entries;
+        this.#entries = [];
+      }
+    } catch (error) {
+      if (!(error instanceof TextError)) throw error;
+      throw new CommandFailed(`Cannot import ${this.#options.path ?? "standard input"}: ${error.message}`);
+    }
+    if (this.#headRows > 0) (this.reader ?? this.#readHead()).end();
+    yield held.concat(this.#entries);
+  }
+
+  #read(text: string): void {
+    this.#line++;
+    if (this.reader !== null) return this.reader.read(text, this.#line);
+    this.#head.push(text);
+    this.#headLength += text.length + 1;
+    if (isContent(text) || text.includes("\t")) this.#headRows++;
+    const hasHeader = this.#line > (this.#options.header ?? 0);
+    if (hasHeader && (this.#headRows >= headLines || this.#headLength >= maxHeadLength)) this.#readHead();
+  }
+
+  #readHead(): ImportReader {
+    const head = this.#head.splice(0);
+    const reader = readerFor(head, this.#options, (entry, line) => this.#add(entry, line));
+    this.reader = reader;
+    head.forEach((text, at) => reader.read(text, at + 1));
+    return reader;
+  }
+
+  #add(found: ImportedEntry, line: number): void {
+    const entry = "openKv" in found ? found : portable(found);
+    if (entry === null) return;
+    if (!("openKv" in entry)) checkLimits(entry, line);
+    this.#repeats?.add(entry, line);
+    this.#entries.push(entry);
+  }
+}
+
+function isContent(text: string): boolean {
+  return isFilled(text) && !isComment(text);
+}
+
+/** A key may start with a bracket too: a hash tag as in `{u}/ada`, or an array as in `["users",1]` before a tab. */
+function startsJson(text: string): boolean {
+  return /^\s*[[{]/.test(text) &&
+    !/^(?:\{[^\s"',{}]+\}.|\[[^\t{]*\][^\t]*\t|\[[^\s"{\]][^{]*\]\s*[^\s,]*,?)/.test(text);
+}
+
+function readerFor(head: readonly string[], options: ReadOptions, onEntry: OnEntry): ImportReader {
+  const { format, separator, header, columns, path } = options;
+  if (format === "scan") return new ScanReader(onEntry);
+  if ((format ?? separator ?? header ?? columns) === null) {
+    if (startsJson(head.find((text) => isContent(text) && !/^\s*\/\//.test(text)) ?? "")) {
+      return new JsonReader(onEntry);
+    }
+    refuseEnvFile(head, path);
+  }
+  const layout = findLayout(head, options);
+  const scanReader = format === null ? ScanReader.of(head, layout, onEntry) : null;
+  return scanReader ?? new TableReader(layout, header !== null, onEntry);
+}

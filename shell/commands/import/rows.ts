@@ -1,0 +1,94 @@
+/**
+ * Splits the lines of a table into cells, as RFC 4180 says. Like a spreadsheet, it also accepts spaces around a quoted
+ * cell, and a quote within a cell that does not start with one.
+ *
+ * @module
+ */
+import { maxValueBytes } from "../../../kv/internal.ts";
+import { lineError } from "./entries.ts";
+
+/** Removes the CR of a line that ends in CRLF. */
+export function withoutCr(text: string): string {
+  return text.endsWith("\r") ? text.slice(0, -1) : text;
+}
+
+/** Returns whether a cell has more than white space. */
+export function isFilled(cell: string): boolean {
+  return cell.trim() !== "";
+}
+
+/** Joins lines into rows. A row has several lines if a quoted cell contains a line break. */
+export class RowSplitter {
+  /** The number of the current row's first line. */
+  line = 0;
+  /** Whether a cell without quotes around it has contained one. No program writes CSV like that. */
+  hasStrayQuote = false;
+  readonly #separator: string;
+  readonly #trims: boolean;
+  #cells: string[] = [];
+  /** The text so far of a cell whose quote is open; otherwise null. */
+  #quoted: string | null = null;
+
+  /** With `trims`, white space around a cell is padding, unless it is within quotes. */
+  constructor(separator: string, trims = false) {
+    this.#separator = separator;
+    this.#trims = trims;
+  }
+
+  /** Whether the next line continues a cell. */
+  get isInCell(): boolean {
+    return this.#quoted !== null;
+  }
+
+  /** Reads a line, and returns the cells of the row that it ends; null if the row goes on. Throws if it is misquoted. */
+  read(text: string, line: number): string[] | null {
+    if (this.#quoted === null) {
+      this.line = line;
+      this.#cells = [];
+    }
+    for (let at = 0;; at++) {
+      at = this.#readQuoted(text, at);
+      if (at === -1) return null;
+      const end = text.indexOf(this.#separator, at);
+      // A CRLF within quotes belongs to the cell. Only the CR at the end of the row is removed.
+      this.#endCell(end === -1 ? withoutCr(text.slice(at)) : text.slice(at, end));
+      if (end === -1) return this.#cells;
+      at = end;
+    }
+  }
+
+  /** Throws if a quote is open. */
+  end(): void {
+    if (this.isInCell) throw lineError(this.line, "a quote that is opened there is never closed");
+  }
+
+  /** Reads a cell's quoted part, if any. Returns the position after that, or -1 if it goes on in the next line. */
+  #readQuoted(text: string, from: number): number {
+    let start = from;
+    if (this.#quoted === null) {
+      while (text[start] === " ") start++;
+      if (text[start] !== '"') return from;
+      start++;
+    }
+    let end = text.indexOf('"', start);
+    while (end !== -1 && text[end + 1] === '"') end = text.indexOf('"', end + 2);
+    const part = end === -1 ? `${text.slice(start)}\n` : text.slice(start, end);
+    this.#quoted = (this.#quoted ?? "") + part.replaceAll('""', '"');
+    if (end !== -1) return end + 1;
+    if (this.#quoted.length <= maxValueBytes) return -1;
+    throw lineError(
+      this.line,
+      `a quote that is opened there is not closed within the ${maxValueBytes} bytes that a value may have; ` +
+        "check its quotes, or split the value",
+    );
+  }
+
+  #endCell(unquoted: string): void {
+    if (this.#quoted === null) this.hasStrayQuote ||= unquoted.includes('"');
+    else if (isFilled(unquoted)) {
+      throw lineError(this.line, "a cell goes on after its closing quote; within quotes, write each quote twice");
+    }
+    this.#cells.push(this.#quoted ?? (this.#trims ? unquoted.trim() : unquoted));
+    this.#quoted = null;
+  }
+}

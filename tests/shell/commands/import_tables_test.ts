@@ -1,0 +1,231 @@
+/** Tables as people, spreadsheets and `scan` write them: what they mean, and which are refused as ambiguous. */
+import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import type { ImportedKey } from "../../../shell/commands/import/entries.ts";
+import { Reading, type ReadOptions } from "../../../shell/commands/import/reading.ts";
+import { Repeats } from "../../../shell/commands/import/repeats.ts";
+import { CommandFailed } from "../../../shell/common/failure.ts";
+import { renderPair } from "../../../shell/common/render.ts";
+import { seededRandom } from "../../support/seeded_random.ts";
+import { seeds } from "../../support/seeds.ts";
+import { slow } from "../../support/slow.ts";
+
+type Pair = readonly [key: string, value: string | Uint8Array];
+type Options = Partial<ReadOptions>;
+
+const noFlags: ReadOptions = { path: undefined, format: null, separator: null, header: null, columns: null };
+
+/** Reads a text that arrives in small blocks. */
+async function read(text: string, options: Options = {}): Promise<{ pairs: Pair[]; remarks: readonly string[] }> {
+  const bytes = new TextEncoder().encode(text);
+  const blocks = async function* (): AsyncGenerator<Uint8Array> {
+    for (let at = 0; at < bytes.length; at += 501) yield bytes.subarray(at, at + 501);
+  };
+  const reading = new Reading({ ...noFlags, ...options }, new Repeats(1024));
+  const entries = (await Array.fromAsync(reading.batches(blocks()))).flat() as ImportedKey[];
+  return { pairs: entries.map(({ key, value }) => [key, value]), remarks: reading.reader?.remarks ?? [] };
+}
+
+const both = { color: "blue", size: "5" };
+
+const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<string, string>>])[] = [
+  ["color,blue\nsize,5\ncolor,blue"],
+  ["Name,Value\ncolor,blue\nsize,5"],
+  ["name,key,value\nA,color,blue\nB,size,5"],
+  [",key,value\n0,color,blue\n1,size,5"],
+  ["Settings, March\n\nkey,value\ncolor,blue\nsize,5"],
+  ["Settings\n,\ncolor,blue\nsize,5"],
+  ["# Monday, 9:00\ncolor,blue\n# in cm\nsize,5"],
+  ["# value,key\nblue,color\n5,size"],
+  ["color; blue\nsize; 5"],
+  ["color,\tblue\nsize,\t5"],
+  ["key  ,value\ncolor,blue\nsize ,5"],
+  ["key\t\tvalue\ncolor\tblue\nsize\t\t\t5"],
+  ["color\tblue\t\nsize\t5\t"],
+  ['"color"\t"blue"\n"size"\t"5"'],
+  ["```csv\nkey,value\ncolor,blue\nsize,5\n```"],
+  ["| Key   | Value |\n|-------|------:|\n| color | blue  |\n| size  |     5 |"],
+  ["milk\t1,20\ntea\t3,50", { milk: "1,20", tea: "3,50" }],
+  ["milk;1,20\ntea;3", { milk: "1,20", tea: "3" }],
+  ['milk;"1,20"', { milk: "1,20" }],
+  ['a,"x\ty"', { a: "x\ty" }],
+  ['pipe,5" wide\nrod,6"', { pipe: '5" wide', rod: '6"' }],
+  ["a,1\nb, 2", { a: "1", b: " 2" }],
+  ["name,Ada\n#fff,white", { name: "Ada", "#fff": "white" }],
+  ["{u}/ada,1\n{u}/bob,2", { "{u}/ada": "1", "{u}/bob": "2" }],
+  ['a\t"x\ny"\nb\t"1,20"', { a: "x\ny", b: "1,20" }],
+  ['a\t"say ""hi"""', { a: 'say "hi"' }],
+  // The output of `scan`.
+  ['{u}/ada\t{"a":1,"b":2}\nz\t"text"', { "{u}/ada": '{"a":1,"b":2}', z: '"text"' }],
+  ['["users",1]\t x \nb\t', { '["users",1]': " x ", b: "" }],
+  ["a\t1\nkey\tvalue\nz\t2", { a: "1", key: "value", z: "2" }],
+  ["color\tblue\nport\t80\nsize\t5", { ...both, port: "80" }],
+  ["# a\t1\nPORT=\t80", { "# a": "1", "PORT=": "80" }],
+];
+
+Deno.test("import: reads tables as people save and type them", async () => {
+  for (const [text, meaning = both] of ordinary) {
+    const { pairs } = await read(text).catch((cause) => Promise.reject(new Error(text, { cause })));
+    assertEquals(Object.fromEntries(pairs), meaning, text);
+  }
+});
+
+/** A text, the reason of its refusal, and what it means with the flags that the refusal names. */
+const ambiguous: readonly (readonly [text: string, problem: string, ...settled: [Options, Pair][]])[] = [
+  ["milk;1,20", "line 1: the separator could be", [{ separator: ";" }, ["milk", "1,20"]]],
+  ["a,x|y", 'could be "," or "|"', [{ separator: "|" }, ["a,x", "y"]]],
+  [
+    "Shop\n\nProduct,Price\nmilk,1",
+    'line 3: "Product,Price" may be a header or data; give --header 3 or --header none',
+    [{ header: 3 }, ["milk", "1"]],
+  ],
+  ["fruit,cost\nfig,1\nlime,2", "may be a header", [{ header: 0 }, ["fruit", "cost"]], [{ header: 1 }, ["fig", "1"]]],
+  ["Obst\tPreis\nfeige\tteuer", "may be a header"],
+  ["item\tprice\nmilk\t1", "may be a header"],
+  ["key,translation\nhello,hallo", "may be a header"],
+  ["Name,Wohnort\nAda,London", "may be a header"],
+  ["By,Ada\nkey,value\na,1", "line 1: it may be a title or data", [{ header: 2 }, ["a", "1"]]],
+  ["key,value\nkey,value", "line 2: it repeats the header", [{ header: 1 }, ["key", "value"]]],
+  ["Shop,\n,\na,1", 'line 1: "Shop," may be a title', [{ header: 0 }, ["Shop", ""]]],
+  ["key,value\n# a, b", "line 2: it may be a comment or data"],
+  ["id,name,value\n1,a,b", "which of", [{ columns: ["Name", "value"] }, ["a", "b"]]],
+  ["sku,note,cost\na,b,1", "has 3 columns", [{ columns: ["sku", "cost"] }, ["a", "1"]]],
+  ["a,b,1", "has 3 columns", [{ columns: ["3", "1"] }, ["1", "a"]]],
+  ["a\tb\t1", "has 3 columns", [{ format: "scan" }, ["a", "b\t1"]]],
+  ["key,value,ttl\na,1,60", 'the column "ttl" would be lost', [{ columns: ["1", "2"] }, ["a", "1"]]],
+  ["key,value,\nsize,5,cm", "line 2: it has 3 columns"],
+  ["key,value,notes\nmilk,1,20,", "line 2: it has 4 columns"],
+  ["a,1\nb,2,cm", "line 2: it has 3 columns"],
+  ["a\t1\nb\t2\tcm", "line 2: its second tab may be part of the value"],
+  ["key,value\ncolor", "line 2: it has only 1 column"],
+  ['a\t"x"', "its quotes may be", [{ format: "scan" }, ["a", '"x"']], [{ format: "csv" }, ["a", "x"]]],
+  ["a\t0xff", "may be bytes", [{ format: "scan" }, ["a", Uint8Array.of(255)]], [{ format: "csv" }, ["a", "0xff"]]],
+];
+
+Deno.test("import: refuses an ambiguous table with its line, and flags settle it", async () => {
+  for (const [text, problem, ...settled] of ambiguous) {
+    await assertRejects(() => read(text), CommandFailed, problem, text);
+    for (const [options, first] of settled) assertEquals((await read(text, options)).pairs[0], first, text);
+  }
+});
+
+Deno.test("import: says which parts of a table it has left out", async () => {
+  assertEquals((await read("Shop\n# Monday\n\nkey,Notes,value\na,b,c")).remarks, [
+    'Skipped 2 lines above the table, from "Shop"',
+    "Columns that were not imported: notes",
+  ]);
+});
+
+Deno.test("import: finds a repeated key among more keys than its table holds, and rereads no sorted file", () => {
+  const pass = (repeats: Repeats, keys: readonly string[]): void =>
+    keys.forEach((key, at) => repeats.add({ key, value: String(at) }, at + 1));
+  const countPasses = (keys: readonly string[]): number => {
+    const first = new Repeats(1024);
+    pass(first, keys);
+    return 1 + [...first.furtherPasses()].map((part) => pass(part, keys)).length;
+  };
+  const keys = Array.from({ length: 3_000 }, (_, at) => `k${at}`);
+  assertEquals([countPasses(keys.slice(0, 800)), countPasses(keys.toSorted()), countPasses(keys)], [1, 1, 5]);
+  for (const at of [0, 1, 2, 3, 1_500]) {
+    assertThrows(() => countPasses([...keys, `k${at}`]), CommandFailed, `has another value on line ${at + 1};`);
+  }
+});
+
+/** Makes random tables, and writes them in each form. */
+class Writer {
+  readonly #random: () => number;
+
+  constructor(seed: number) {
+    this.#random = seededRandom(seed);
+  }
+
+  pick<Item>(...items: readonly Item[]): Item {
+    return items[Math.floor(this.#random() * items.length)] as Item;
+  }
+
+  /** Keys are distinct and sorted. Some tables are longer than the head from which the layout is found. */
+  table(): [key: string, value: string][] {
+    const plain = ["blue", "Ada", "5", "1.20", "é表", "a b"];
+    const awkward = [",", ";", "|", "\t", '"', '""', "\n", "\r\n", "\r", " ", "# ", "\\", "{", "[", "key", '{"a":1}'];
+    const parts = this.pick(plain, [...plain, this.pick(...awkward)], [...plain, ...awkward]);
+    const text = (): string => Array.from({ length: this.pick(0, 1, 1, 2, 4) }, () => this.pick(...parts)).join("");
+    const keys = Array.from({ length: this.pick(1, 2, 5, 20, 130) }, (_, at) => `${text()}k${at}`);
+    return keys.sort().map((key) => [key, text()]);
+  }
+
+  csv(pairs: readonly (readonly [string, string])[], separator: string, hasHeader: boolean): string {
+    const [quotesAll, isReversed, hasNotes] = [0, 1, 2].map(() => this.pick(true, false, false));
+    const before = this.pick([], [], [""]);
+    const after = this.pick([], [], ["", ""]);
+    const cellOf = (text: string): string =>
+      quotesAll || text.includes(separator) || /["\r\n]|^[\s#]|\s$/.test(text)
+        ? `"${text.replaceAll('"', '""')}"`
+        : text;
+    const header = this.pick(["key", "value"], ["Key", "Value"], ["NAME", "VALUE"]);
+    const rows = (hasHeader ? [header, ...pairs] : pairs).map((pair, at) => {
+      const cells = hasHeader && isReversed ? pair.toReversed() : pair;
+      const notes = hasHeader && hasNotes ? [at === 0 ? "Notes" : this.pick("", "seen, twice")] : [];
+      return [...before, ...[...cells, ...notes].map(cellOf), ...after];
+    });
+    const padding = separator === "\t" ? "none" : this.pick("none", "none", "space", "aligned");
+    const lines = rows.map((cells) =>
+      padding === "aligned"
+        ? cells.map((cell) => cell.padEnd(12)).join(`${separator} `)
+        : cells.join(padding === "space" ? `${separator} ` : separator)
+    );
+    const above = this.pick([], [], ["Shop", ""], [hasHeader ? `Shop${separator}` : "Shop", separator], ["# Monday"], [
+      separator,
+    ]);
+    const empty = (): string[] => this.pick([], [], [], [], [""], [separator]);
+    return this.#file([...above, ...lines.flatMap((line) => [line, ...empty()])]);
+  }
+
+  json(pairs: readonly (readonly [string, string])[]): string {
+    const [keyName, valueName] = this.pick(["key", "value"], ["Key", "Value"], ["KEY", "value"]);
+    const entries = pairs.map(([key, value]) => ({ [valueName]: value, [keyName]: key }));
+    const whole = JSON.stringify(this.pick<unknown>(entries, Object.fromEntries(pairs)), null, this.pick(0, 2));
+    const lines = this.pick(whole.split("\n"), entries.map((entry) => JSON.stringify(entry)));
+    return this.#file(this.pick(lines, ["// Monday", ...lines], ["```json", ...lines, "```"]));
+  }
+
+  #file(lines: readonly string[]): string {
+    const ending = this.pick("\n", "\r\n");
+    return this.pick("", "\ufeff") + lines.join(ending) + ending;
+  }
+}
+
+slow.test("import: a table that is written in any form is read back; without a header, it may ask for a flag", async () => {
+  let headerless = 0;
+  let refused = 0;
+  for (const seed of seeds(300)) {
+    const writer = new Writer(seed);
+    const pairs = writer.table();
+    const separator = writer.pick(",", ";", "\t", "|");
+    const assertReads = async (text: string, options: Options = {}): Promise<void> => {
+      const context = `seed ${seed}: ${JSON.stringify(text.slice(0, 400))}`;
+      const found = await read(text, options).catch((error) => {
+        error.message += `; ${context}`;
+        throw error;
+      });
+      assertEquals(found.pairs, pairs, context);
+    };
+    await assertReads(writer.csv(pairs, separator, true));
+    await assertReads(writer.json(pairs));
+    const withoutHeader: readonly (readonly [string, Options])[] = [
+      [writer.csv(pairs, separator, false), { format: "csv", separator, header: 0 }],
+      [pairs.map(([key, value]) => `${renderPair(key, value)}\n`).join(""), { format: "scan" }],
+    ];
+    for (const [text, flags] of withoutHeader) {
+      await assertReads(text, flags);
+      // Where every line has a tab, that is the separator.
+      const isTabbed = flags.format === "csv" && separator !== "\t" &&
+        pairs.every((pair) => pair.join().includes("\t"));
+      if (isTabbed) continue;
+      headerless++;
+      await assertReads(text).catch((error) => {
+        if (!(error instanceof CommandFailed)) throw error;
+        refused++;
+      });
+    }
+  }
+  assert(refused < headerless / 8, `${refused} of ${headerless} were refused`);
+});

@@ -1,0 +1,48 @@
+/** `scan`, `export` and `import` work on many keys at a time. */
+import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { type Clerk, KvServer } from "../../../kv/mod.ts";
+import { LineRunner } from "../../../shell/repl/line_runner.ts";
+import { slow } from "../../support/slow.ts";
+import { fakeContext, type RecordedOutput } from "../fakes.ts";
+
+async function run(clerk: Clerk, line: string, exitCode = 0): Promise<RecordedOutput> {
+  const { context, output } = fakeContext({ clerk });
+  assertEquals(await new LineRunner(context).run(line), exitCode, output.notes.join());
+  return output;
+}
+
+async function importRows(clerk: Clerk, rows: readonly string[], exitCode = 0): Promise<RecordedOutput> {
+  const file = await Deno.makeTempFile();
+  await Deno.writeTextFile(file, rows.join("\n"));
+  return await run(clerk, `import ${file}`, exitCode).finally(() => Deno.remove(file));
+}
+
+slow.test("import makes a call for each batch, and scan, ls and export a write for each page", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const execute = clerk["execute"].bind(clerk);
+  let calls = 0;
+  clerk["execute"] = (...args) => {
+    calls++;
+    return execute(...args);
+  };
+  clerk.snapshot = () => {
+    throw new Error("snapshot() costs promises for each key");
+  };
+  await importRows(clerk, Array.from({ length: 2_560 }, (_, at) => `k${at},${at}`));
+  assertEquals(calls, 20);
+  for (const line of ["scan", "scan --json", "ls", "export"]) {
+    const { results } = await run(clerk, line);
+    assertEquals(results.join("\n").split("\n").length, 2_560);
+    assert(results.length <= 3, `${line} has made ${results.length} writes`);
+  }
+});
+
+Deno.test("import stores the rest of a batch in which the store refuses a key, and names that key", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  await clerk.put("u@meta/catalog", '{"format":1,"indexes":[{"tag":"a","fields":["n"],"unique":false,"ready":true}]}');
+  const { notes } = await importRows(clerk, ["key,value", "a,1", "u/ada,no record", "b,2"], 1);
+  assertEquals([notes[0], await clerk.get("a"), await clerk.get("b")], ["CSV: 2 keys imported", "1", "2"]);
+  assertStringIncludes(notes.join(), '"u/ada"');
+});
