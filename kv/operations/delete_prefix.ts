@@ -59,7 +59,6 @@ export const deletePrefix: OperationDefinition<DeletePrefix> = {
       if (owned === null) break;
       if (collections.work.isStepDone) return it.limit + deleted;
       count(owned);
-      collections.work.write(owned);
       if (owned.endsWith(catalogSuffix)) {
         writeReserved(state, owned.slice(0, -catalogSuffix.length) + progressSuffix, null);
       }

@@ -141,6 +141,14 @@ const cases: Record<string, Case> = {
     prepare: stored("v", 6, () => distinctMembers, 1),
     operation: () => transaction([], listOf(6, (n) => ({ kind: "version", key: `v/${n}`, version: 0 }))),
   },
+  "a command names expired small records": {
+    prepare: stored("v", 10_000, user, 1),
+    ...steps((n) => remove(`v/${n * 7919 % 10_000}`)),
+  },
+  "a command names expired plain keys": {
+    prepare: stored("plain", 10_000, user, 1),
+    ...steps((n) => ({ ...put(`plain/${n * 7919 % 10_000}`, user(n)), kind: "putWithTtl", ttlMs: 9 })),
+  },
   "deletePrefix, records of 1 MB": { prepare: stored("v", 6, () => distinctMembers), operation: prefixDeletion },
   "deletePrefix, small records": { prepare: stored("v", 10_000, user), operation: prefixDeletion },
   "expireKeys, 1,980 entries each": {

@@ -132,7 +132,7 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
       if ((keys[0]?.key.length ?? 0) > maxKeyBytes) return all;
     }
     for (const entry of keys) {
-      if (!entry.isUnique) entry.key += id;
+      entry.key = joined(entry.key, entry.isUnique ? "" : id);
       freeLength -= entry.key.length;
       if (freeLength < 0 || isTooLong(entry.key)) return all;
     }
@@ -141,6 +141,9 @@ export function entriesOf(indexes: readonly Indexer[], id: string, doc: JsonObje
   }
   return all;
 }
+
+/** Concatenates the parts of a key. The result of `+` would be a rope, which slows each comparison of a search. */
+export const joined = (...parts: string[]): string => parts.join("");
 
 function valueAt(doc: JsonObject, id: string, names: readonly string[]): unknown {
   let value: unknown = doc;

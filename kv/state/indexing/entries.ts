@@ -4,9 +4,10 @@
  *
  * @module
  */
-import { endsWithId, entriesOf, type IndexEntry, parseObject } from "../collections/index_keys.ts";
+import { endsWithId, entriesOf, type IndexEntry } from "../collections/index_keys.ts";
 import type { Collection, Index } from "../collections/mod.ts";
 import { labelOf, refused } from "../collections/refusals.ts";
+import { parseRecord } from "./parse.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { LeaseTable } from "../leases.ts";
 import type { OperationFailure, Store } from "../store.ts";
@@ -55,7 +56,7 @@ export function entriesIn(
   key: string,
   value: Value | null,
 ): IndexEntry[][] | null {
-  const doc = parseObject(value);
+  const doc = parseRecord(value, indexes);
   if (doc === null) return null;
   const entries = entriesOf(indexes, key.slice(key.lastIndexOf("/") + 1), doc);
   store.collections.work.index(key, indexes, entries);
@@ -133,8 +134,10 @@ export class EntryChanges {
     return null;
   }
 
+  /** Writes in key order. */
   apply(): void {
-    for (const key of this.#removed ?? []) writeReserved(this.#tables, key, null);
+    this.sort();
+    for (const key of [...this.#removed ?? []].sort()) writeReserved(this.#tables, key, null);
     for (const { key, id } of this.#added) writeReserved(this.#tables, key, id);
   }
 }
@@ -182,17 +185,22 @@ export function settle(
   return taken === null ? entries : refused("taken", taken.position, labelOf(taken.index.stored), taken.holder);
 }
 
-/** Removes the entries of a record that is about to be deleted outside a transaction. This cannot fail. */
-export function removeEntries(tables: Tables, collection: Collection, key: string): void {
+/**
+ * Removes the entries of a record that is about to be deleted outside a transaction. If it `mayRefuse`, it returns false
+ * instead of exceeding the command's work.
+ */
+export function removeEntries(tables: Tables, collection: Collection, key: string, mayRefuse: boolean): boolean {
   const { store } = tables;
   const { indexes, records } = collection;
-  if (indexes.length === 0) return;
+  if (indexes.length === 0) return true;
   const id = key.slice(records.length);
   const value = store.entry(key)?.value ?? null;
   store.collections.work.parse(key, value);
+  if (mayRefuse && store.collections.work.isExceeded) return false;
   const entries = new EntryChanges(tables);
   for (const [at, old] of entriesIn(store, indexes, key, value)?.entries() ?? []) {
     entries.replace(collection, indexes[at] as Index, id, old);
   }
   entries.apply();
+  return true;
 }

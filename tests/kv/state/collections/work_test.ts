@@ -52,6 +52,7 @@ Deno.test("work: the expired records that a command names count, and each attemp
   const driver = withHeavyRecords(1);
   driver.wait(1);
   const operation = transaction([], listOf(3, (n) => ({ kind: "version", key: `u/${n}`, version: 0 })));
+  assertEquals([codeOf(driver.apply(operation)), driver.keys("u/")], ["tooMuchWork", ["u/1", "u/2"]]);
   assertEquals([codeOf(driver.apply(operation)), driver.keys("u/")], ["tooMuchWork", ["u/2"]]);
   assertEquals(driver.apply(operation), 1);
 });
