@@ -41,22 +41,8 @@ export function orderingOf(order: CallOrder, shard: number): Ordering<Operation 
       return { kind: "txn", comparisons: [], then, else: [], hasFallback: false };
     },
     isSmall: (answer) => (answer as ReadResult).value.length <= maxProxiedLength,
-    answerAfter: (item, outcome) =>
-      item.kind === "get" ? copyOfRead(outcome as ReadResult) : answerAfter(item as Operation, outcome as Outcome),
-    laterOf: (own, other) => laterOf(own as ReadResult, other as ReadResult),
+    answerAfter: (command, outcome) => answerAfter(command as Operation, outcome as Outcome),
   };
-}
-
-/** The versions of a key only grow, but a missing key has version 0 before and after any of them. */
-function laterOf(own: ReadResult, other: ReadResult): ReadResult | null {
-  if (own.version === other.version) return own;
-  if (own.version === 0 || other.version === 0) return null;
-  return own.version > other.version ? own : copyOfRead(other);
-}
-
-/** Several gets may take their answer from one call, and each caller owns its bytes. */
-function copyOfRead({ value, version }: ReadResult): ReadResult {
-  return { value: copyOfValue(value), version };
 }
 
 function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
@@ -67,7 +53,9 @@ function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
       : null;
   }
   const [read] = outcome.kind === "results" ? outcome.results : [];
-  return read?.kind === "get" ? copyOfRead(read) : null;
+  if (read?.kind !== "get") return null;
+  // Several gets may ride on one proxy, and each caller owns its bytes.
+  return { value: copyOfValue(read.value), version: read.version };
 }
 
 function isPlainPut(item: Operation | KvQuery): item is Extract<Operation, { kind: "put" | "putWithTtl" }> {

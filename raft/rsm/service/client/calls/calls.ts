@@ -24,8 +24,6 @@ export interface OrderedCall {
   readonly awaitsEarlierCall: boolean;
   /** Whether a query waits for its outcome. */
   readonly holdsBackQuery: boolean;
-  /** Settles the call with the server's answer, unless that must wait for an earlier call's. */
-  answered(call: Call, answer: unknown): void;
 }
 
 /** One call, until its outcome is known. */

@@ -8,7 +8,7 @@
  * 1. A call enters the send queue only if each earlier call that conflicts with it has an outcome, or lies in the very
  *    batch that it joins. Until then it is *held* (`gate.ts`). The cluster executes a batch in order, so retries,
  *    redirects, new sessions, shard moves and partial replies cannot reorder conflicting calls. If a batch is split,
- *    its conflicting parts go one at a time. Only a get may be sent early, and then its answer is held.
+ *    its conflicting parts go one at a time.
  * 2. A call that has failed holds nothing back. If its outcome is "unknown", it may still take effect after later calls.
  * 3. A call waits only for earlier calls that conflict with it, so there is no cycle. The exception is flow control:
  *    while {@link thresholds}`.ranges` ranges are pending, all further calls wait in one queue.

@@ -167,63 +167,6 @@ test("a get does not take its value from a put that was sent before the get bega
   assertEquals(await cluster.after(1_000, outcomesOf(put, clerk.get("k"))), [undefined, "2"]);
 });
 
-const readsOf = (cluster: FakeCluster): number => cluster.seen.filter(({ request }) => request.kind === "read").length;
-
-test("gets are sent beside a put in flight, and take its value", async (cluster, clerk) => {
-  script(cluster, isWrite, { kind: "serveAfter", delayMs: 100 });
-  const calls: Promise<unknown>[] = [clerk.put("k", "1")];
-  for (const reads of [1, 2]) {
-    await cluster.clock.advance(1);
-    calls.push(clerk.get("k"), clerk.get("k"));
-    await cluster.clock.advance(1);
-    assertEquals(readsOf(cluster), reads);
-  }
-  calls.push(clerk.put("k", "2"));
-  assertEquals(await cluster.after(200, outcomesOf(...calls)), [undefined, "1", "1", "1", "1", undefined]);
-  assertEquals(readsOf(cluster), 2);
-});
-
-test("an early get sees nothing older than the get before it, and has its own bytes", async (cluster, clerk) => {
-  await using other = cluster.clerk();
-  script(cluster, (seen) => !isWrite(seen), { kind: "serveAfter", delayMs: 100 });
-  const first = clerk.getBytes("k");
-  await cluster.clock.advance(1);
-  const second = clerk.getBytes("k");
-  await cluster.clock.advance(1);
-  await other.put("k", Uint8Array.of(1));
-  (await cluster.after(200, first)).fill(0);
-  assertEquals([await second, readsOf(cluster)], [Uint8Array.of(1), 2]);
-});
-
-test("an early get is sent again if one of the two calls finds the key missing", async (cluster, clerk) => {
-  await using other = cluster.clerk();
-  const slowly: Action = { kind: "serveAfter", delayMs: 100 };
-  script(cluster, isWrite, slowly);
-  const put = clerk.put("new", "1");
-  await cluster.clock.advance(1);
-  assertEquals(await cluster.after(200, outcomesOf(put, clerk.get("new"))), [undefined, "1"]);
-  script(cluster, (seen) => !isWrite(seen), slowly);
-  const first = clerk.get("k");
-  await cluster.clock.advance(1);
-  const second = clerk.get("k");
-  await cluster.clock.advance(1);
-  await other.delete("k");
-  assertEquals(await cluster.after(200, outcomesOf(first, second)), ["", ""]);
-});
-
-test("an early get does not take the value of a put that is deleted or refused", async (cluster, clerk) => {
-  await using other = cluster.clerk();
-  script(cluster, isWrite, { kind: "serveAndRefuse", reply: { kind: "overloaded", message: "" } });
-  const put = clerk.put("k", "1");
-  await cluster.clock.advance(1);
-  await other.delete("k");
-  assertEquals(await cluster.after(1_000, outcomesOf(put, clerk.get("k"))), [undefined, ""]);
-  script(cluster, isWrite, { ...refuse("badRequest"), delayMs: 100 } as Action);
-  const refused = clerk.put("k", "2");
-  await cluster.clock.advance(1);
-  assertEquals(await cluster.after(200, outcomesOf(refused, clerk.get("k"))), ["invalid", ""]);
-});
-
 test("a get between puts is answered although the first put is aborted", async (cluster, clerk) => {
   const abort = new AbortController();
   const calls = outcomesOf(clerk.put("k", "1", { signal: abort.signal }), clerk.get("k"), clerk.put("k", "2"));
