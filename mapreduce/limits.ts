@@ -62,7 +62,12 @@ export const maxFailures = 3;
  * reasons unrelated to the job.
  */
 export const maxLosses = 20;
-/** How long a worker without a task waits before it asks again, in milliseconds. */
+/**
+ * How long a worker without a task waits before it asks again, in milliseconds. The first pause is short, because a
+ * small job's next phase is about to start; each further one is twice as long, up to {@link idlePollMs}.
+ */
+export const firstPollMs = 5;
+/** The longest such pause. */
 export const idlePollMs = 100;
 
 /**

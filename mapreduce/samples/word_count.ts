@@ -11,7 +11,7 @@ export const independentLines = true;
 
 /** Yields each word with a count of 1. */
 export function* mapLine(line: string): Iterable<KeyValue> {
-  for (const [word] of line.matchAll(/(?:\p{Letter}[\p{Mark}\p{Join_Control}]*)+/gu)) {
+  for (const word of line.match(/(?:\p{Letter}[\p{Mark}\p{Join_Control}]*)+/gu) ?? []) {
     yield { key: word, value: "1" };
   }
 }

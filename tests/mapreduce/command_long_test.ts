@@ -87,3 +87,13 @@ Deno.test("mapreduce command: errors are reported with a non-zero exit code", as
   }
   assertEquals([...Deno.readDirSync(directory.path)].map(({ name }) => name), ["books"]);
 });
+
+Deno.test("mapreduce command: by default, a job starts one coordinator", async () => {
+  await using directory = await JobDirectory.create();
+  await directory.writeBooks(1, 10);
+  const paths = ["--input", `${directory.path}/books/*.txt`, "--output", directory.output];
+  const { code, stderr } = await mapreduce("run", "--job", wordCountPath, ...paths, "--keep-logs");
+  assertEquals(code, 0, stderr);
+  const logs = [...Deno.readDirSync(`${directory.output}.logs`)].map(({ name }) => name);
+  assertEquals(logs.sort(), ["c1.log", "workers.log"]);
+});

@@ -45,15 +45,15 @@ async function leaderOf(addresses: readonly string[]): Promise<string> {
 /** When to kill the leader: `afterMs` after the job is submitted, or when `mapsDone` map tasks are done. */
 export type KillMoment = { readonly afterMs: number } | { readonly mapsDone: number };
 
-/** Runs word count with 3 coordinators, and kills the leader. */
-export async function runWithLeaderKill(moment: KillMoment): Promise<LeaderKillRun> {
+/** Runs word count, and kills the leader. */
+export async function runWithLeaderKill(moment: KillMoment, coordinators = 3): Promise<LeaderKillRun> {
   await using directory = await JobDirectory.create();
   const books = await directory.writeBooks(bookCount, 200_000);
   const startedAtMs = performance.now();
   const due = Promise.withResolvers<void>();
   await using job = await LocalJob.start(
     directory.options(moduleOf("../../mapreduce/samples/word_count.ts"), {
-      coordinators: 3,
+      coordinators,
       onStatus: ({ mapsDone }) => {
         if ("mapsDone" in moment && mapsDone >= moment.mapsDone) due.resolve();
       },

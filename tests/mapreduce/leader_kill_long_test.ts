@@ -13,3 +13,8 @@ for (const mapsDone of [0, 3, 6]) {
     assertGreaterOrEqual(attempts, tasks);
   });
 }
+
+Deno.test("mapreduce: a job produces the correct output if its only coordinator is killed", async () => {
+  const { isEqual, wasKilled } = await runWithLeaderKill({ mapsDone: 3 }, 1);
+  assertEquals({ isEqual, wasKilled }, { isEqual: true, wasKilled: true });
+});

@@ -103,7 +103,7 @@ for (const [what, source, ...expected] of badJobs) {
   });
 }
 
-Deno.test("mapreduce: a job that cannot run is refused before any process starts", async () => {
+Deno.test("mapreduce: a job that cannot run is refused before any worker starts", async () => {
   await using directory = await JobDirectory.create();
   await directory.writeBooks(1, 10);
   const module = moduleOf("../../mapreduce/samples/word_count.ts");

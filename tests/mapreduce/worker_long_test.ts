@@ -3,8 +3,9 @@
  * requests.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { maxSpecCharacters } from "../../mapreduce/limits.ts";
-import { CoordinatorUnreachableError, JobError, runWorker } from "../../mapreduce/mod.ts";
+import { CoordinatorClient, CoordinatorUnreachableError, JobError, runWorker } from "../../mapreduce/mod.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { valueShape } from "../../raft/common/encoding/shape.ts";
 import type { Clock } from "../../raft/mod.ts";
@@ -169,4 +170,29 @@ Deno.test("coordinator: a job's description may have the maximum length, even in
   await cluster.submit(countingJob, { parameters: [["text", text]] });
   const result = await cluster.client.command({ kind: "claim", worker: "w1", job: null });
   assertEquals(result.kind === "task" && result.grant.settings.parameters[0]?.[1] === text, true);
+});
+
+Deno.test("worker: a worker without a task asks again soon, and then less often", async () => {
+  await using cluster = await MapReduceCluster.open();
+  await cluster.client.status();
+  const stop = new AbortController();
+  const pausesMs: number[] = [];
+  const command = CoordinatorClient.prototype.command;
+  // The first timer after the answer to a claim is the worker's pause.
+  let isAnswered = false;
+  using _ = stub(CoordinatorClient.prototype, "command", async function (this: CoordinatorClient, claim) {
+    const result = await command.call(this, claim);
+    isAnswered = true;
+    return result;
+  });
+  const clock: Clock = {
+    ...realClock,
+    after(delayMs, callback) {
+      if (isAnswered && pausesMs.push(delayMs) === 7) queueMicrotask(() => stop.abort());
+      isAnswered = false;
+      return realClock.after(delayMs, callback);
+    },
+  };
+  await assertRejects(() => runWorker({ servers: [cluster.server.address], worker: "w1", clock, signal: stop.signal }));
+  assertEquals(pausesMs, [5, 10, 20, 40, 80, 100, 100]);
 });
