@@ -127,7 +127,7 @@ async function callCommand(output: Output, flags: Flags, [name = "", json]: read
 const jobStates: readonly JobState[] = ["pending", "running", "retrying", "failed"];
 
 async function printJobs(output: Output, flags: Flags): Promise<void> {
-  const state = jobStates.find((state) => state === flags.text("state"));
+  const state = jobStates.find((state) => state === flags.word("state"));
   if (state === undefined && flags.has("state")) {
     throw new UsageError(`Cannot list the jobs: --state must be one of ${jobStates.join(", ")}`);
   }

@@ -4,6 +4,7 @@
  * @module
  */
 import { existsSync } from "node:fs";
+import { listItems } from "./syntax.ts";
 import { UsageError } from "./usage_error.ts";
 
 /** The parsed options of a command, including default values. */
@@ -29,6 +30,17 @@ export class Flags {
   text(name: string): string | null {
     const value = this.#given.get(name);
     return typeof value === "string" ? value : null;
+  }
+
+  /** Like {@link text}, in lower case, for an option that takes one of a few words. */
+  word(name: string): string | null {
+    return this.text(name)?.toLowerCase() ?? null;
+  }
+
+  /** Returns the items of an option that takes a list, or undefined if the option was not given. */
+  list(name: string): string[] | undefined {
+    const text = this.text(name);
+    return text === null ? undefined : listItems(text);
   }
 
   /** Returns the value of an option that is required or has a default. */
@@ -115,7 +127,6 @@ const times = { ms: 1, s: 1_000, m: 60_000, min: 60_000, h: 3_600_000, d: 86_400
 const sizes = {
   B: 1,
   kB: 1_000,
-  KB: 1_000,
   MB: 1_000 ** 2,
   GB: 1_000 ** 3,
   KiB: 1_024,
@@ -147,7 +158,10 @@ export function readAmount(what: string, text: string, scale: Scale, min: number
   if (number > 0 && suffix === undefined && !isUnitImplied) {
     throw new UsageError(`Cannot use ${what} ${text}: add a unit, as in ${examples}`);
   }
-  const amount = Math.round(number * (units[suffix ?? unit] ?? NaN) * 1e3) / 1e3;
+  // Any letter case will do, except that M may mean months.
+  const name = suffix === "M" ? suffix : (suffix ?? unit).toLowerCase();
+  const [, size = NaN] = Object.entries(units).find(([known]) => known.toLowerCase() === name) ?? [];
+  const amount = Math.round(number * size * 1e3) / 1e3;
   if (Number.isInteger(amount) && amount >= min && amount <= max) return amount;
   const limit = (amount: number): string => `${amount / (units[unit] ?? 1)}${unit}`;
   const range = max >= 2 ** 31 - 1 ? `of ${limit(min)} or more` : `from ${limit(min)} to ${limit(max)}`;

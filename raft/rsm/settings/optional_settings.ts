@@ -93,7 +93,7 @@ const definitions: Definitions = {
       choices: eventLevels,
       write: ({ level }) => level,
     }],
-    read: (flags) => readLogOptions(flags.text("logFormat"), flags.text("logLevel")),
+    read: (flags) => readLogOptions(flags.word("logFormat"), flags.word("logLevel")),
   },
   backups: {
     offeredBy: "plainStore",

@@ -71,10 +71,10 @@ export const address: FlagType<string> = {
   write: String,
 };
 
-/** Names, separated by commas. */
+/** A list of names. */
 export const names: FlagType<readonly string[]> = {
   placeholder: "names",
-  read: (flags, name) => flags.text(name)?.split(/\s*,\s*/),
+  read: (flags, name) => flags.list(name),
   write: (list) => list,
 };
 
@@ -112,7 +112,7 @@ export function time(minMs: number): FlagType<number> {
 export function orNever({ placeholder, read, write }: FlagType<number>): FlagType<number> {
   return {
     placeholder,
-    read: (flags, name) => flags.text(name) === "never" ? Infinity : read(flags, name),
+    read: (flags, name) => flags.word(name) === "never" ? Infinity : read(flags, name),
     write: (amount) => amount === Infinity ? "never" : write(amount),
   };
 }

@@ -30,12 +30,17 @@ const digits = String.raw`\d(?:_?\d)*`;
 const number = String
   .raw`0x[\da-fA-F](?:_?[\da-fA-F])*|0[ob]${digits}|[+-]?${digits}(?:\.${digits})?(?:[eE][+-]?${digits})?`;
 /** A number or a boolean that is directly followed by a comment. */
-const scalarBeforeComment = new RegExp(`^(?:true|false|${number})(?=#)`);
+const scalarBeforeComment = new RegExp(`^(?:true|false|${number})(?=#)`, "i");
 
 /** Returns a TOML number, such as `10_000` or `0x10`, in plain decimal notation. Returns other text unchanged. */
 export function plainNumber(text: string): string {
   const value = new RegExp(`^(?:${number})$`).test(text) ? Number(text.replaceAll("_", "")) : NaN;
   return Math.abs(value) <= Number.MAX_SAFE_INTEGER ? String(value) : text;
+}
+
+/** Splits a list at commas, semicolons and white space, but not around a `=`. It may end with a separator. */
+export function listItems(text: string): string[] {
+  return text.trim().replace(/\s*=\s*/g, "=").replace(/\s*[,;]$/, "").split(/\s*[,;]\s*|\s+/);
 }
 
 /** Parses the value of an environment variable. */
@@ -72,8 +77,9 @@ function firstLine(text: string): string {
   return text.split("\n", 1)[0] ?? "";
 }
 
+/** A comment ends with its line, because a variable may list one peer on each. */
 function withoutComment(text: string): string {
-  return text.replace(/(?:^|\s+)#.*$/s, "").trimEnd();
+  return text.replace(/(?:^|\s+)#.*/g, "").trim();
 }
 
 /** Fails unless `rest` is blank or a comment. */

@@ -91,6 +91,7 @@ const quoted: readonly (readonly [line: string, variable: string, message: strin
   ['id = """n7"""', "", "add n7"],
   ["id = 2024_01", "", "add 2024_01"],
   ["id = n7\nmax-connections = 10_000\ninsecure = true#for now", "", "add n7"],
+  ["id = n7\ninsecure = False#for now\nlog-level = WARN\nquota = 100 mb\npreferred-leaders = n1 n2,", "", "add n7"],
   ["id = n7\nmax-connections = -1_0", "", 'Cannot read --max-connections "-10"'],
   ["id = { name = 1 }", "", "it is a table"],
   ["[node]", "", "starts a section, and sections are not supported"],

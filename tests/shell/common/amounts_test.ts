@@ -14,6 +14,11 @@ const amounts: readonly (readonly [text: string, scale: Scale, amount: number])[
   ["1.5 s", milliseconds, 1_500],
   ["0.3s", milliseconds, 300],
   ["2m", milliseconds, 120_000],
+  ["1H", milliseconds, 3_600_000],
+  ["5S", milliseconds, 5_000],
+  ["100 mb", bytes, 100_000_000],
+  ["1KB", bytes, 1_000],
+  ["2gib", bytes, 2 * 1024 ** 3],
   ["90", days, 90],
   ["90d", days, 90],
   ["33_554_432B", bytes, 33_554_432],
@@ -30,7 +35,7 @@ for (const [text, scale, amount] of amounts) {
 }
 
 Deno.test("amount: ambiguous and out-of-range amounts are rejected", () => {
-  for (const text of ["", "soon", "-5", "5 years", "5M", "0.5ms", "1e3", "0", "5S"]) {
+  for (const text of ["", "soon", "-5", "5 years", "5M", "0.5ms", "1e3", "0"]) {
     assertThrows(
       () => readAmount("--timeout", text, milliseconds, 1, max),
       UsageError,

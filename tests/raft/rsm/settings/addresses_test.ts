@@ -50,7 +50,16 @@ Deno.test("readServers reads a list, ignores spaces and removes duplicates", () 
 
 Deno.test("readServers names the part that is wrong", () => {
   assertThrows(() => readServers("a:1,b,c:3"), UsageError, 'Cannot read --servers "a:1,b,c:3": "b" has no port');
-  assertThrows(() => readServers("a:1,"), UsageError, "an address is missing");
+  assertThrows(() => readServers("a:1,,"), UsageError, "an address is missing");
+});
+
+Deno.test("a list may be separated by commas, semicolons, spaces or lines, and end with a separator", () => {
+  for (const separator of [",", " , ", ";", " ", "\t", "\n", ",\r\n  "]) {
+    for (const end of ["", separator]) {
+      assertEquals(readServers(`a:1${separator}[::1]:2${end}`), ["a:1", "[::1]:2"]);
+      assertEquals({ ...readPeers(`n1=a:1${separator}n2 = b:2${end}`) }, { n1: "a:1", n2: "b:2" });
+    }
+  }
 });
 
 Deno.test("readPeers reads ids and addresses", () => {

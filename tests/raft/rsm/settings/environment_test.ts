@@ -1,11 +1,12 @@
 /** Tests `nodeFromEnv()`. */
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertArrayIncludes, assertEquals, assertThrows } from "@std/assert";
 import { nodeFromEnv, NodeOptionsError, replicate } from "../../../../mod.ts";
 import { variableOf } from "../../../../raft/rsm/settings/environment.ts";
 import { dashed } from "../../../../raft/rsm/settings/flags.ts";
 import { settingNames, switchNames } from "../../../../raft/rsm/settings/server_settings.ts";
 import { nodeCommand } from "../../../../shell/cli/node.ts";
-import { configOption } from "../../../../shell/cli/settings.ts";
+import { commands } from "../../../../shell/cli/table.ts";
+import { configOption, isSetting } from "../../../../shell/cli/settings.ts";
 import { identityOptions } from "../../../../shell/common/target.ts";
 import { freePorts } from "../../../support/free_ports.ts";
 import { slow } from "../../../support/slow.ts";
@@ -50,6 +51,38 @@ Deno.test("nodeFromEnv: variables have the units, quotes and comments that balsa
     tls: { cert: "crt", key: "key", ca: "ca" },
     token: "secret",
   });
+});
+
+Deno.test("nodeFromEnv: letter case and separators make no difference", () => {
+  const spellings = [
+    ["BALSA_INSECURE", "true", "TRUE"],
+    ["BALSA_INSECURE", "false", "False"],
+    ["BALSA_LOG_LEVEL", "info", "INFO"],
+    ["BALSA_LOG_FORMAT", "json", "JSON"],
+    ["BALSA_UPGRADE_AFTER", "never", "Never"],
+    ["BALSA_UPGRADE_AFTER", "1h", "1H"],
+    ["BALSA_QUOTA", "100MB", "100 mb"],
+    ["BALSA_PREFERRED_LEADERS", "n1,n2", "n1 n2,"],
+    ["BALSA_JOIN", "a:1,b:2", "# seeds\na:1 # east\nb:2 # west"],
+  ] as const;
+  for (const [variable, ...texts] of spellings) {
+    const [plain, typed] = texts.map((text) => JSON.stringify(nodeFromEnv({ ...env, [variable]: text })));
+    assertEquals(typed, plain, variable);
+  }
+});
+
+Deno.test("nodeFromEnv: refuses a misspelt variable, but no setting of another command", () => {
+  const read = () => nodeFromEnv({ ...env, BALSA_QOUTA: "1GB" });
+  assertThrows(read, NodeOptionsError, 'BALSA_QOUTA is not a setting; did you mean "BALSA_QUOTA"?');
+  const variables = (path: string, command: object): string[] => {
+    const options: readonly (readonly string[])[] = Reflect.get(command, "options") ?? [];
+    return options.flatMap(([flag = ""]) => /--([\w-]+)/.exec(flag)?.[1] ?? [])
+      .filter((name) => isSetting(path, name)).map(variableOf);
+  };
+  const others = commands.flatMap((command) => variables(command.name, command));
+  assertArrayIncludes(others, ["BALSA_SERVERS", "BALSA_CONTROLLERS"]);
+  const unset = Object.fromEntries([...others, "BALSA_LOCK_TOKEN", "BALSA_PORT_7001_TCP"].map((name) => [name, ""]));
+  assertEquals(nodeFromEnv({ ...unset, ...env }), node);
 });
 
 Deno.test("nodeFromEnv: every flag of balsa node has a variable", () => {
