@@ -12,6 +12,7 @@ import { startRelay } from "../support/cutting_relay.ts";
 import { freeAddress } from "../support/free_ports.ts";
 import { ProcessCluster } from "../support/process_cluster.ts";
 import { until } from "../support/until.ts";
+import { click, literal, openBrowser, select, type, untilEditor, untilKeys, untilValue } from "./page_steps.ts";
 
 interface World {
   readonly page: BrowserPage;
@@ -24,50 +25,6 @@ interface World {
   /** The origins of two empty pages. The nodes list only the first in `--api-origins`. */
   readonly listed: string;
   readonly foreign: string;
-}
-
-const literal = JSON.stringify;
-
-async function untilValue(page: BrowserPage, expression: string, expected: unknown): Promise<void> {
-  let found = "";
-  const isEqual = async () => (found = literal(await page.evaluate(expression))) === literal(expected);
-  const details = () => `it is ${found}; console: ${page.errors}`;
-  await until(`${expression} to be ${literal(expected)}`, isEqual, { details });
-}
-
-/** Waits until an element is visible and enabled, and then clicks it. */
-function click(page: BrowserPage, selector: string): Promise<void> {
-  const attempt = `((it) => it?.checkVisibility() && !it.disabled && (it.click(), true))`;
-  return untilValue(page, `${attempt}(document.querySelector(${literal(selector)}))`, true);
-}
-
-/** Waits until a field is visible and editable, and then replaces its text. */
-function type(page: BrowserPage, id: string, text: string): Promise<void> {
-  const attempt = `((it) => it.checkVisibility() && !it.readOnly &&
-    (it.value = ${literal(text)}, it.dispatchEvent(new Event("input"))))`;
-  return untilValue(page, `${attempt}(document.getElementById("${id}"))`, true);
-}
-
-function untilKeys(page: BrowserPage, keys: readonly string[]): Promise<void> {
-  return untilValue(page, `[...document.querySelectorAll("#keys .key")].map((it) => it.textContent)`, keys);
-}
-
-function untilEditor(page: BrowserPage, value: string): Promise<void> {
-  return untilValue(page, `document.getElementById("value").value`, value);
-}
-
-function select(page: BrowserPage, key: string): Promise<void> {
-  return click(page, `#keys a:has([title=${literal(key)}])`);
-}
-
-/**
- * Opens the key browser. Its `confirm()` dialogs are replaced by a stub that returns the page's global variable
- * `answer`.
- */
-async function openBrowser({ page, api }: World, prefix: string, state = /^Live$/): Promise<void> {
-  await page.open(`${api}/#${new URLSearchParams({ prefix })}`);
-  await page.untilText("#state", state);
-  await page.evaluate("var answer = true; confirm = () => answer");
 }
 
 async function browse(world: World): Promise<void> {
@@ -164,8 +121,8 @@ async function seeChanges(world: World): Promise<void> {
   await untilEditor(page, "2");
   await clerk.delete("live/a");
   await untilKeys(page, ["live/b"]);
-  await page.untilText("#changes li:first-child", /live\/adeleted$/);
-  assertEquals(await page.texts("#changes .key"), ["live/a", "live/b", "live/a", "live/b"]);
+  await page.untilText("#changes li:first-child", /adeleted$/);
+  assertEquals(await page.texts("#changes .key"), ["a", "b", "a", "b"]);
 
   await clerk.put("live/b", "3", { ttlMs: 3_600_000 });
   await page.untilText("#details", /expires/);
@@ -194,7 +151,8 @@ async function showMarkup(world: World): Promise<void> {
   await click(page, "#save");
   await page.untilText("#theirs", /./);
   await page.untilText("#changes .key", /./);
-  for (const selector of ["#key", "#theirs", "#changes .key"]) assertEquals((await page.texts(selector))[0], markup);
+  for (const selector of ["#key", "#theirs"]) assertEquals((await page.texts(selector))[0], markup);
+  assertEquals((await page.texts("#changes .key"))[0], "textarea><img src=x onerror=ran=1>");
   assertEquals(await page.evaluate(injected), ["undefined", 0]);
   await click(page, "#discard");
 
@@ -209,7 +167,8 @@ async function followLinks(world: World): Promise<void> {
   await page.open(`${api}/#key=link/pad+`);
   await page.untilText("#state", /^Live$/);
   await untilEditor(page, "[pad ]");
-  await untilKeys(page, ["link/pad", "link/pad\\n", "link/pad ", "link/padU+00A0"]);
+  await page.untilText("#keys .key", /./);
+  assertEquals(await page.texts("#keys .key"), ["pad", "pad\\n", "pad ", "padU+00A0"]);
   assertEquals([await page.texts("#keys .space"), await page.texts("#key .space")], [[" "], [" "]]);
   await select(page, "link/pad");
   await untilEditor(page, "[pad]");
@@ -363,7 +322,7 @@ async function loseResponses(world: World): Promise<void> {
     await type(page, "name", `lost/${count}`);
     await type(page, "value", "mine");
     await click(page, "#save");
-    if ((await page.untilText("#result", /^Saved|^Not saved|does not answer/))[0] === "does not answer") {
+    if ((await page.untilText("#result", /^Saved|^Not saved|^Not confirmed/))[0] === "Not confirmed") {
       losses = 0;
       await click(page, "#save");
     }

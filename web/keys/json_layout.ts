@@ -23,6 +23,11 @@ export function compactJson(text: string): string | null {
   return tokensOf(text)?.join("") ?? null;
 }
 
+/** Whether a text is a JSON object or array. */
+export function isJsonDocument(text: string): boolean {
+  return /^\s*[{[]/.test(text) && tokensOf(text) !== null;
+}
+
 /** Returns an object or an array with one member on each line, or null if the text is anything else. */
 export function formatJson(text: string): string | null {
   const tokens = tokensOf(text);

@@ -6,7 +6,7 @@
  * @module
  */
 import { byId, html, setAttributes } from "../common/elements.ts";
-import { ApiError, type Change, setToken, watch } from "./keys_api.ts";
+import { ApiError, type Change, probe, setToken, watch } from "./keys_api.ts";
 import { Editor } from "./keys_editor.ts";
 import { KeyList } from "./keys_list.ts";
 import { keyLabel, linkTo, showMessage } from "./keys_view.ts";
@@ -15,7 +15,8 @@ import { keyLabel, linkTo, showMessage } from "./keys_view.ts";
 const listedChanges = 50;
 /** Changes are drawn in batches at this interval, so that a busy store does not freeze the page. */
 const drawIntervalMs = 300;
-const reconnectMs = 2_000;
+/** The pause before a watch starts again, and between two checks of the cluster. */
+const pauseMs = 2_000;
 /** The page applies a new prefix once the user has stopped typing for this long. */
 const typingMs = 200;
 
@@ -25,11 +26,15 @@ const login = byId("login", HTMLFormElement);
 const tokenField = byId("token", HTMLInputElement);
 const feed = byId("changes", HTMLOListElement);
 
-const list = new KeyList({ onSelect: (key) => void editor.open(key), onDenied: () => showLogin(true) });
+const list = new KeyList({ onSelect: (key) => void editor.open(key), onDenied, onTurn });
 const editor = new Editor({ onShow, onWrite: () => list.refresh() });
 
 let prefix = "";
 let watching = new AbortController();
+/** The state of the watch stream. */
+let stream: "Connecting …" | "Live" | "Reconnecting …" | "Not live" = "Connecting …";
+/** Why the cluster does not answer; null while it does. */
+let outage: string | null = null;
 /** The latest changes that are not drawn yet. */
 let undrawn: Change[] = [];
 let typing: ReturnType<typeof setTimeout> | undefined;
@@ -39,27 +44,55 @@ function showLogin(isShown: boolean): void {
   setAttributes(byId("access", HTMLButtonElement), { "aria-expanded": String(isShown) });
 }
 
+function showState(): void {
+  if (outage !== null) showMessage(state, `Not live: ${outage}. The page may be out of date.`, "bad");
+  else showMessage(state, stream, stream === "Live" ? "good" : stream === "Reconnecting …" ? "bad" : "");
+}
+
+function setStream(next: typeof stream): void {
+  stream = next;
+  showState();
+}
+
 /** Returns what the URL fragment names. Without a prefix, that is the key's folder. */
-function linked(): { prefix: string; key: string | null } {
+function linked(): { prefix: string; key: string | null; page: number } {
   const fragment = new URLSearchParams(location.hash.slice(1));
   const key = fragment.get("key") || null;
-  return { prefix: fragment.get("prefix") ?? key?.slice(0, key.lastIndexOf("/") + 1) ?? "", key };
+  const page = Number(/^[1-9]\d*$/.exec(fragment.get("page") ?? "")?.[0] ?? 1);
+  return { prefix: fragment.get("prefix") ?? key?.slice(0, key.lastIndexOf("/") + 1) ?? "", key, page };
 }
 
 function onShow(key: string | null): void {
   list.select(key);
-  if (key !== linked().key) history.pushState(null, "", linkTo(prefix, key));
+  if (key !== linked().key) history.pushState(null, "", linkTo(prefix, key, list.page));
 }
 
-/** Shows what the URL fragment names. The prefix and the key are kept there, so that the user can share a link. */
+function onTurn(page: number): void {
+  location.hash = linkTo(prefix, editor.key, page);
+}
+
+/** Goes to the prefix of a token that covers only a part of the current one, unless the user is typing a prefix. */
+function onDenied({ allowedPrefix }: ApiError): void {
+  const isBelow = allowedPrefix !== null && allowedPrefix !== prefix && allowedPrefix.startsWith(prefix);
+  if (isBelow && document.activeElement !== prefixField) replacePrefix(allowedPrefix);
+  else showLogin(true);
+}
+
+function replacePrefix(wanted: string): void {
+  history.replaceState(null, "", linkTo(wanted, editor.key));
+  browse(wanted, 1);
+}
+
+/** Shows what the URL fragment names. Everything is kept there, so that the user can share a link. */
 function navigate(): void {
-  const { prefix: wanted, key } = linked();
-  if (wanted !== prefix) browse(wanted);
+  const { prefix: wanted, key, page } = linked();
+  if (wanted !== prefix) browse(wanted, page);
+  else if (page !== list.page) list.turnTo(page);
   if (key === editor.key) return;
   if (key === null) editor.close();
   else void editor.open(key);
   // The user may have chosen to keep an unsaved edit.
-  history.replaceState(null, "", linkTo(prefix, editor.key));
+  history.replaceState(null, "", linkTo(prefix, editor.key, page));
 }
 
 function onChange(change: Change): void {
@@ -85,42 +118,65 @@ function drawChanges(): void {
  */
 async function follow(): Promise<void> {
   watching.abort();
-  watching = new AbortController();
-  const { signal } = watching;
+  const own = new AbortController();
+  watching = own;
+  const { signal } = own;
   // A hidden tab closes its stream. A browser allows only six connections to a host, and all tabs share them.
-  while (!signal.aborted && !document.hidden) {
-    try {
-      await watch(prefix, signal, onChange, () => {
-        showMessage(state, "Live", "good");
-        list.refresh();
-        editor.changed(editor.key);
-      });
-    } catch (error) {
-      if (signal.aborted) return;
-      if (error instanceof ApiError && error.isPermanent) return showMessage(state, "Not live");
+  if (document.hidden) return;
+  outage = null;
+  setStream("Connecting …");
+  void checkCluster(signal);
+  while (!signal.aborted) {
+    const error = await watch(prefix, signal, onChange, () => {
+      setStream("Live");
+      reload();
+    }).catch((error) => error);
+    if (signal.aborted) return;
+    if (error instanceof ApiError && error.isPermanent) {
+      own.abort();
+      outage = null;
+      setStream("Not live");
+      // What the token no longer allows must disappear.
+      return reload();
     }
-    if (!signal.aborted) showMessage(state, "Reconnecting …", "bad");
-    await new Promise((resolve) => setTimeout(resolve, reconnectMs));
+    setStream("Reconnecting …");
+    await pause();
   }
 }
 
-/** Shows the first page of the keys with a prefix. */
-function browse(wanted: string): void {
+function reload(): void {
+  list.refresh();
+  editor.changed(editor.key);
+}
+
+function pause(): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, pauseMs));
+}
+
+/** Keeps checking what a watch does not report: whether the cluster answers, and the expiry time of the open key. */
+async function checkCluster(signal: AbortSignal): Promise<void> {
+  for (await pause(); !signal.aborted; await pause()) {
+    await probe(prefix, signal, (reason) => {
+      outage = reason;
+      showState();
+      if (reason === null) editor.poll();
+    });
+  }
+}
+
+/** Shows a page of the keys with a prefix. */
+function browse(wanted: string, page: number): void {
   prefix = wanted;
   if (prefixField.value !== prefix) prefixField.value = prefix;
   undrawn = [];
   feed.replaceChildren();
-  showMessage(state, "Connecting …");
-  list.browse(prefix);
+  list.browse(prefix, page);
   void follow();
 }
 
 prefixField.oninput = () => {
   clearTimeout(typing);
-  typing = setTimeout(() => {
-    history.replaceState(null, "", linkTo(prefixField.value, editor.key));
-    browse(prefixField.value);
-  }, typingMs);
+  typing = setTimeout(() => replacePrefix(prefixField.value), typingMs);
 };
 byId("new", HTMLButtonElement).onclick = () => editor.create(prefix);
 byId("access", HTMLButtonElement).onclick = () => {
@@ -132,10 +188,10 @@ login.onsubmit = (event) => {
   setToken(tokenField.value.trim());
   tokenField.value = "";
   showLogin(false);
-  browse(prefix);
+  browse(prefix, list.page);
 };
 addEventListener("hashchange", navigate);
 document.addEventListener("visibilitychange", follow);
 setInterval(drawChanges, drawIntervalMs);
-browse(linked().prefix);
+browse(linked().prefix, linked().page);
 navigate();

@@ -9,8 +9,10 @@
 const pageKeys = 50;
 /** Request timeout. It is longer than the API's own timeout, so that the user gets the API's more informative error. */
 const timeoutMs = 60_000;
+/** How long a healthy server may take to answer a read. */
+const slowMs = 3_000;
 /** The API's base URL. It includes the page's path, because a program may mount the API under a path prefix. */
-const base = `${location.origin}${location.pathname.replace(/\/$/, "")}/v1/`;
+const base = `${location.origin}${location.pathname.replace(/\/$/, "")}/`;
 /**
  * The name under which the access token is kept in session storage. Only this origin can read it, and only in this tab.
  * The token is never part of a URL.
@@ -39,20 +41,66 @@ export interface Stored {
   readonly expiry?: Date | undefined;
 }
 
-/** An error response. */
+/** The state of a key that does not exist. */
+export const missing: Stored = { version: 0, value: "" };
+
+/** A failed request. Its message is a clause that gives the reason in the user's terms. */
 export class ApiError extends Error {
+  /** The status of the response; 0 if there was none. */
+  readonly status: number;
   /** Whether the access token is missing, is unknown, or lacks permission for the request. */
   readonly isDenied: boolean;
   /** Whether repeating the request would not help. */
   readonly isPermanent: boolean;
-  readonly status: number;
+  /** Whether a write may have been executed. */
+  readonly isUnknown: boolean;
 
-  constructor(status: number, detail: string) {
-    super(status === 401 && tokenOf() === "" ? "This store needs an access token. Enter one above." : detail);
+  constructor(status: number, reason: string, isUnknown = false) {
+    super(reason);
     this.status = status;
     this.isDenied = status === 401 || status === 403;
-    this.isPermanent = status < 500 && status !== 429;
+    this.isPermanent = status >= 400 && status < 500 && status !== 429;
+    this.isUnknown = isUnknown;
   }
+
+  /** The prefix to which the access token is limited, if that is the reason. The API names it only in the message. */
+  get allowedPrefix(): string | null {
+    const [, quoted = "null"] = /is only for keys that begin with (".*")$/.exec(this.message) ?? [];
+    return JSON.parse(quoted);
+  }
+}
+
+/** Returns the reason of a failure, as a clause. */
+export function reasonOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+const noAnswer = `${location.host} does not answer`;
+/** The start of an error's detail. It names the API's own call, which the user has not made. */
+const attemptPattern = /^Cannot (?:[^":]|"(?:[^"\\]|\\.)*")*: (?:operation \d+: )?/;
+
+/** Returns why the server does not serve reads or writes, or null if it knows no reason. */
+async function whyUnavailable(): Promise<string | null> {
+  try {
+    const response = await fetch(`${base}readyz`, { signal: AbortSignal.timeout(slowMs) });
+    // A proxy's error is not plain text.
+    const isProbe = response.headers.get("content-type")?.startsWith("text/plain");
+    return response.status === 503 && isProbe ? (await response.text()).trim() : null;
+  } catch {
+    return noAnswer;
+  }
+}
+
+async function errorOf(response: Response): Promise<ApiError> {
+  const { status } = response;
+  // A proxy's error is not JSON.
+  const { code, outcome, detail = `the request failed with status ${status}` } = await response.json()
+    .catch(() => ({}));
+  let reason: string = detail.replace(attemptPattern, "");
+  if (status === 401 && tokenOf() === "") reason = "this store needs an access token; enter one above";
+  if (code === "reserved") reason = "the store maintains this key for a collection; change the records instead";
+  if (code === "timeout" || code === "unknown") reason = await whyUnavailable() ?? "the cluster did not answer in time";
+  return new ApiError(status, reason, status >= 500 && outcome !== "notDone");
 }
 
 function tokenOf(): string {
@@ -70,70 +118,87 @@ interface Init extends RequestInit {
 }
 
 /** Sends a request. Throws on an error response, unless its status is `expected`. */
-async function send(path: string, query: Record<string, string>, init: Init, expected = 0): Promise<Response> {
+async function send(path: string, query: Record<string, string>, init: Init, ...expected: number[]): Promise<Response> {
   const token = tokenOf();
-  if (/[^ -~]/.test(token)) throw new ApiError(401, "The token has invalid characters. Enter it again.");
+  if (/[^ -~]/.test(token)) throw new ApiError(401, "the token has invalid characters; enter it again");
   const headers = { ...init.headers, ...(token !== "" && { authorization: `Bearer ${token}` }) };
   const signal = path === "watch" ? init.signal : AbortSignal.any([init.signal, AbortSignal.timeout(timeoutMs)]);
-  const response = await fetch(`${base}${path}?${new URLSearchParams(query)}`, { ...init, headers, signal })
-    .catch((cause) => {
-      const outcome = init.method === undefined ? "" : " The write may have happened; repeating it is safe.";
-      throw new Error(`${location.host} does not answer.${outcome}`, { cause });
-    });
-  if (response.ok || response.status === expected) return response;
-  // A proxy's error is not JSON.
-  const { detail = `The request failed with status ${response.status}.` } = await response.json().catch(() => ({}));
-  throw new ApiError(response.status, detail);
+  const response = await fetch(`${base}v1/${path}?${new URLSearchParams(query)}`, { ...init, headers, signal })
+    .catch(() => Promise.reject(new ApiError(0, noAnswer, true)));
+  if (response.ok || expected.includes(response.status)) return response;
+  throw await errorOf(response);
 }
 
 function versionOf(response: Response): number {
-  return Number(/\d+/.exec(response.headers.get("etag") ?? "")?.[0]);
-}
-
-/** Sends a request, and a simpler one if that is refused with this status. */
-function orSimpler(request: Promise<Response>, status: number, simpler: () => Promise<Response>): Promise<Response> {
-  return request.catch((error) =>
-    error instanceof ApiError && error.status === status ? simpler() : Promise.reject(error)
-  );
+  return Number(/\d+/.exec(response.headers.get("etag") ?? "")?.[0] ?? 0);
 }
 
 /** Returns a page of the keys and folders under a prefix. */
 export async function listKeys(prefix: string, cursor: string | null, signal: AbortSignal): Promise<KeyPage> {
-  const query = { prefix, limit: String(pageKeys), values: "false", ...(cursor !== null && { cursor }) };
-  const list = (more = {}): Promise<Response> => send("keys", { ...query, ...more }, { signal });
-  // Folders need cluster version 8.
-  return await (await orSimpler(list({ separator: "/" }), 400, list)).json();
+  const query = { prefix, limit: String(pageKeys), values: "false", separator: "/" };
+  return await (await send("keys", cursor === null ? query : { ...query, cursor }, { signal })).json();
 }
 
 /**
- * Returns a key's state, or null if it is missing. The key is sent in the query string, not in the URL's path, where
- * the browser would resolve any `..` in the key.
+ * Returns a key's state. The value is not downloaded if `known` has it. The key is sent in the query string, not in the
+ * URL's path, where the browser would resolve any `..` in the key.
  */
-export async function readKey(key: string, signal: AbortSignal): Promise<Stored | null> {
-  const response = await send("kv/", { key }, { signal }, 404);
-  if (!response.ok) return null;
-  const bytes = new Uint8Array(await response.arrayBuffer());
-  const isText = response.headers.get("content-type")?.startsWith("text/");
-  // Ignore a failure to read the TTL. A cluster that has not finished its upgrade refuses this request, and the value
-  // is still worth showing.
-  const { remainingMs = null } = await send("ttl/", { key }, { signal }).then((ttl) => ttl.json(), () => ({}));
+export async function readKey(key: string, signal: AbortSignal, known = missing): Promise<Stored> {
+  const headers = known.version === 0 ? {} : { "if-none-match": `"${known.version}"` };
+  const response = await send("kv/", { key }, { headers, signal }, 304, 404);
+  if (response.status === 404) return missing;
+  const value = response.ok ? await valueOf(response) : known.value;
+  const { remainingMs } = await (await send("ttl/", { key }, { signal })).json();
   signal.throwIfAborted();
-  return {
-    version: versionOf(response),
-    // `response.text()` would drop a byte order mark.
-    value: isText ? new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes) : bytes,
-    expiry: remainingMs === null ? undefined : new Date(Date.now() + remainingMs),
-  };
+  const expiry = remainingMs === null ? undefined : new Date(Date.now() + remainingMs);
+  // Each read yields a slightly different time, which must not make the displayed one flicker.
+  const isSame = Math.abs(Number(expiry) - Number(known.expiry)) < 1_000;
+  return { version: versionOf(response), value, expiry: isSame ? known.expiry : expiry };
+}
+
+async function valueOf(response: Response): Promise<string | Uint8Array> {
+  const bytes = new Uint8Array(await response.arrayBuffer());
+  if (!response.headers.get("content-type")?.startsWith("text/")) return bytes;
+  // `response.text()` would drop a byte order mark.
+  return new TextDecoder("utf-8", { ignoreBOM: true }).decode(bytes);
+}
+
+/**
+ * Checks that the cluster answers a read, which takes a majority. Reports null if it does, and otherwise the reason. A
+ * slow read is reported while it is still in flight. A watch cannot show this: it is as silent as an idle store's.
+ */
+export async function probe(
+  prefix: string,
+  signal: AbortSignal,
+  report: (reason: string | null) => void,
+): Promise<void> {
+  let isSettled = false;
+  const timer = setTimeout(async () => {
+    const reason = await whyUnavailable() ?? "the cluster is slow to answer";
+    if (!isSettled && !signal.aborted) report(reason);
+  }, slowMs);
+  // A refusal is an answer, too.
+  const reason = await send("ttl/", { key: prefix || "any" }, { signal })
+    .then(() => null, (error: ApiError) => error.isPermanent ? null : error.message);
+  isSettled = true;
+  clearTimeout(timer);
+  if (!signal.aborted) report(reason);
 }
 
 /** The last write, while its outcome is unknown. If the user repeats it, it keeps its idempotency key. */
 let unanswered: { readonly request: string; readonly idempotencyKey: string } | null = null;
 
 /**
- * Writes a key, or deletes it if `body` is null, provided that it has this version. The browser or a proxy may resend
- * the request. Without an idempotency key, the copy would report a conflict with the original.
+ * Writes a key, or deletes it if `body` is null, provided that it has this version; 0 means that it must not exist.
+ * Returns the new version, which is 0 after a deletion, or null if the version did not match. The browser or a proxy
+ * may resend the request. Without an idempotency key, the copy would report a conflict with the original.
  */
-async function write(key: string, body: string | null, version: number, signal: AbortSignal): Promise<Response> {
+export async function writeKey(
+  key: string,
+  body: string | null,
+  version: number,
+  signal: AbortSignal,
+): Promise<number | null> {
   const request = JSON.stringify([key, body, version]);
   // `crypto.randomUUID` exists only under HTTPS and on loopback.
   const idempotencyKey = unanswered?.request === request
@@ -141,36 +206,15 @@ async function write(key: string, body: string | null, version: number, signal: 
     : crypto.getRandomValues(new Uint32Array(4)).join("-");
   unanswered = { request, idempotencyKey };
   const condition = version === 0 ? { "if-none-match": "*" } : { "if-match": `"${version}"` };
-  const replacesValue = body !== null && version > 0;
-  const attempt = (more = {}): Promise<Response> => {
-    const init = { method: body === null ? "DELETE" : "PUT", body, headers: { ...condition, ...more }, signal };
-    const sendWith = (query = {}): Promise<Response> => send("kv/", { key, ...query }, init, 412);
-    // Keeping the TTL or lease needs cluster version 8.
-    return replacesValue ? orSimpler(sendWith({ keepTtl: "true" }), 400, sendWith) : sendWith();
-  };
-  // A full store may have no space for the idempotency key, and must still allow deletes.
-  const response = await orSimpler(attempt({ "idempotency-key": `"${idempotencyKey}"` }), 507, attempt);
+  const query = body !== null && version > 0 ? { key, keepTtl: "true" } : { key };
+  const method = body === null ? "DELETE" : "PUT";
+  const attempt = (more = {}): Promise<Response> =>
+    send("kv/", query, { method, body, headers: { ...condition, ...more }, signal }, 412);
+  const response = await attempt({ "idempotency-key": `"${idempotencyKey}"` })
+    // A full store may have no space for the idempotency key, and must still allow deletes.
+    .catch((error: ApiError) => error.status === 507 ? attempt() : Promise.reject(error));
   unanswered = null;
-  return response;
-}
-
-/**
- * Writes a key if its current version is `version`; 0 means that the key must not exist. Returns the new version, or
- * null if the version did not match.
- */
-export async function writeKey(
-  key: string,
-  body: string,
-  version: number,
-  signal: AbortSignal,
-): Promise<number | null> {
-  const response = await write(key, body, version, signal);
   return response.ok ? versionOf(response) : null;
-}
-
-/** Deletes a key if its current version is `version`. Returns whether the key was deleted. */
-export async function deleteKey(key: string, version: number, signal: AbortSignal): Promise<boolean> {
-  return (await write(key, null, version, signal)).ok;
 }
 
 /**

@@ -6,8 +6,8 @@
  * @module
  */
 import { byId, setText } from "../common/elements.ts";
-import { deleteKey, readKey, type Stored, writeKey } from "./keys_api.ts";
-import { messageOf, showMessage, visibleName } from "./keys_view.ts";
+import { ApiError, missing, readKey, reasonOf, type Stored, writeKey } from "./keys_api.ts";
+import { showMessage, visibleName } from "./keys_view.ts";
 import { ValueField } from "./value_field.ts";
 
 /** What the editor reports. */
@@ -17,7 +17,6 @@ export interface EditorEvents {
   readonly onWrite: () => void;
 }
 
-const missing: Stored = { version: 0, value: "" };
 /** Number of bytes shown of a binary value. */
 const shownBytes = 1_024;
 
@@ -27,19 +26,27 @@ function textOf({ value }: Stored): string {
   return digits.join(" ") + (value.length > shownBytes ? " …" : "");
 }
 
-/** Returns why a value is read-only, or "" if it is editable. A value is read-only if a text area would corrupt it. */
-function whyReadOnly({ value }: Stored): string {
+/** Whether a key is one of the several that make up a job (`kv/client/queue/layout.ts`). They must change together. */
+function isOfJob(key: string, { value }: Stored): boolean {
+  return /\/@(?:jobs|queued|running|failed)\//.test(key) && typeof value === "string" &&
+    /^(?:\{"at":"(?:ready|later)\/\d{16}"|\d{6},\d)/.test(value);
+}
+
+/** Returns why a value is read-only, or "" if it is editable. */
+function whyReadOnly(key: string, stored: Stored): string {
+  const { value } = stored;
+  if (isOfJob(key, stored)) return "part of a queue's job; remove or retry the job with balsa queue";
   if (typeof value !== "string") return "binary, shown in hexadecimal and read-only";
   return value.includes("\r") ? "read-only, because a browser would drop its carriage returns" : "";
 }
 
-function detailsOf(stored: Stored): string {
+function detailsOf(key: string, stored: Stored): string {
   const { value, version, expiry } = stored;
   if (version === 0) return "The key does not exist. Saving creates it.";
   const { length } = typeof value === "string" ? new TextEncoder().encode(value) : value;
   const size = `${length.toLocaleString("en")} ${length === 1 ? "byte" : "bytes"}`;
   const expires = expiry === undefined ? "" : `expires ${expiry.toLocaleString()}`;
-  return [`Version ${version}`, size, whyReadOnly(stored), expires].filter((part) => part !== "").join(" · ");
+  return [`Version ${version}`, size, whyReadOnly(key, stored), expires].filter((part) => part !== "").join(" · ");
 }
 
 /** Shows, edits, creates and deletes one key. */
@@ -53,6 +60,10 @@ export class Editor {
   #key: string | null = null;
   /** The key's version and value on which the user's edit is based. */
   #base = missing;
+  /** Whether {@link #base} has been read. Until then, the key cannot be edited. */
+  #isRead = false;
+  /** Whether the last read was refused, so that polling would be in vain. */
+  #isRefused = false;
   /**
    * The version and value that the store holds for the key. They are read when a save fails with a version conflict.
    * Null if there is no unresolved conflict.
@@ -72,8 +83,21 @@ export class Editor {
       event.preventDefault();
       this.#save(this.#base.version);
     };
+    // The second click of a double click must not answer a conflict that the user has had no time to read.
+    this.#form.addEventListener("click", (event) => {
+      if (event.detail < 2 || !(event.target instanceof HTMLButtonElement)) return;
+      event.preventDefault();
+      event.stopPropagation();
+    }, { capture: true });
+    this.#value.oninput = () => {
+      if (this.#result.matches(".good")) showMessage(this.#result, "");
+    };
     byId("overwrite", HTMLButtonElement).onclick = () => this.#save(this.#theirs?.version ?? 0);
-    byId("discard", HTMLButtonElement).onclick = () => this.#show(this.#key ?? this.#name.value, this.#theirs);
+    byId("discard", HTMLButtonElement).onclick = ({ target }) => {
+      this.#show(this.#key ?? this.#name.value, this.#theirs ?? missing);
+      this.#isStale = true;
+      this.#restoreFocus(target);
+    };
     byId("delete", HTMLButtonElement).onclick = () => this.#delete();
     byId("close", HTMLButtonElement).onclick = () => this.close();
     addEventListener("beforeunload", (event) => void (this.#field.isEdited && event.preventDefault()));
@@ -87,12 +111,8 @@ export class Editor {
   /** Shows a key with its value. */
   async open(key: string): Promise<void> {
     if (!this.#reset(true, key)) return;
-    setText(byId("details", HTMLElement), "");
-    // Typing or saving must wait for the value.
-    this.#value.readOnly = true;
-    byId("actions", HTMLElement).hidden = true;
     this.#form.scrollIntoView({ block: "nearest" });
-    await this.#run(false, async (signal) => this.#show(key, await readKey(key, signal)));
+    await this.#run(false, (signal) => this.#refresh(key, signal));
   }
 
   /** Closes the editor, unless the user wants to keep an unsaved edit. */
@@ -112,21 +132,43 @@ export class Editor {
     if (key === this.#key) this.#isStale = true;
   }
 
+  /** Notes a change that no watch reports: of the expiry time, or of a key outside the prefix. */
+  poll(): void {
+    this.#isStale ||= !this.#isRefused;
+  }
+
   /** Reads the key again if it may have changed. An unsaved edit is kept. */
   refreshIfStale(): void {
     const key = this.#key;
-    if (!this.#isStale || key === null || this.#running !== null || this.#theirs !== null) return;
+    if (!this.#isStale || key === null || this.#running !== null) return;
     this.#isStale = false;
-    void this.#run(false, async (signal) => {
-      const stored = await readKey(key, signal);
-      // If the version is unchanged, there is normally nothing new to show. The exception is a read-only value field:
-      // `open` may have failed and left the field locked, and showing the result of this read unlocks it.
-      if ((stored ?? missing).version === this.#base.version && !this.#value.readOnly) return;
+    void this.#run(false, (signal) => this.#refresh(key, signal));
+  }
+
+  async #refresh(key: string, signal: AbortSignal): Promise<void> {
+    this.#isRefused = false;
+    try {
+      const stored = await readKey(key, signal, this.#theirs ?? this.#base);
+      // The user decides about the conflict that they see. If the key has changed again, the next write shows that.
+      if (signal.aborted || this.#theirs !== null) return;
+      if (this.#isRead && stored.version === this.#base.version) {
+        this.#base = stored;
+        return setText(byId("details", HTMLElement), detailsOf(key, stored));
+      }
       if (!this.#field.isEdited) return this.#show(key, stored);
       // Do not replace the message of a failed write, which matters more.
       if (this.#result.matches(".warning, .bad")) return;
       showMessage(this.#result, "The key has changed since you opened it.", "warning");
-    });
+    } catch (error) {
+      if (signal.aborted) return;
+      this.#isRefused = error instanceof ApiError && error.isPermanent;
+      // The page's header reports an outage.
+      if (this.#isRead && !this.#isRefused) return;
+      // The user's own edit stays, so that it can be saved with another token.
+      if (this.#field.isEdited) this.#setConflict(null);
+      else this.#show(key, null);
+      showMessage(this.#result, `Cannot read the key: ${reasonOf(error)}.`, "bad");
+    }
   }
 
   /**
@@ -144,18 +186,20 @@ export class Editor {
     return true;
   }
 
+  /** `stored` is null if the key's state is unknown. */
   #show(key: string | null, stored: Stored | null, keepsEdit = false): void {
     this.#key = key;
     this.#base = stored ?? missing;
+    this.#isRead = stored !== null;
     this.#name.hidden = key !== null;
     byId("key", HTMLElement).hidden = key === null;
     byId("key", HTMLElement).replaceChildren(...visibleName(key ?? ""));
-    setText(byId("details", HTMLElement), key === null ? "" : detailsOf(this.#base));
+    setText(byId("details", HTMLElement), key === null || stored === null ? "" : detailsOf(key, stored));
     this.#field.show(textOf(this.#base), keepsEdit);
-    const isReadOnly = whyReadOnly(this.#base) !== "";
+    const isReadOnly = key !== null && (stored === null || whyReadOnly(key, stored) !== "");
     this.#value.readOnly = isReadOnly;
     byId("save", HTMLElement).hidden = isReadOnly;
-    byId("delete", HTMLElement).hidden = stored === null || stored.version === 0;
+    byId("delete", HTMLElement).hidden = this.#base.version === 0 || isOfJob(key ?? "", this.#base);
     this.#setConflict(null);
     showMessage(this.#result, "");
     this.#events.onShow(key);
@@ -164,7 +208,7 @@ export class Editor {
   #setConflict(theirs: Stored | null): void {
     this.#theirs = theirs;
     byId("conflict", HTMLElement).hidden = theirs === null;
-    byId("actions", HTMLElement).hidden = theirs !== null;
+    setText(byId("overwrite", HTMLElement), theirs?.version === 0 ? "Create it again" : "Overwrite");
     byId("theirs", HTMLElement).hidden = theirs?.version === 0;
     setText(byId("theirs", HTMLElement), textOf(theirs ?? missing));
     // Lock the name field during a conflict. Otherwise the user could change the name, and "Overwrite" would write to a
@@ -175,46 +219,67 @@ export class Editor {
   #save(version: number): void {
     const key = this.#key ?? this.#name.value;
     const value = this.#field.value;
-    const typed = this.#value.value;
     if (key === "") return showMessage(this.#result, "Enter a key.", "bad");
-    if (value === null) {
-      return showMessage(
-        this.#result,
-        "Not saved: this is not valid JSON. To save it as text, turn formatting off.",
-        "bad",
-      );
-    }
-    void this.#run(true, async (signal) => {
-      const saved = await writeKey(key, value, version, signal);
-      if (saved !== null) {
-        const { expiry } = this.#theirs ?? this.#base;
-        // Keep what was typed during the request.
-        this.#show(key, { version: saved, value, expiry }, this.#value.value !== typed);
-        showMessage(this.#result, "Saved.", "good");
-        return this.#events.onWrite();
-      }
-      const theirs = await readKey(key, signal) ?? missing;
-      this.#setConflict(theirs);
-      const what = version === 0 ? "the key exists already" : "the key has changed";
-      const now = theirs.version === 0 ? "the key was deleted." : `${what}. Version ${theirs.version} is:`;
-      showMessage(this.#result, `Not saved: ${now}`, "warning");
-    });
+    if (value === null) return showMessage(this.#result, "Not saved: this is not valid JSON.", "bad");
+    if (this.#field.breaksJson && !confirm("The stored value is JSON, and your edit is not. Save it anyway?")) return;
+    this.#write(key, value, version);
   }
 
   #delete(): void {
     const key = this.#key;
-    const { version } = this.#base;
-    if (key === null || !confirm(`Delete ${key}?`)) return;
+    // During a conflict, the user has seen the newer version too.
+    const version = this.#theirs?.version || this.#base.version;
+    if (key !== null && confirm(`Delete ${key}?`)) this.#write(key, null, version);
+  }
+
+  /** Saves a value, or deletes the key if it is null. Then shows what the store holds, which may be something else. */
+  #write(key: string, value: string | null, version: number): void {
+    const typed = this.#value.value;
+    const [done, notDone] = value === null ? ["Deleted", "Not deleted"] : ["Saved", "Not saved"];
     void this.#run(true, async (signal) => {
-      if (await deleteKey(key, version, signal)) {
-        this.#show(key, null);
-        showMessage(this.#result, "Deleted.", "good");
-        return this.#events.onWrite();
+      try {
+        const written = await writeKey(key, value, version, signal);
+        if (written === null) return this.#showConflict(key, notDone, await readKey(key, signal).catch(() => null));
+        const own = { version: written, value: value ?? "" };
+        const stored = await readKey(key, signal, own).catch(() => own);
+        const isCurrent = stored.version === written;
+        // Keep what was typed during the request. It is based on the user's own write.
+        const keepsEdit = this.#value.value !== typed;
+        this.#show(key, keepsEdit && !isCurrent ? own : stored, keepsEdit);
+        if (!isCurrent) showMessage(this.#result, `${done}, but the key has changed again since.`, "warning");
+        else if (!keepsEdit) showMessage(this.#result, `${done}.`, "good");
+        this.#events.onWrite();
+      } catch (error) {
+        const isUnknown = !(error instanceof ApiError) || error.isUnknown;
+        const unknown = `Not confirmed: ${reasonOf(error)}. The write may have happened; repeating it is safe.`;
+        showMessage(this.#result, isUnknown ? unknown : `${notDone}: ${reasonOf(error)}.`, "bad");
       }
-      const stored = await readKey(key, signal);
-      if (!this.#field.isEdited) this.#show(key, stored);
-      showMessage(this.#result, "Not deleted: the key has changed.", "warning");
     });
+  }
+
+  /** `theirs` is null if it could not be read. */
+  #showConflict(key: string, notDone: string, theirs: Stored | null): void {
+    let reason = this.#key === null ? "the key exists already." : "the key has changed.";
+    if (theirs?.version === 0) {
+      const mayHaveExpired = this.#base.expiry !== undefined;
+      reason = mayHaveExpired
+        ? "the key has expired or was deleted. Created again, it has no TTL."
+        : "the key was deleted.";
+    }
+    const hasOwnValue = this.#field.isEdited || this.#key === null;
+    // A job's key must not be overwritten, and neither must a value that the user cannot see.
+    const isChoice = hasOwnValue && theirs !== null && !isOfJob(key, theirs);
+    if (!hasOwnValue) this.#show(key, theirs);
+    this.#setConflict(isChoice ? theirs : null);
+    if (isChoice && theirs.version > 0) reason += ` Version ${theirs.version} is:`;
+    showMessage(this.#result, `${notDone}: ${reason}`, "warning");
+  }
+
+  /** A control loses the focus when it is disabled or hidden. Returns it there, or else to the key's heading. */
+  #restoreFocus(control: EventTarget | null): void {
+    const isLost = document.activeElement === document.body || document.activeElement === control;
+    if (!isLost || !(control instanceof HTMLElement) || !this.#form.contains(control)) return;
+    (control.checkVisibility() ? control : byId("key", HTMLElement)).focus();
   }
 
   #setRunning(running: AbortController | null, isWriting: boolean): void {
@@ -223,20 +288,16 @@ export class Editor {
     for (const button of this.#form.querySelectorAll("button")) button.disabled = isWriting;
   }
 
-  /**
-   * Aborts the read in flight, if any, then runs `action` and shows any error. Does nothing while a write is in flight.
-   */
+  /** Aborts the read in flight, if any, then runs `action`, which must not reject. Does nothing during a write. */
   async #run(isWrite: boolean, action: (signal: AbortSignal) => Promise<void>): Promise<void> {
     if (this.#isWriting) return;
     this.#running?.abort();
     const running = new AbortController();
+    const focused = document.activeElement;
     this.#setRunning(running, isWrite);
     if (isWrite) showMessage(this.#result, "Writing …");
-    try {
-      await action(running.signal);
-    } catch (error) {
-      if (!running.signal.aborted) showMessage(this.#result, messageOf(error), "bad");
-    }
+    await action(running.signal);
     if (!running.signal.aborted) this.#setRunning(null, false);
+    if (isWrite) this.#restoreFocus(focused);
   }
 }

@@ -6,8 +6,8 @@
  * @module
  */
 import { byId, html, setAttributes, setText } from "../common/elements.ts";
-import { ApiError, type KeyPage, listKeys } from "./keys_api.ts";
-import { keyLabel, linkTo, messageOf, showMessage, visibleName } from "./keys_view.ts";
+import { ApiError, type KeyPage, listKeys, reasonOf } from "./keys_api.ts";
+import { keyLabel, linkTo, showMessage, visibleName } from "./keys_view.ts";
 
 const noKeys: KeyPage = { entries: [], folders: [], cursor: null };
 
@@ -15,7 +15,8 @@ const noKeys: KeyPage = { entries: [], folders: [], cursor: null };
 export interface ListEvents {
   readonly onSelect: (key: string) => void;
   /** The access token is missing, or does not allow reading the prefix. */
-  readonly onDenied: () => void;
+  readonly onDenied: (error: ApiError) => void;
+  readonly onTurn: (page: number) => void;
 }
 
 /** One page of the keys with a prefix. */
@@ -28,6 +29,8 @@ export class KeyList {
   #prefix = "";
   /** The cursors that led to the current page; empty on the first page. */
   #cursors: string[] = [];
+  /** The number of the page to show. Its cursor is found by reading the pages before it. */
+  #number = 1;
   #page = noKeys;
   #rows = new Map<string, HTMLAnchorElement>();
   #selected: string | null = null;
@@ -37,12 +40,17 @@ export class KeyList {
 
   constructor(events: ListEvents) {
     this.#events = events;
-    this.#previous.onclick = () => this.#turnTo(this.#cursors.slice(0, -1));
-    this.#next.onclick = () => this.#turnTo([...this.#cursors, this.#page.cursor ?? ""]);
+    this.#previous.onclick = () => events.onTurn(this.#number - 1);
+    this.#next.onclick = () => events.onTurn(this.#number + 1);
   }
 
-  /** Shows the first page of a prefix. */
-  browse(prefix: string): void {
+  /** The number of the current page, from 1. */
+  get page(): number {
+    return this.#number;
+  }
+
+  /** Shows a page of a prefix. */
+  browse(prefix: string, page: number): void {
     this.#prefix = prefix;
     let path = "";
     const folders = (prefix.match(/[^/]*\//g) ?? []).map((name) => {
@@ -50,7 +58,21 @@ export class KeyList {
       return html("a", { href: linkTo(path) }, ...visibleName(name));
     });
     byId("path", HTMLElement).replaceChildren(html("a", { href: linkTo("") }, "All keys"), ...folders);
-    this.#turnTo([]);
+    this.#cursors = [];
+    this.#page = noKeys;
+    this.turnTo(page);
+  }
+
+  /** Shows another page of the same prefix, or the last one if there are fewer. */
+  turnTo(page: number): void {
+    const { cursor } = this.#page;
+    this.#cursors = [...this.#cursors, ...cursor === null ? [] : [cursor]].slice(0, page - 1);
+    this.#number = page;
+    this.#page = noKeys;
+    this.#rows = new Map();
+    this.#previous.disabled = true;
+    this.#next.disabled = true;
+    void this.#load();
   }
 
   /** Highlights a key, or none. */
@@ -80,22 +102,19 @@ export class KeyList {
     if (this.#isStale && this.#loading === null) void this.#load();
   }
 
-  #turnTo(cursors: string[]): void {
-    this.#cursors = cursors;
-    this.#rows = new Map();
-    this.#previous.disabled = true;
-    this.#next.disabled = true;
-    void this.#load();
-  }
-
   async #load(): Promise<void> {
     this.#loading?.abort();
     this.#loading = new AbortController();
     const { signal } = this.#loading;
     this.#isStale = false;
     try {
-      const page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);
+      let page = await listKeys(this.#prefix, this.#cursors.at(-1) ?? null, signal);
+      while (!signal.aborted && page.cursor !== null && this.#cursors.length + 1 < this.#number) {
+        this.#cursors.push(page.cursor);
+        page = await listKeys(this.#prefix, page.cursor, signal);
+      }
       if (signal.aborted) return;
+      this.#number = this.#cursors.length + 1;
       this.#draw(page);
       const none = this.#prefix === "" ? "The store has no keys yet." : "No key has this prefix.";
       showMessage(this.#notice, this.#rows.size > 0 ? "" : this.#cursors.length > 0 ? "No more keys." : none);
@@ -104,8 +123,8 @@ export class KeyList {
       const isPermanent = error instanceof ApiError && error.isPermanent;
       // After a temporary failure, keep showing the keys of this page, because they are still useful.
       if (isPermanent || this.#rows.size === 0) this.#draw(noKeys);
-      showMessage(this.#notice, messageOf(error), "bad");
-      if (error instanceof ApiError && error.isDenied) this.#events.onDenied();
+      showMessage(this.#notice, `Cannot list the keys: ${reasonOf(error)}.`, "bad");
+      if (error instanceof ApiError && error.isDenied) this.#events.onDenied(error);
       // Wait before allowing a retry. `#loading` is still set during the wait, so `refreshIfStale` starts no request.
       if (!isPermanent) await new Promise((resolve) => setTimeout(resolve, 2_000));
       if (signal.aborted) return;
@@ -139,11 +158,11 @@ export class KeyList {
     this.#previous.disabled = this.#cursors.length === 0;
     this.#next.disabled = page.cursor === null;
     byId("pages", HTMLElement).hidden = this.#previous.disabled && this.#next.disabled;
-    setText(byId("page", HTMLElement), `Page ${this.#cursors.length + 1}`);
+    setText(byId("page", HTMLElement), `Page ${this.#number}`);
   }
 
   #createRow(key: string, isFolder: boolean): HTMLAnchorElement {
-    const link = isFolder ? { href: linkTo(key), class: "folder" } : { href: linkTo(this.#prefix, key) };
+    const link = isFolder ? { href: linkTo(key), class: "folder" } : { href: linkTo(this.#prefix, key, this.#number) };
     const row = html("a", link, keyLabel(key, this.#prefix), html("small"));
     // A click on the open key does not navigate, but reloads its value.
     row.onclick = () => void (row.href === location.href && this.#events.onSelect(key));

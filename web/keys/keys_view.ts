@@ -7,15 +7,13 @@
  */
 import { html, setAttributes, setText } from "../common/elements.ts";
 
+/** Maximum number of characters of the prefix that a key's label repeats. */
+const maxDimmed = 12;
+
 /** Shows a message, colored by its kind. */
 export function showMessage(element: Element, text: string, kind: "" | "good" | "warning" | "bad" = ""): void {
   setText(element, text);
   setAttributes(element, { class: kind });
-}
-
-/** Returns the message of a failed request. */
-export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 /**
@@ -32,13 +30,19 @@ export function visibleName(name: string): (Node | string)[] {
   });
 }
 
-/** Returns an element that shows a key on one line, with its prefix dimmed. */
+/**
+ * Returns an element that shows a key without the folders of its prefix. Of the rest of the prefix it shows only the
+ * end, dimmed. A key that is the prefix keeps its last folder, so that its label is not empty.
+ */
 export function keyLabel(key: string, prefix: string): HTMLElement {
-  const dimmed = html("span", { class: "prefix" }, ...visibleName(prefix));
+  const rest = [...prefix.slice(key.slice(0, -1).lastIndexOf("/", prefix.length - 1) + 1)];
+  const end = (rest.length > maxDimmed ? "…" : "") + rest.slice(-maxDimmed).join("");
+  const dimmed = html("span", { class: "prefix" }, ...visibleName(end));
   return html("span", { class: "key", title: key }, dimmed, ...visibleName(key.slice(prefix.length)));
 }
 
-/** Returns the link to the keys under a prefix, with one key open unless `key` is null. */
-export function linkTo(prefix: string, key: string | null = null): string {
-  return `#${new URLSearchParams({ prefix, ...(key !== null && { key }) })}`.replaceAll("%2F", "/");
+/** Returns the link to a page of the keys under a prefix, with one key open unless `key` is null. */
+export function linkTo(prefix: string, key: string | null = null, page = 1): string {
+  const place = { prefix, ...(page > 1 && { page: String(page) }), ...(key !== null && { key }) };
+  return `#${new URLSearchParams(place)}`.replaceAll("%2F", "/");
 }

@@ -5,7 +5,7 @@
  * @module
  */
 import { byId } from "../common/elements.ts";
-import { compactJson, formatJson } from "./json_layout.ts";
+import { compactJson, formatJson, isJsonDocument } from "./json_layout.ts";
 
 /** The text area, with its switch for formatting. */
 export class ValueField {
@@ -33,6 +33,11 @@ export class ValueField {
   get value(): string | null {
     if (!this.#isFormatting) return this.element.value;
     return this.isEdited ? compactJson(this.element.value) : this.#stored;
+  }
+
+  /** Whether the stored text is JSON, and the field's text is not. */
+  get breaksJson(): boolean {
+    return isJsonDocument(this.#stored) && compactJson(this.element.value) === null;
   }
 
   /** Shows a stored text. With `keepsEdit`, only bases the field's current text on it. */
