@@ -24,12 +24,14 @@ async function loadIndex(root: string): Promise<MiniSearch<Passage>> {
 
 /** Returns the passages that contain every word, or a word that begins with it. If there is none, tolerates typos. */
 function find(index: MiniSearch<Passage>, query: string): SearchResult[] {
+  const name = query.trim().replace(/\(\)?$/, "");
   const options = {
     prefix: true,
     combineWith: "AND",
     boost: { heading: 4, page: 2 },
-    // The API has many short passages, which would otherwise crowd out the guides.
-    boostDocument: (id: string) => id.startsWith("api/") ? 0.3 : 1,
+    // The API has many short passages, which would otherwise crowd out the guides. An exact name comes first.
+    boostDocument: (id: string, _term: string, stored?: Record<string, unknown>) =>
+      stored?.["heading"] === name ? 100 : id.startsWith("api/") ? 0.3 : 1,
   } as const;
   const found = index.search(query, options);
   return (found.length > 0 ? found : index.search(query, { ...options, fuzzy: 0.25 })).slice(0, maxResults);

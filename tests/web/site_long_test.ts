@@ -32,10 +32,8 @@ Deno.test("site: every link points to an existing file and anchor, and every exp
         if (/^(?:https?|data):/.test(link)) continue;
         const { pathname, hash } = new URL(link, `http://host/folder/${file}`);
         const target = texts.get(decodeURIComponent(pathname).replace("/folder/", ""));
-        // The playground's fragments name scenes, not anchors. `deno doc` links to the type parameters of mapped types,
-        // but generates no anchors for them.
-        const hasAnchor = hash === "" || hash.startsWith("#type_param_") ||
-          pathname.endsWith("playground/index.html") ||
+        // The playground's fragments name scenes, not anchors.
+        const hasAnchor = hash === "" || pathname.endsWith("playground/index.html") ||
           target?.includes(`id="${hash.slice(1)}"`);
         if (target === undefined || !hasAnchor) broken.push(`${file}: ${link}`);
       }

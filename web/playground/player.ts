@@ -55,6 +55,8 @@ export class Player {
   #frameMs = 0;
   #pace = idlePace;
   #listed: Note | undefined;
+  /** The latest move. Moves take turns, because a simulation cannot run twice at once. */
+  #moving = Promise.resolve();
 
   /** Starts paused at the end of `source`. */
   constructor(source: Source) {
@@ -105,8 +107,8 @@ export class Player {
       this.isPlaying = !this.#isPlaying;
     };
     this.#play.addEventListener("click", toggle, { signal });
-    byId("forward", HTMLButtonElement).addEventListener("click", () => void this.#step(1), { signal });
-    byId("back", HTMLButtonElement).addEventListener("click", () => void this.#step(-1), { signal });
+    byId("forward", HTMLButtonElement).addEventListener("click", () => this.#step(1), { signal });
+    byId("back", HTMLButtonElement).addEventListener("click", () => this.#step(-1), { signal });
     this.#timeline.addEventListener("input", () => {
       this.isPlaying = false;
       this.seek(Number(this.#timeline.value));
@@ -126,10 +128,15 @@ export class Player {
     const passedMs = Math.min(nowMs - this.#frameMs, longestFrameMs);
     this.#frameMs = nowMs;
     if (this.#isPlaying && !this.#isHeld) {
-      await this.#advanceBy(passedMs * this.#currentPace() * 2 ** Number(this.#speed.value));
+      await this.#move(() => this.#advanceBy(passedMs * this.#currentPace() * 2 ** Number(this.#speed.value)));
     }
     this.#draw();
     requestAnimationFrame((nextMs) => this.#frame(nextMs));
+  }
+
+  #move(move: () => Promise<void>): Promise<void> {
+    this.#moving = this.#moving.then(move);
+    return this.#moving;
   }
 
   async #advanceBy(byMs: number): Promise<void> {
@@ -154,15 +161,19 @@ export class Player {
   }
 
   /** Seeks to the next or previous moment at which something happens. */
-  async #step(direction: 1 | -1): Promise<void> {
+  #step(direction: 1 | -1): void {
     this.isPlaying = false;
     const { tape, advance } = this.#source;
-    let next = nextMoment(tape, this.#viewMs, direction);
-    for (let tries = 0; next === null && direction === 1 && advance !== null && tries < 1_000; tries++) {
-      await advance(this.#source.endMs + 1);
-      next = nextMoment(tape, this.#viewMs, direction);
-    }
-    if (next !== null) this.seek(next);
+    void this.#move(async () => {
+      let next = nextMoment(tape, this.#viewMs, direction);
+      for (let tries = 0; direction === 1 && advance !== null && tries < 1_000; tries++) {
+        // The arrival of a message in flight is known before the simulation has reached it.
+        if (next !== null && next <= this.#source.endMs) break;
+        await advance(this.#source.endMs + 1);
+        next = nextMoment(tape, this.#viewMs, direction);
+      }
+      if (next !== null) this.seek(next);
+    });
   }
 
   #draw(): void {

@@ -126,6 +126,12 @@ function updateControls(): void {
   requestAnimationFrame(updateControls);
 }
 
+/** Starts a scene and puts it in the URL. The current scene starts again, although the URL does not change. */
+function go(id: string): void {
+  if (location.hash === `#${id}`) choose(id);
+  else location.hash = id;
+}
+
 function choose(id: string): void {
   const scene = sceneOf(id);
   for (const button of document.querySelectorAll("#scenes button")) {
@@ -137,7 +143,11 @@ function choose(id: string): void {
   setText(byId("text", HTMLParagraphElement), scene.text);
   const { file, name } = scene.source;
   const code = html("a", { href: `../../${file}.html#${name}` }, html("code", {}, name), ` in ${file}`);
-  const sizes = ["3", "5", "7"].flatMap((nodes) => [" ", html("a", { href: `#nodes-${nodes}` }, nodes)]);
+  const sizes = ["3", "5", "7"].flatMap((nodes) => {
+    const link = html("a", { href: `#nodes-${nodes}` }, nodes);
+    link.addEventListener("click", () => go(`nodes-${nodes}`));
+    return [" ", link];
+  });
   const more = scene.id === live.id ? [". Nodes:", ...sizes] : [];
   byId("source", HTMLParagraphElement).replaceChildren("Source code: ", code, ...more);
   starting = starting.then(async () => {
@@ -177,9 +187,7 @@ function command(text: string): void {
 
 byId("scenes", HTMLElement).append(...[live, ...scenes].map(({ id, title }) => {
   const button = html("button", { type: "button", "data-scene": id }, title);
-  button.addEventListener("click", () => {
-    location.hash = id;
-  });
+  button.addEventListener("click", () => go(id));
   return button;
 }));
 byId("client", HTMLFormElement).addEventListener("submit", (event) => {
