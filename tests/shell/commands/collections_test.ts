@@ -166,10 +166,20 @@ slow.test("every query survives a backup, and an export into shards; restricted 
   assertStringIncludes(await importText(sharded, oldExport(users, "w"), 1), "needs a hash tag");
   assertStringIncludes(await run(sharded, "collections w --count", 2), "needs a hash tag");
 
-  const admin = await stack.use(new TokensClient([source.address])).add({ name: "admin", admin: true });
+  const admin = await stack.use(new TokensClient([source.address])).add({
+    name: "admin",
+    read: false,
+    write: false,
+    admin: true,
+    prefix: null,
+  });
   const tokens = stack.use(new TokensClient([source.address], { token: admin }));
   const clerkFor = async (name: string, prefix: string) =>
-    stack.use(new Clerk([source.address], { token: await tokens.add({ name, read: true, prefix }) }));
+    stack.use(
+      new Clerk([source.address], {
+        token: await tokens.add({ name, read: true, write: false, admin: false, prefix }),
+      }),
+    );
   const whole = await clerkFor("whole", "{u}");
   await assertQueries(whole);
   assertStringIncludes(await run(whole, "collections --prefix {u}"), "unique email");
