@@ -106,6 +106,8 @@ export function claimsOfQuery(query: KvQuery, isStale: boolean, shard = 0): Clai
       return rangeClaims("read", { prefix: query.prefix });
     case "records":
       return rangeClaims("read", { prefix: query.key });
+    case "acrossShards":
+      return query.queries.flatMap((one) => claimsOfQuery(one, isStale));
     case "lock":
       return lockClaims("read", query.name);
     case "lease":

@@ -37,6 +37,11 @@ export interface ListSelection extends Pick<PageSelection, "prefix" | "cursor" |
   readonly separator: string;
 }
 
+/** What a page is read from: one store, or several shards. */
+export interface OrderedKeys {
+  readonly entries: Omit<ReadableKeys["entries"], "count">;
+}
+
 interface StorePage {
   readonly entries: readonly RangeEntry[];
   /** The cursor for the next page; null on the last page. */
@@ -62,7 +67,7 @@ export const entryOverheadBytes = 16;
 
 /** Returns a page of at most `maxBytes`, but with at least one entry unless the range is empty. */
 export function readPage(
-  store: ReadableKeys,
+  store: OrderedKeys,
   selection: PageSelection,
   maxBytes: number,
   readValue: (entry: BorrowedEntry) => Value = valueOf,
@@ -86,7 +91,7 @@ export function readPage(
  * Like {@link readPage}, but all keys that have the separator after the prefix are replaced by their *folder*: an entry
  * with version 0, whose key ends with the first such separator. A folder costs one lookup, however many keys it has.
  */
-export function readList(store: ReadableKeys, selection: ListSelection, maxBytes: number): StorePage {
+export function readList(store: OrderedKeys, selection: ListSelection, maxBytes: number): StorePage {
   const { prefix, separator, cursor, limit, keysOnly } = selection;
   const folderOf = (key: string): string | null => {
     const at = key.startsWith(prefix) ? key.indexOf(separator, prefix.length) : -1;

@@ -1,5 +1,5 @@
 /**
- * What is known so far of a page that spans shards: a listing of each shard, and their merge. `pages.ts` fills it in.
+ * What is known so far of a page that spans shards: a listing of each set of shards, and their merge. `pages.ts` fills it in.
  *
  * @module
  */
@@ -20,23 +20,22 @@ export interface Slot {
   lacksValue: boolean;
 }
 
-/** The first keys of the range in one shard, from one state of that shard. */
+/** The first keys of the range in shards that are read together, from one state of them. */
 export class ShardListing {
-  /** The shard's position among those that are read. */
-  readonly shard: number;
+  shards: readonly number[];
   slots: Slot[] = [];
-  /** The key after which the shard may have unlisted keys; null if it has none. */
+  /** The key after which the shards may have unlisted keys; null if they have none. */
   cursor: string | null = null;
   index = 0;
-  /** The limit of the request. */
+  /** The limit of the request; 0 before the first. */
   asked = 0;
   /** Whether the reply reached its limit in bytes, so that a higher limit would list no more. */
   isCapped = false;
   /** Whether a listed key has changed before its value was read. */
   isContended = false;
 
-  constructor(shard: number) {
-    this.shard = shard;
+  constructor(shards: readonly number[]) {
+    this.shards = shards;
   }
 
   /** Replaces the listing with a reply. */
@@ -74,14 +73,21 @@ interface Merge {
 
 /** The listings of all shards. */
 export class PageDraft {
-  readonly listings: readonly ShardListing[];
+  readonly listings: ShardListing[];
   readonly #limit: number;
   readonly #reverse: boolean;
 
-  constructor(shardCount: number, limit: number, reverse: boolean) {
-    this.listings = Array.from({ length: shardCount }, (_, shard) => new ShardListing(shard));
+  constructor(parts: readonly (readonly number[])[], limit: number, reverse: boolean) {
+    this.listings = parts.map((shards) => new ShardListing(shards));
     this.#limit = limit;
     this.#reverse = reverse;
+  }
+
+  /** Gives each of a listing's shards that a reply has left out a listing of its own. */
+  split(listing: ShardListing, omitted: readonly number[]): void {
+    const leaving = new Set(omitted);
+    listing.shards = listing.shards.filter((shard) => !leaving.has(shard));
+    for (const shard of omitted) this.listings.push(new ShardListing([shard]));
   }
 
   /** Returns the listing with the earliest cursor, after which keys could be missing; null if all are complete. */

@@ -1,40 +1,44 @@
 /**
- * Reads one page of a range from many shards.
+ * Reads one page of a range from many shards. They are read in *parts*: usually one for each group, and one for each
+ * shard that its group has left out (`spanning_reads.ts`).
  *
- * Any shard may have the first keys, so each is asked for more than its share, and most of that is dropped. A request
- * can limit only the number of entries, not their size. So a sample from one shard comes first. If its values are
- * small, the shards list keys with values. Otherwise they list only keys, and the values that fit are read afterwards.
+ * Any part may have the first keys, so each is asked for more than its share, and the surplus is dropped. A request can
+ * limit only the number of entries, not their size. So if there are many parts, a sample from one comes first. If its
+ * values are small, the parts list keys with values. Otherwise they list only keys, and the values that fit are read
+ * afterwards.
  *
  * Invariants:
  *
  * 1. A page has at most `limit` entries and `maxPageBytes`, counted as an unsharded store counts them. It has a cursor
  *    only if it has an entry.
- * 2. No key is skipped: a page ends at or before the earliest cursor of any shard.
+ * 2. No key is skipped: a page ends at or before the earliest cursor of any part.
  * 3. A page shows one state of each shard. A listing comes from one request, and a value that is read later must have
- *    the listed version. Otherwise the shard is listed again, with values.
+ *    the listed version. Otherwise the part is listed again, with values.
  * 4. Values are fetched within a budget that does not depend on the number of shards: at most two pages' worth with the
  *    listings, and one page's worth in each later round. Only requests in flight can exceed a budget, and only if
  *    their values are larger than those seen before. They are at most `maxRequests`, each of at most `maxPageBytes`.
- * 5. Besides replies in flight, about three pages' worth is held. A folder is held once for each shard that lists it.
- * 6. Nothing is kept between pages, and every request is an ordinary range. So shards may move at any time.
+ * 5. Besides replies in flight, about three pages' worth is held. A folder is held once for each part that lists it.
+ * 6. Each shard is in exactly one part at all times, and no entry is kept between pages. So shards may move at any time.
  *
  * @module
  */
-import type { KeyAndVersion, Page } from "../../client/options.ts";
+import type { Page } from "../../client/options.ts";
 import { maxPageBytes, maxPageKeys } from "../../limits.ts";
 import { bytesOf, PageDraft, type PageEntry, type ShardListing, type Slot } from "./page_draft.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("shardPages", {
-  /** Number of entries to request from each shard beyond its expected share. */
+  /** Number of entries to request from each part beyond its expected share. */
   extraEntries: { normal: 8, tiny: 0 },
+  /** Up to this many parts are listed without a sample, which would double the round trips. */
+  fewParts: { normal: 3, tiny: 1 },
   /** Maximum number of requests in flight. The sample and the default 256 shards then take eight round trips. */
   maxRequests: { normal: 37, tiny: 1 },
   /** Maximum bytes to fetch with the listings, and between two trims. Records of a kilobyte stay below it. */
   surplusBytes: { normal: 2 * maxPageBytes, tiny: 16 },
 });
 
-/** See {@link limitPerShard}. */
+/** See {@link limitOfPart}. */
 const marginDeviations = 4;
 
 /** A listing that was too short is repeated with this multiple of its limit. */
@@ -50,60 +54,61 @@ const valuesPerSample = 8;
 const roundCostBytes = 512 * 1024;
 const valueCostBytes = 8 * 1024;
 
-/** Reads from the shard at a position. Without a cursor, it reads from the start of the page. */
-type ShardRead<Entry> = (
-  shard: number,
-  part: { readonly limit: number; readonly cursor?: string },
-) => Promise<Page<Entry>>;
-
 /** The argument of {@link readShardedPage}. */
 export interface PageRequest<Entry> {
-  readonly shardCount: number;
+  readonly parts: readonly (readonly number[])[];
   readonly limit: number;
   readonly reverse: boolean;
-  /** Reads entries as the page has them. */
-  readonly read: ShardRead<Entry>;
-  /** Reads the same entries without values; null if `read` does that. */
-  readonly readKeys: ShardRead<KeyAndVersion> | null;
+  readonly keysOnly: boolean;
+  /** Whether even a few parts need a sample. */
+  readonly expectsLargeValues?: boolean;
+  /** Reads shards together, except the `omitted` ones, or a single shard. Without a cursor, it reads from the page's start. */
+  read(
+    shards: readonly number[],
+    selection: { readonly limit: number; readonly keysOnly: boolean; readonly cursor?: string },
+  ): Promise<Page<Entry> & { readonly omitted: readonly number[] }>;
 }
 
 /** Reads a page from all shards. */
 export function readShardedPage<Entry extends PageEntry>(request: PageRequest<Entry>): Promise<Page<Entry>> {
-  const { shardCount, limit, read } = request;
+  const { parts, limit, keysOnly } = request;
+  const shards = parts.flat();
   // A shard's client rejects an invalid limit.
   const isValid = Number.isInteger(limit) && limit >= 1 && limit <= maxPageKeys;
-  return shardCount === 1 || !isValid ? read(0, { limit }) : new PageReader(request).read();
+  if (shards.length === 1 || !isValid) return request.read(shards.slice(0, 1), { limit, keysOnly });
+  return new PageReader(request, shards.length).read();
 }
 
 /**
- * Keys are distributed randomly, so each shard is asked for its mean share of a page plus four standard deviations (of
- * a Poisson distribution). A shard that holds more of the page's keys, as with hash tags, is asked again.
+ * Keys are distributed randomly, so each part is asked for its mean share of a page plus four standard deviations (of
+ * a Poisson distribution). A part that holds more of the page's keys, as with hash tags, is asked again.
  */
-function limitPerShard(limit: number, shardCount: number): number {
-  const share = limit / shardCount;
+function limitOfPart(limit: number, fraction: number): number {
+  const share = limit * fraction;
   return Math.min(limit, Math.ceil(share + marginDeviations * Math.sqrt(share)) + thresholds.extraEntries);
 }
 
 class PageReader<Entry extends PageEntry> {
   readonly #request: PageRequest<Entry>;
   readonly #draft: PageDraft;
+  readonly #shardCount: number;
   #fetchedBytes = 0;
   /** `#fetchedBytes` at the last trim. */
   #trimmedAtBytes = 0;
   /** Listings include values until `#fetchedBytes` reaches this. */
-  #listingBudgetBytes: number;
+  #listingBudgetBytes = 0;
   /** The number and total size of the entries in the sample, or in the last round of values. */
   #sample = { count: 0, bytes: 0 };
 
-  constructor(request: PageRequest<Entry>) {
+  constructor(request: PageRequest<Entry>, shardCount: number) {
     this.#request = request;
-    this.#draft = new PageDraft(request.shardCount, request.limit, request.reverse);
-    this.#listingBudgetBytes = Math.min(thresholds.surplusBytes, roundCostBytes + request.limit * valueCostBytes);
+    this.#shardCount = shardCount;
+    this.#draft = new PageDraft(request.parts, request.limit, request.reverse);
   }
 
   async read(): Promise<Page<Entry>> {
-    await this.#listAll();
     for (;;) {
+      while (this.#unlisted.length > 0) await this.#listAll(this.#unlisted);
       const shortest = this.#draft.shortest();
       const { slots, bytes, overflow } = this.#draft.merge(shortest?.cursor ?? null);
       const missing = slots.filter(({ lacksValue }) => lacksValue).length;
@@ -113,6 +118,10 @@ class PageReader<Entry extends PageEntry> {
       else if (missing > 0) await this.#readValues(this.#nextValues(slots));
       else return this.#pageOf(slots, shortest === null && overflow === null);
     }
+  }
+
+  get #unlisted(): ShardListing[] {
+    return this.#draft.listings.filter(({ asked }) => asked === 0);
   }
 
   get #meanBytes(): number {
@@ -125,19 +134,21 @@ class PageReader<Entry extends PageEntry> {
     return { entries, cursor: isLast ? null : entries.at(-1)?.key ?? null, index };
   }
 
-  async #listAll(): Promise<void> {
-    const { limit, shardCount, readKeys } = this.#request;
-    const asked = limitPerShard(limit, shardCount);
-    const [first] = this.#draft.listings;
-    if (first !== undefined && readKeys !== null) {
+  async #listAll(listings: readonly ShardListing[]): Promise<void> {
+    const { limit, keysOnly, expectsLargeValues } = this.#request;
+    const limitOf = ({ shards }: ShardListing): number => limitOfPart(limit, shards.length / this.#shardCount);
+    this.#listingBudgetBytes = Math.min(thresholds.surplusBytes, roundCostBytes + limit * valueCostBytes);
+    const [first] = listings;
+    if (first !== undefined && !keysOnly && listings.length > (expectsLargeValues ? 1 : thresholds.fewParts)) {
+      const asked = limitOf(first);
       await this.#list(first, Math.min(asked, sampleEntries));
       this.#addToSample(first.slots.map(({ entry }) => entry));
-      const entriesPerShard = first.cursor === null ? first.slots.length : asked;
-      const expectedBytes = shardCount * entriesPerShard * this.#meanBytes;
+      const entriesPerPart = first.cursor === null ? first.slots.length : asked;
+      const expectedBytes = listings.length * entriesPerPart * this.#meanBytes;
       if (this.#sample.count === 0 || expectedBytes > this.#listingBudgetBytes) this.#listingBudgetBytes = 0;
     }
-    const unlisted = this.#draft.listings.filter((listing) => listing.asked < asked);
-    await forEachConcurrently(unlisted, (listing) => this.#list(listing, asked));
+    const short = listings.filter((listing) => listing.shards.length > 0 && listing.asked < limitOf(listing));
+    await forEachConcurrently(short, (listing) => this.#list(listing, limitOf(listing)));
   }
 
   async #listMore(shortest: ShardListing, slots: readonly Slot[]): Promise<void> {
@@ -149,10 +160,11 @@ class PageReader<Entry extends PageEntry> {
   }
 
   async #list(listing: ShardListing, count: number): Promise<void> {
-    const { read, readKeys } = this.#request;
+    const { keysOnly } = this.#request;
     const limit = Math.min(count, this.#request.limit);
-    const isWhole = readKeys === null || listing.isContended || this.#fetchedBytes < this.#listingBudgetBytes;
-    const page = await (isWhole ? read : readKeys)(listing.shard, { limit });
+    const isWhole = keysOnly || listing.isContended || this.#fetchedBytes < this.#listingBudgetBytes;
+    const page = await this.#request.read(listing.shards, { limit, keysOnly: keysOnly || !isWhole });
+    if (page.omitted.length > 0) this.#draft.split(listing, page.omitted);
     listing.replace(page, limit, !isWhole);
     this.#received(page.entries);
   }
@@ -183,8 +195,8 @@ class PageReader<Entry extends PageEntry> {
     if (start === -1) return; // They were trimmed.
     const end = listing.slots.findLastIndex((slot) => wanted.has(slot)) + 1;
     const previous = listing.slots[start - 1];
-    const part = { limit: end - start, ...(previous && { cursor: previous.entry.key }) };
-    const { entries } = await this.#request.read(listing.shard, part);
+    const part = { limit: end - start, keysOnly: false, ...(previous && { cursor: previous.entry.key }) };
+    const { entries } = await this.#request.read(listing.shards, part);
     listing.isContended = !listing.addValues(start, entries);
     this.#addToSample(entries);
     this.#received(entries);
@@ -210,7 +222,10 @@ class PageReader<Entry extends PageEntry> {
 }
 
 /** Starts `call` for the items in order. Starts no more once one has failed. */
-async function forEachConcurrently<Item>(items: readonly Item[], call: (item: Item) => Promise<void>): Promise<void> {
+export async function forEachConcurrently<Item>(
+  items: readonly Item[],
+  call: (item: Item) => Promise<void>,
+): Promise<void> {
   // A loop that throws closes the generator for all the others.
   const remaining = (function* (): Generator<Item> {
     yield* items;

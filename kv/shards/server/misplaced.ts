@@ -34,6 +34,6 @@ function* keysOf(request: ServiceRequest<Operation, KvQuery>): Iterable<string> 
     if (command.kind === "open" || command.kind === "tokens") return;
     for (const one of command.commands) if (one !== null) yield* operations.keysOf(one);
   } else if (request.kind === "read") {
-    for (const query of request.queries) yield* queries.keysOf(query);
+    for (const query of request.queries) if (query.kind !== "acrossShards") yield* queries.keysOf(query);
   } else if (request.kind === "wait") yield* queries.keysOf(request.query);
 }

@@ -8,7 +8,7 @@ import { maxValueBytes } from "../../../kv/limits.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { type Operation, operationDefinitions, operations } from "../../../kv/operations/mod.ts";
 import { lease as leaseLimits, prefix as prefixLimits } from "../../../kv/operations/operation.ts";
-import { answerOf, definitionOf, isQuery, queries } from "../../../kv/operations/queries.ts";
+import { answerOf, definitionOf, isQuery, isSpanning, queries } from "../../../kv/operations/queries.ts";
 import { type Comparison, comparisonDefinitions } from "../../../kv/operations/transaction.ts";
 import { kvProtocol } from "../../../kv/protocol.ts";
 import { ShardClerk } from "../../../kv/shards/client/clerk.ts";
@@ -194,9 +194,8 @@ Deno.test("queries: the scope fits the fields, and the ShardClerk can route ever
     const hasKeys = queries.keysOf(query).length > 0;
     assertEquals(scope === "keys", hasKeys, `${kind} needs the scope "keys" exactly if a field has the limits \`key\``);
     assert(expiresWith !== "keys" || hasKeys, `${kind} names no key; choose another expiresWith`);
-    const method = kind === "list" ? "listPage" : kind;
     assert(
-      hasKeys || !(method in KeyCalls.prototype) || Object.hasOwn(ShardClerk.prototype, method),
+      hasKeys || isSpanning(query) || !(kind in KeyCalls.prototype) || Object.hasOwn(ShardClerk.prototype, kind),
       `${kind} has no key that selects a shard; override its method in ShardClerk, or move it from KeyCalls to StoreCalls`,
     );
   }

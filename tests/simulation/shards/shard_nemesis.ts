@@ -5,6 +5,7 @@
  */
 import type { CrashPolicy, SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { nonVoterEvents } from "../non_voters/operator.ts";
+import { groupReadSituations } from "./group_reads.ts";
 import type { Counted } from "../reports/summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "../../support/sharded_world.ts";
@@ -27,8 +28,10 @@ export const shardCounted: Counted = {
     "exports",
     "sizes",
     "backups",
+    "reads of many keys",
+    "listings",
   ],
-  rare: [],
+  rare: groupReadSituations,
 };
 
 const crashPolicies: readonly CrashPolicy[] = ["random", "none", "all"];

@@ -1,10 +1,12 @@
 /**
- * Reads that cover all shards in the sharded swarm: `scan` (which `shards export` calls), `count`, `sizes` and backups.
- * Each result must contain every write that was acknowledged before the read began.
+ * Reads that cover all shards in the sharded swarm: `scan` (which `shards export` calls), `count`, `sizes`, `getMany`,
+ * `list` and backups. Each result must contain every write that was acknowledged before the read began.
  *
  * @module
  */
 import { ClerkError } from "../../../kv/client/errors.ts";
+import type { Listing } from "../../../kv/client/options.ts";
+import { maxManyKeys } from "../../../kv/limits.ts";
 import type { RangeEntry } from "../../../kv/operations/answers.ts";
 import type { ShardClerk } from "../../../kv/shards/client/clerk.ts";
 import { shardOf } from "../../../kv/shards/config.ts";
@@ -29,7 +31,7 @@ interface Finding {
 
 export class ShardSurveys {
   /** The number of reads of each kind that were answered and checked. */
-  readonly counts = { exports: 0, sizes: 0, backups: 0 };
+  readonly counts = { exports: 0, sizes: 0, backups: 0, "reads of many keys": 0, listings: 0 };
   readonly #simulation: Simulation;
   readonly #world: ShardedWorld;
   readonly #clients: ShardClients;
@@ -49,7 +51,13 @@ export class ShardSurveys {
   async run(signal: AbortSignal): Promise<void> {
     const random = this.#random;
     await using clerk = this.#world.clerk(4_000);
-    const surveys = [() => this.#export(clerk, signal), () => this.#sizes(clerk, signal), () => this.#backup(signal)];
+    const surveys = [
+      () => this.#export(clerk, signal),
+      () => this.#sizes(clerk, signal),
+      () => this.#backup(signal),
+      () => this.#getMany(clerk, signal),
+      () => this.#list(clerk, signal),
+    ];
     while (!signal.aborted) {
       await this.#simulation.sleep(random.between(0, 2_000));
       try {
@@ -99,6 +107,32 @@ export class ShardSurveys {
     this.counts.exports++;
   }
 
+  async #getMany(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
+    const { ended, keys } = this.#clients.ledger;
+    const asked = keys.slice(-maxManyKeys);
+    const values = await clerk.getMany(asked, { signal });
+    const entries = values.map((found, at) => ({ ...found, key: asked[at] ?? "" }));
+    this.#compare("getMany", entries.filter(({ version }) => version > 0), ended, asked);
+    this.counts["reads of many keys"]++;
+  }
+
+  /** The separator occurs in only some keys, so that a listing has both keys and folders. */
+  async #list(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
+    const { ledger } = this.#clients;
+    const { ended } = ledger;
+    const options = { separator: this.#random.pick(["1", "2"]), limit: this.#random.pick([2, 1_000]), signal };
+    const pages: Listing[] = [];
+    do pages.push(await clerk.list({ ...options, cursor: pages.at(-1)?.cursor ?? null })); while (
+      pages.at(-1)?.cursor !== null
+    );
+    const entries = pages.flatMap((page) => page.entries);
+    const folders = pages.flatMap((page) => page.folders);
+    const names = [...entries.map(({ key }) => key), ...folders];
+    if (new Set(names).size < names.length) throw new Violation("acknowledged-writes", `a listing repeats: ${names}`);
+    this.#compare("a listing", entries, ended, ledger.keys.filter((key) => !folders.some((it) => key.startsWith(it))));
+    this.counts.listings++;
+  }
+
   async #sizes(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
     const minimum = this.#seenKeys;
     const sizes = await clerk.sizes({ separators: this.#random.pick(["-", "e", "📁"]), signal });
@@ -123,10 +157,10 @@ export class ShardSurveys {
     this.counts.backups++;
   }
 
-  #compare(what: string, entries: readonly RangeEntry[], ended: number): void {
+  #compare(what: string, entries: readonly RangeEntry[], ended: number, keys = this.#clients.ledger.keys): void {
     const { ledger } = this.#clients;
     const values = new Map(entries.map(({ key, value }) => [key, String(value)]));
-    for (const key of ledger.keys) {
+    for (const key of keys) {
       const problem = ledger.problemOf(key, values.get(key) ?? "", ended);
       if (problem !== null) this.#findings.push({ key, problem: `in ${what}, ${problem}` });
     }

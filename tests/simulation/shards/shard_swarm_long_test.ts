@@ -21,7 +21,7 @@ Deno.test("a small swarm of sharded stores finds no violation, while shards move
     assert(report.answered > 0);
     for (const [name, count] of Object.entries(report.counts)) counts.set(name, (counts.get(name) ?? 0) + count);
   }
-  assertEquals([...counts.keys()].sort(), shardCounted.faults.toSorted());
+  assertEquals([...counts.keys()].sort(), [...shardCounted.faults, ...shardCounted.rare].sort());
   for (const [name, count] of counts) assert(count > 0 || name === "blackouts", `never happened: ${name}`);
 });
 

@@ -4,7 +4,7 @@ import { stub } from "@std/testing/mock";
 import type { Page } from "../../../../kv/client/options.ts";
 import { maxPageBytes } from "../../../../kv/limits.ts";
 import { PageDraft } from "../../../../kv/shards/client/page_draft.ts";
-import { readShardedPage } from "../../../../kv/shards/client/pages.ts";
+import { type PageRequest, readShardedPage } from "../../../../kv/shards/client/pages.ts";
 import { shardOf } from "../../../../kv/shards/config.ts";
 import { slow } from "../../../support/slow.ts";
 
@@ -46,6 +46,9 @@ class Shards {
   requests = 0;
   roundTrips = 0;
   beforeRead = (_shard: number): void => {};
+  /** By default, each shard is read alone. */
+  groupOf = (shard: number): number => shard;
+  isOmitted = (_shard: number): boolean => false;
 
   constructor(all: readonly Entry[], count: number, tagOf = (key: string) => key) {
     this.contents = Array.from({ length: count }, () => []);
@@ -54,24 +57,21 @@ class Shards {
 
   page(limit: number, start: string | null = null, reverse = false): Promise<Page<Entry>> {
     const none = new Uint8Array();
-    const reader = (hasValues: boolean) => async (shard: number, part: { limit: number; cursor?: string }) => {
-      this.beforeRead(shard);
-      const all = this.contents[shard]!.map((entry) => hasValues ? entry : { ...entry, value: none });
-      const page = plainPage(all, part.limit, part.cursor ?? start, reverse);
+    const read: PageRequest<Entry>["read"] = async (shards, { limit, keysOnly, cursor = start }) => {
+      const omitted = shards.length > 1 ? shards.filter(this.isOmitted) : [];
+      const covered = shards.filter((shard) => !omitted.includes(shard));
+      covered.forEach(this.beforeRead);
+      const all = covered.flatMap((shard) => this.contents[shard]!).sort((a, b) => a.key < b.key ? -1 : 1);
+      const page = plainPage(keysOnly ? all.map((entry) => ({ ...entry, value: none })) : all, limit, cursor, reverse);
       this.requests++;
       this.fetchedBytes += totalOf(page.entries);
       const trip = this.roundTrips + 1;
       await Promise.resolve();
       this.roundTrips = Math.max(this.roundTrips, trip);
-      return page;
+      return { ...page, index: covered.length, omitted };
     };
-    return readShardedPage({
-      shardCount: this.contents.length,
-      limit,
-      reverse,
-      read: reader(true),
-      readKeys: reader(false),
-    });
+    const parts = [...Map.groupBy(this.contents.keys(), this.groupOf).values()];
+    return readShardedPage({ parts, limit, reverse, keysOnly: false, expectsLargeValues: start !== null, read });
   }
 }
 
@@ -85,10 +85,13 @@ const sizes: Record<string, (at: number) => number> = {
 for (const [name, bytes] of Object.entries(sizes)) {
   slow.test(`sharded pages: they equal those of an unsharded store, with values that are ${name}`, async () => {
     const all = entriesOf(600, bytes);
-    for (const count of [2, 16, 256, 1024]) {
+    for (const [count, groups] of [[2, 2], [16, 16], [256, 256], [1024, 1024], [32, 2], [32, 5]] as const) {
       for (const tagLength of [6, 4]) {
         for (const [limit, reverse] of [[1_000, false], [70, true]] as const) {
           const shards = new Shards(all, count, (key) => key.slice(0, tagLength));
+          shards.groupOf = (shard) => shard % groups;
+          // A group leaves out other shards each time.
+          shards.isOmitted = (shard) => (shard + shards.requests) % 11 === 0;
           let cursor: string | null = null;
           do {
             const expected = plainPage(all, limit, cursor, reverse);
@@ -103,7 +106,7 @@ for (const [name, bytes] of Object.entries(sizes)) {
             assertEquals(page.index, count);
             cursor = page.cursor;
           } while (cursor !== null);
-          if (name === "50 kB") assertLessOrEqual(shards.fetchedBytes, 2 * totalOf(all));
+          if (name === "50 kB") assertLessOrEqual(shards.fetchedBytes, (groups === count ? 2 : 3) * totalOf(all));
         }
       }
     }
@@ -114,6 +117,14 @@ Deno.test("sharded pages: records of up to a kilobyte take one request for each 
   const shards = new Shards(entriesOf(8_000, () => 1_000), 256);
   const { entries } = await shards.page(1_000);
   assertEquals([entries.length, shards.requests, shards.roundTrips], [1_000, 256, 8]);
+});
+
+Deno.test("sharded pages: a few groups take one round trip, and send little more than the page", async () => {
+  const shards = new Shards(entriesOf(8_000, () => 1_000), 256);
+  shards.groupOf = (shard) => shard % 3;
+  const { entries } = await shards.page(1_000);
+  assertEquals([entries.length, shards.requests, shards.roundTrips], [1_000, 3, 1]);
+  assertLessOrEqual(shards.fetchedBytes, 1.3 * totalOf(entries));
 });
 
 Deno.test("sharded pages: a misleading sample costs only the requests in flight", async () => {

@@ -1,6 +1,8 @@
 /** Every call that asks all shards, beside the same call on an unsharded store. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { type Clerk, ClerkError, type Page, type ShardClerk } from "../../../../kv/mod.ts";
+import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { inWorld } from "../in_world.ts";
 import { KvCluster } from "../../../support/simulated_cluster.ts";
@@ -90,6 +92,11 @@ slow.test("shards: the timeout applies to each request of a Clerk's first call, 
     await controller.join(world.groups(1));
     await controller.settled();
     const timeoutMs = 700;
+    // The group leaves out all shards, so a count takes a request for each.
+    const { query } = ShardGroupMachine.prototype;
+    using _query = stub(ShardGroupMachine.prototype, "query", function (this: ShardGroupMachine, request) {
+      return query.call(this, { ...request, queries: request.queries.map((one) => ({ ...one, group: 0 })) });
+    });
     for (const name of ["count", "sizes", "deletePrefix"]) {
       const startedMs = simulation.nowMs;
       await calls[name]!(world.clerk(timeoutMs));
