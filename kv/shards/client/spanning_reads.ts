@@ -117,9 +117,8 @@ export class SpanningReads {
     const client = this.#clientOf(first);
     if (shards.length === 1) return await client.ask(query, options, (answer) => ({ answer, omitted: [] }));
     const none = { answer: null, omitted: shards };
-    // An older follower redirects an unknown query, and a stale read must not need a leader.
-    const version = this.routes.get(first)?.channel.current?.client.server.version;
-    if (version === undefined ? options.consistency === "stale" : version < acrossShardsSince) return none;
+    const { version = Infinity } = this.routes.get(first)?.channel.current?.client.server ?? {};
+    if (version < acrossShardsSince) return none;
     const group = this.#groupOf(first);
     const flags = new Uint8Array(Math.max(...shards) + 1);
     for (const shard of shards) flags[shard] = 1;

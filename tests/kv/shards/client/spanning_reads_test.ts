@@ -10,7 +10,7 @@ import { SpanningReads } from "../../../../kv/shards/client/spanning_reads.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importLastRelease, type ReleaseModule } from "../../../support/last_release.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
@@ -67,6 +67,7 @@ Deno.test("shards: a page, a count, a listing and getMany take one query for eac
     assertEquals(await queriesOf(() => expectKeys(clerk)), 10);
     assertEquals(await queriesOf(() => expectKeys(clerk, { consistency: "stale" })), 10);
     assertEquals(await queriesOf(() => expectKeys(world.clerk())), 10);
+    assertEquals(await queriesOf(() => expectKeys(world.clerk(), { consistency: "stale" })), 10);
   }));
 
 slow.test("shards: a group answers for 256 shards, whose indexes add up to more than a counter may", () =>
@@ -119,6 +120,29 @@ slow.test("shards: a group of the last release is read shard by shard, and stale
     for (const name of world.namesOf(1)) if (name !== leader) world.kill(name);
     await simulation.sleep(3_000);
     for (const reader of [clerk, world.clerk(5_000)]) await expectKeys(reader, { consistency: "stale" });
+  });
+});
+
+slow.test("shards: stale reads of a group fail over to a server of the last release that has no leader", async () => {
+  let release: ReleaseModule | undefined = await importLastRelease();
+  await inWorld({ groups: [1], shardCount: 4, releaseOf: () => release }, async (world, simulation) => {
+    const clerk = await filled(world, 1);
+    const [old = "", ...upgraded] = world.namesOf(1);
+    release = undefined;
+    for (const name of upgraded) {
+      world.kill(name);
+      world.start(name);
+    }
+    // The Clerk must be connected to an upgraded server when that fails.
+    const heal = world.cutOff([old], upgraded);
+    await clerk.put("other", "v");
+    heal();
+    assertEquals(await queriesOf(() => expectKeys(clerk, { consistency: "stale" })), 5);
+    await simulation.sleep(3_000);
+    for (const name of upgraded) world.kill(name);
+    const gets = keys.map((key) => clerk.get(key, { consistency: "stale" }));
+    const [values] = await Promise.all([Promise.all(gets), expectKeys(clerk, { consistency: "stale" })]);
+    assertEquals(values, keys);
   });
 });
 
