@@ -70,6 +70,9 @@ Deno.test("message codec: the chunks of a message are its frame, and share the m
   const chunks = encodeMessageChunks(message);
   assertEquals(commands.map((data) => chunks.includes(data)), [true, false, true]);
   assertEquals(joined(chunks), encodeMessageFrame(message));
+  // Here nothing follows the last command, and some runtimes reset a checksum that is given no bytes.
+  const shorter = { ...message, entries: entries.map(({ elapsedMs: _, ...entry }) => entry) };
+  assertEquals(joined(encodeMessageChunks(shorter)), encodeMessageFrame(shorter));
 });
 
 Deno.test("message codec: a message copied by withOwnBytes stays intact when the original buffer is overwritten", () => {

@@ -37,6 +37,21 @@ test(
   },
 );
 
+test("a worker answers again for those that start while its answer is in flight", async (world, simulation) => {
+  world.work();
+  await simulation.sleep(100);
+  const reply = Promise.withResolvers<void>();
+  world.intercept("w1", "transaction", (call) => Promise.all([call(), reply.promise]).then(([result]) => result));
+  const writes = world.calls("transaction");
+  for (const machine of ["w2", "w3", "w4"]) {
+    world.work(undefined, {}, machine);
+    await simulation.sleep(100);
+  }
+  reply.resolve();
+  await simulation.sleep(100);
+  assertEquals(writes.length, 2);
+});
+
 for (const [state, maxWaitMs] of [["busy", 20], ["closed", 20], ["dead", 100]] as const) {
   test(`the share of a ${state} worker starts within ${maxWaitMs} ms`, async (world, simulation) => {
     await world.add("first");

@@ -113,7 +113,8 @@ Deno.test("reportsExpiry: in a watch set, only the watches that ask for it repor
     await cluster.startAll();
     const clerk = cluster.client();
     await clerk.put("k", "v", { ttlMs: 1_000 });
-    const asks = Array.from({ length: 20 }, (_, at) => at % 2 === 0);
+    // The first watch in the set does not ask, so the others must not share its member.
+    const asks = Array.from({ length: 20 }, (_, at) => at % 2 === 1);
     const events = await Promise.all(asks.map((reportsExpiry) => clerk.watch(all, { reportsExpiry }).next()));
     assertEquals(events.map(({ value }) => "isExpired" in value), asks);
   });

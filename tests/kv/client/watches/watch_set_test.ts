@@ -31,16 +31,35 @@ test("equal watches wait as one, but each ends alone and gets its own bytes", as
   const fromIndex = await watches[0]!.started;
   const earlier = watcher.watch({ key: "a" }, { fromIndex: fromIndex - 1 });
   const wider = watcher.watch({ prefix: "a" }, { fromIndex });
+  // A watch is compared with the one that has joined just before it.
+  const ofEarlier = nextValue(earlier);
   const [first, ...values] = watches.map(nextValue);
-  const others = [earlier, wider].map(nextValue);
+  const ofWider = nextValue(wider);
   await simulation.sleep(100);
   assertEquals(heldAt(cluster), 2);
   await watches[0]!.return();
+  await simulation.sleep(100);
+  assertEquals(heldAt(cluster), 2);
   await watcher.put("ab", "longer");
   await watcher.put("a", Uint8Array.of(1));
-  assertEquals(await Promise.all([first, ...others]), [false, "old", "longer"]);
+  assertEquals(await Promise.all([first, ofEarlier, ofWider]), [false, "old", "longer"]);
   assertEquals(await Promise.all(values), Array(19).fill(Uint8Array.of(1)));
   assertNotStrictEquals(await values[0], await values[1]);
+});
+
+test("a watch does not share the member of an equal one that has just left", async (cluster, simulation) => {
+  const watcher = watcherOf(cluster);
+  const [other, leaving, later] = await started(watcher, ["b", "a", "a"]);
+  void nextValue(other!);
+  const left = nextValue(leaving!);
+  // Promises settle within one turn, so the set sends no poll between these steps.
+  for (let step = 0; step < 10; step++) await Promise.resolve();
+  await leaving!.return();
+  const value = nextValue(later!);
+  await simulation.sleep(100);
+  assertEquals(heldAt(cluster), 2);
+  await watcher.put("a", "new");
+  assertEquals(await Promise.all([left, value]), [false, "new"]);
 });
 
 Deno.test("watch set: a watch joins again without waiting for a timer, which takes a millisecond or more", () => {
