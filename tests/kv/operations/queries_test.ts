@@ -194,3 +194,11 @@ Deno.test("values: endOfPrefix returns the least upper bound of the keys with a 
   const end = endOfPrefix("a\ud7ff") ?? "";
   assert("a\ud7ff\uffff\uffff" < end && end <= "a\u{10000}");
 });
+
+Deno.test("getMany: the answer ends before the value that exceeds the size of a page", () => {
+  const machine = new KvMachine();
+  put(machine, "k", new Uint8Array(maxPageBytes / 8));
+  const answer = machine.query({ kind: "getMany", keys: new Array(9).fill({ key: "k" }) });
+  assert("values" in answer);
+  assertEquals(answer.values.length, 8);
+});

@@ -63,7 +63,10 @@ export class ShardSurveys {
       try {
         await random.pick(surveys)();
       } catch (error) {
-        const isExpected = error instanceof ClerkError || error instanceof BackupError || error instanceof FetchError;
+        // A survey that is always invalid would check nothing.
+        const isExpected = error instanceof ClerkError
+          ? error.code !== "invalid"
+          : error instanceof BackupError || error instanceof FetchError;
         if (!isExpected && !signal.aborted) throw error;
       }
     }
@@ -120,11 +123,11 @@ export class ShardSurveys {
   async #list(clerk: ShardClerk, signal: AbortSignal): Promise<void> {
     const { ledger } = this.#clients;
     const { ended } = ledger;
-    const options = { separator: this.#random.pick(["1", "2"]), limit: this.#random.pick([2, 1_000]), signal };
+    const [separator, limit] = [this.#random.pick(["1", "2"]), this.#random.pick([2, 1_000])];
     const pages: Listing[] = [];
-    do pages.push(await clerk.list({ ...options, cursor: pages.at(-1)?.cursor ?? null })); while (
-      pages.at(-1)?.cursor !== null
-    );
+    do {
+      pages.push(await clerk.list({ prefix: "", separator, limit, cursor: pages.at(-1)?.cursor ?? null, signal }));
+    } while (pages.at(-1)?.cursor !== null);
     const entries = pages.flatMap((page) => page.entries);
     const folders = pages.flatMap((page) => page.folders);
     const names = [...entries.map(({ key }) => key), ...folders];

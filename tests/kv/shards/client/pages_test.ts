@@ -127,6 +127,13 @@ Deno.test("sharded pages: a few groups take one round trip, and send little more
   assertLessOrEqual(shards.fetchedBytes, 1.3 * totalOf(entries));
 });
 
+Deno.test("sharded pages: after a sample of large values, many groups do not each send a page of them", async () => {
+  const shards = new Shards(entriesOf(1_000, () => 50_000), 20);
+  shards.groupOf = (shard) => shard % 5;
+  const { entries } = await shards.page(1_000);
+  assertLessOrEqual(shards.fetchedBytes, 2 * totalOf(entries));
+});
+
 Deno.test("sharded pages: a misleading sample costs only the requests in flight", async () => {
   const all = entriesOf(10_000, (at) => shardOf(`${100_000 + at}`, 1024) === 0 ? 1 : 50_000);
   const shards = new Shards(all, 1024);
