@@ -46,3 +46,22 @@ Deno.test("import stores the rest of a batch in which the store refuses a key, a
   assertEquals([notes[0], await clerk.get("a"), await clerk.get("b")], ["CSV: 2 keys imported", "1", "2"]);
   assertStringIncludes(notes.join(), '"u/ada"');
 });
+
+Deno.test("import reads from standard input exactly what export and scan have printed", async () => {
+  const texts = ["# a", " ", '"q"', '"a""b"', "a\tb", "a\nb", "a\r", "id,name,value", '{"key":"a"}'];
+  await using source = await KvServer.inMemory();
+  await using from = source.clerk();
+  await Promise.all([...texts.map((text) => from.put(text, text)), from.put("bytes", Uint8Array.of(0, 255))]);
+  const stdin = Deno.stdin;
+  using _ = { [Symbol.dispose]: () => void Object.assign(Deno, { stdin }) };
+  for (const [print, flags] of [["export", ""], ["scan --json", "-"], ["scan --reverse", "--format scan"]] as const) {
+    const readable = new Blob([(await run(from, print)).results.join("\n")]).stream();
+    Object.assign(Deno, { stdin: { readable } });
+    await using target = await KvServer.inMemory();
+    await using clerk = target.clerk();
+    const { context, output } = fakeContext({ clerk });
+    const code = await new LineRunner({ ...context, stdinIsFree: true }).run(`import ${flags}`);
+    assertEquals(code, 0, output.notes.join());
+    assertEquals((await clerk.range()).entries, (await from.range()).entries, print);
+  }
+});
