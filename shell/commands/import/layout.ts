@@ -111,8 +111,12 @@ function findHeader(lines: readonly string[], separators: readonly string[], opt
     return readings.find(isHeader) ?? onlyOne(readings, options.header);
   }
   // What `scan` prints has no title, and may have the key "name" with the value "value" anywhere.
-  const searched = isSortedByKey(lines) ? lines.slice(0, 1) : lines;
-  const header = searched.flatMap((_, at) => readingsOf(at)).find(isHeader);
+  const searched = isSortedByKey(lines) ? lines.slice(0, 1) : withoutContinuations(lines);
+  // "columns<TAB>id,name,value" is a key and its value.
+  const isInValue = ({ separator, names: [first = ""] }: Header): boolean =>
+    separators.some((other) => other !== separator && first.includes(other));
+  const header = searched.flatMap((text, at) => text === "" ? [] : readingsOf(at))
+    .find((reading) => isHeader(reading) && !isInValue(reading));
   if (header !== undefined) checkAbove(lines, header);
   else if (wanted.length > 0) {
     throw new CommandFailed(
@@ -122,17 +126,28 @@ function findHeader(lines: readonly string[], separators: readonly string[], opt
   return header ?? null;
 }
 
-/** Throws if a line right above the header may be data. A title has a single cell, or an empty row below it. */
-function checkAbove(lines: readonly string[], { at, separator }: Header): void {
-  for (let above = at - 1; !isEmptyRow(lines[above] ?? ""); above--) {
-    const text = lines[above] ?? "";
+/** Empties the lines that continue a quoted cell. */
+function withoutContinuations(lines: readonly string[]): string[] {
+  const quotedCell = /"(?<=(?:^|[\n\t,;|]) *")[^"]*(?:""[^"]*)*"?/g;
+  return lines.join("\n").replace(quotedCell, (cell) => cell.replace(/\n[^\n]*/g, "\n")).split("\n");
+}
+
+/**
+ * Throws if a line above the header may be data. A title has a single cell. One title may have more, if an empty row
+ * sets it apart from a header that has the word "key".
+ */
+function checkAbove(lines: readonly string[], { at, separator, names }: Header): void {
+  const rows = [...lines.slice(0, at).entries()].filter(([, text]) => {
     const [cells = text.split(separator)] = sampleOf([text], separator).rows;
-    if (isComment(text) || cells.filter(isFilled).length < 2) continue;
-    throw lineError(
-      above + 1,
-      `it may be a title or data, since line ${at + 1} looks like a header; give --header ${at + 1} or --header none`,
-    );
-  }
+    return !isComment(text) && !isEmptyRow(text) && cells.filter(isFilled).length >= 2;
+  });
+  const [first] = rows[0] ?? [];
+  if (first === undefined) return;
+  if (rows.length === 1 && names.includes("key") && lines.slice(first, at).some(isEmptyRow)) return;
+  throw lineError(
+    first + 1,
+    `it may be a title or data, since line ${at + 1} looks like a header; give --header ${at + 1} or --header none`,
+  );
 }
 
 /** Returns the columns that may hold the key, and those that may hold the value. */
@@ -236,7 +251,13 @@ function bestSample(lines: readonly string[], separators: readonly string[], max
   const hasTabs = tabs !== undefined &&
     content.every((text) => text.includes("\t") && !/^(?:[^\t]*[,;|] *(?:"[^\t]*)?|"(?:[^"\t]|"")*)\t/.test(text));
   const fits = (cells: readonly string[]): boolean => cells.length >= 2 && cells.filter(isFilled).length <= maxColumns;
-  if (hasTabs && tabs.rows.slice(0, 1).every(fits)) return tabs;
+  if (hasTabs && tabs.rows.slice(0, 1).every(fits)) {
+    // If another separator comes first in every row, the tabs may as well be in the values.
+    const isRival = ({ separator, rows, isWellQuoted }: Sample): boolean =>
+      separator !== "\t" && isWellQuoted && rows.length > 0 &&
+      rows.every((cells) => fits(cells) && !cells[0]?.includes("\t"));
+    return onlyOne([tabs, ...samples.filter(isRival)], line);
+  }
 
   // The first row may be misquoted, or longer than the sample. Then the reader knows more.
   const isCandidate = ({ separator, rows: [cells] }: Sample): boolean =>

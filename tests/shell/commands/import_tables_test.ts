@@ -54,7 +54,11 @@ const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<stri
   ["{u}/ada,1\n{u}/bob,2", { "{u}/ada": "1", "{u}/bob": "2" }],
   ['a\t"x\ny"\nb\t"1,20"', { a: "x\ny", b: "1,20" }],
   ['a\t"say ""hi"""', { a: 'say "hi"' }],
+  // A value that looks like a header.
+  ["columns,id|name|value\nsize,5", { columns: "id|name|value", size: "5" }],
+  ['a,"x\n\nkey,value\nb,2\n"\nc,3', { a: "x\n\nkey,value\nb,2\n", c: "3" }],
   // The output of `scan`.
+  ["columns\tid,name,value", { columns: "id,name,value" }],
   ['{u}/ada\t{"a":1,"b":2}\nz\t"text"', { "{u}/ada": '{"a":1,"b":2}', z: '"text"' }],
   ['["users",1]\t x \nb\t', { '["users",1]': " x ", b: "" }],
   ["a\t1\nkey\tvalue\nz\t2", { a: "1", key: "value", z: "2" }],
@@ -84,6 +88,9 @@ const ambiguous: readonly (readonly [text: string, problem: string, ...settled: 
   ["key,translation\nhello,hallo", "may be a header"],
   ["Name,Wohnort\nAda,London", "may be a header"],
   ["By,Ada\nkey,value\na,1", "line 1: it may be a title or data", [{ header: 2 }, ["a", "1"]]],
+  ["a,1\n\nname,value\nb,2", "line 1: it may be a title or data", [{ header: 0 }, ["a", "1"]]],
+  ["a,1\nb,2\n\nkey,value\nc,3", "line 1: it may be a title or data", [{ header: 4 }, ["c", "3"]]],
+  ["a,x\ty\nb,z\tw", 'could be tab or ","', [{ separator: "," }, ["a", "x\ty"]], [{ separator: "\t" }, ["a,x", "y"]]],
   ["key,value\nkey,value", "line 2: it repeats the header", [{ header: 1 }, ["key", "value"]]],
   ["Shop,\n,\na,1", 'line 1: "Shop," may be a title', [{ header: 0 }, ["Shop", ""]]],
   ["key,value\n# a, b", "line 2: it may be a comment or data"],
