@@ -229,6 +229,9 @@ export class Model {
         const holds = operation.comparisons.every((comparison) => this.#holds(comparison));
         return this.#runSteps(holds ? operation.then : operation.else) ?? Number(holds);
       }
+      case "declareIndexes":
+      case "buildIndexes":
+        throw new Error(`${operation.kind} belongs to the workload in tests/simulation/collections/`);
       default: {
         const { kind } = operation satisfies never as Operation;
         throw new Error(`add a case for ${kind} to Model in tests/simulation/operations/model.ts`);
@@ -291,6 +294,7 @@ export class Model {
 
   #holds(comparison: Comparison): boolean {
     if (comparison.kind === "lock") return this.locks.get(comparison.lock) === comparison.token;
+    if (comparison.kind === "records") throw new Error("this model has no collections");
     const entry = this.entry(comparison.key);
     if (comparison.kind === "version") return (entry?.version ?? 0) === comparison.version;
     return typeof entry?.value === typeof comparison.value &&

@@ -153,16 +153,19 @@ function optionsOf(put: KeyOperation): { lease?: number; ttlMs?: number } {
   return "lease" in put ? { lease: put.lease } : "ttlMs" in put ? { ttlMs: put.ttlMs } : {};
 }
 
-async function drawTransaction(client: Client): Promise<Transaction> {
+/** Only a collection compares records, and collections have a workload of their own. */
+type PublicComparisons = { readonly comparisons: readonly Exclude<Comparison, { kind: "records" }>[] };
+
+async function drawTransaction(client: Client): Promise<Omit<Transaction, "comparisons"> & PublicComparisons> {
   return { kind: "transaction", ...await drawBranches(client, drawWrite) };
 }
 
 async function drawBranches<Item extends Step>(
   client: Client,
   drawItem: (client: Client) => Item,
-): Promise<Branches<Item | WriteStep>> {
+): Promise<Omit<Branches<Item | WriteStep>, "comparisons"> & PublicComparisons> {
   const { args, random, model } = client;
-  const comparisons: Comparison[] = [];
+  const comparisons: PublicComparisons["comparisons"][number][] = [];
   for (let count = random.integer(3); count > 0; count--) {
     const key = args.key();
     if (random.chance(0.5)) comparisons.push({ kind: "version", key, version: await drawVersion(client, key) });
