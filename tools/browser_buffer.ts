@@ -61,8 +61,18 @@ function compare(left: Uint8Array, right: Uint8Array): number {
   return Math.sign((left[at] ?? 0) - (right[at] ?? -1));
 }
 
+function concat(chunks: readonly Uint8Array[]): Bytes {
+  const bytes = new Bytes(chunks.reduce((length, chunk) => length + chunk.length, 0));
+  let start = 0;
+  for (const chunk of chunks) {
+    bytes.set(chunk, start);
+    start += chunk.length;
+  }
+  return bytes;
+}
+
 /** Stands in for `Buffer`. */
-export const Buffer = { prototype: Bytes.prototype, from, allocUnsafeSlow, byteLength, compare };
+export const Buffer = { prototype: Bytes.prototype, from, allocUnsafeSlow, byteLength, compare, concat };
 
 /** Whether no byte has its highest bit set. */
 export function isAscii(bytes: Uint8Array): boolean {

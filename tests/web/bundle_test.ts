@@ -25,10 +25,11 @@ Deno.test("the browser's Buffer has every function that the library calls", () =
   assertEquals(new Set(Object.keys(StandIn)), new Set(used));
 });
 
-Deno.test("the browser's Buffer measures and compares as Node's does", () => {
+Deno.test("the browser's Buffer measures, compares and joins as Node's does", () => {
   const texts = ["", "a", "ab", "b", "5 €", "\u{1f600}"];
   for (const text of texts) assertEquals(StandIn.byteLength(text), Buffer.byteLength(text));
   const arrays = texts.map((text) => Buffer.from(text));
+  assertEquals([...StandIn.concat(arrays)], [...Buffer.concat(arrays)]);
   for (const left of arrays) {
     for (const right of arrays) assertEquals(StandIn.compare(left, right), Buffer.compare(left, right));
   }
