@@ -8,6 +8,7 @@ import { maxDeletedKeys, maxRecordEntries, maxSmallTransactionOperations } from 
 import type { Operation } from "../operations/mod.ts";
 import type { ReadableState } from "../operations/queries.ts";
 import { isEmptyRange } from "../operations/records.ts";
+import { itemCountOf } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";
 import { Utf8Text } from "../../raft/common/encoding/utf8_text.ts";
 
@@ -41,8 +42,7 @@ export class WriteCosts {
       case "transaction":
       case "txn": {
         const { comparisons, then, else: otherwise } = operation;
-        const count = comparisons.length + then.length + otherwise.length;
-        if (count > maxSmallTransactionOperations) return maxDeletedKeys;
+        if (itemCountOf(operation) > maxSmallTransactionOperations) return maxDeletedKeys;
         let cost = comparisons.some((one) => one.kind === "records" && !isEmptyRange(one)) ? maxDeletedKeys : 0;
         for (const steps of [then, otherwise]) {
           for (const step of steps) if (step.kind !== "range") cost += this.#costOfWrite(step);
