@@ -103,14 +103,25 @@ export function checkFree(tx: Attempt, handle: Handle, id: string, lookups: read
   }
 }
 
-/** Whether a write would have failed with "taken" if the attempt had looked up its unique values. */
-export async function hasMissedDuplicate(tx: Attempt): Promise<boolean> {
-  const checks = (tx.options.isChecked ? [] : tx.handles).flatMap((handle) =>
+/** Starts a check of each write's unique values, unless its call has done that. All writes count, so a swap passes. */
+function missedChecks(tx: Attempt): Promise<void>[] {
+  return (tx.options.isChecked ? [] : tx.handles).flatMap((handle) =>
     [...tx.writesIn(handle).byId].map(async ([id, { stored, next }]) => {
       if (next !== null) checkFree(tx, handle, id, await lookUp(tx, handle, id, next, stored));
     })
   );
-  return (await Promise.allSettled(checks)).some((one) => one.status === "rejected" && one.reason?.code === "taken");
+}
+
+/** Whether a write would have failed with "taken" if the attempt had looked up its unique values. */
+export async function hasMissedDuplicate(tx: Attempt): Promise<boolean> {
+  const outcomes = await Promise.allSettled(missedChecks(tx));
+  return outcomes.some((one) => one.status === "rejected" && one.reason?.code === "taken");
+}
+
+/** Builds the indexes that the commit needs, and throws if the store would refuse it as "taken". */
+export async function prepareCommit(tx: Attempt): Promise<void> {
+  await Promise.all([...tx.needs].map(([handle, indexes]) => uniqueIndexesOf(tx, handle, indexes)));
+  await Promise.all(missedChecks(tx));
 }
 
 /** Returns all unique indexes that bind a write, also those of other programs. Builds the declared ones. */

@@ -152,6 +152,40 @@ test("a duplicate among the writes of tx.add ends the transaction", async (users
   assertEquals([code, holder], ["taken", "a"]);
 });
 
+test("a collection refuses calls that would miss a write of tx.add, or undo it", async (users, { clerk }) => {
+  await users.insertMany([member("a"), member("c")]);
+  const put = { kind: "put", key: `${name}/b`, value: '{"email":"b"}' };
+  const calls = [
+    () => users.get("b"),
+    () => users.getMany(["b"]),
+    () => users.getBy("email", "b"),
+    () => users.list(),
+    () => users.scan().next(),
+    () => users.count(),
+    () => users.insert(member("b")),
+    () => users.update("a", (old) => old),
+    () => users.delete("b"),
+  ];
+  const assertRefused = async (body) => {
+    const { code, message } = await errorOf(transact(clerk, body));
+    assertEquals([code, /tx\.add\(\).*use the collection/.test(message)], ["invalid", true]);
+  };
+  for (const write of [put, { kind: "delete", key: `${name}/a` }]) {
+    for (const call of calls) await assertRefused((tx) => Promise.resolve(tx.add({ then: [write] })).then(call));
+  }
+  // The commit would put the later write first.
+  await assertRefused((tx) => users.insert(member("b")).then(() => tx.add({ then: [put] })));
+  await assertRefused((tx) => Promise.all([users.insert(member("b")), tx.add({ then: [put] })]));
+  assertEquals(emailsOf(await users.list()), ["a", "c"]);
+
+  // A nested key is no record, and an earlier read misses nothing.
+  await transact(clerk, async (tx) => {
+    tx.add({ then: [{ ...put, key: `${name}/a/note` }] });
+    if (await users.count() === 2) tx.add({ then: [put] });
+  });
+  assertEquals(emailsOf(await users.list()), ["a", "b", "c"]);
+});
+
 test("a query may find a collection that nobody has written yet, and guards that too", async (users, { clerk }) => {
   const notes = collection(clerk, "notes");
   const limits = { timeoutMs: 2_000 };

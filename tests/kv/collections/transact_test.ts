@@ -4,7 +4,7 @@ import { collection, transact } from "../../../kv/collections/mod.ts";
 import { ClerkError, step } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
-import { afterEach, errorOf, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
+import { afterEach, emailsOf, errorOf, name, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
 
 const increment = (old) => ({ ...old, n: old.n + 1 });
 
@@ -184,6 +184,27 @@ test("a handler may catch the error of its transaction, and so completes its job
   world.work(async (job) => outcomes.push(await outcomeOf(transact(clerk, signUp, { job }))));
   await world.drained();
   assertEquals([outcomes, world.errors], [["taken"], []]);
+});
+
+testBoth("a job commits a swap of unique values, in one attempt", async (users, world) => {
+  await users.insertMany([{ id: "a", email: "a" }, { id: "b", email: "b" }]);
+  await world.add("j");
+  const clerk = world.clerkOn("w1");
+  const rename = (id, email) => usersOf(clerk).update(id, (old) => ({ ...old, email }));
+  world.work((job) => transact(clerk, () => rename("a", "b").then(() => rename("b", "a")), { job }));
+  await world.drained();
+  assertEquals([emailsOf(await users.list()), world.runs.length, world.errors], [["b", "a"], 1, []]);
+});
+
+test("a handler may also catch the failure to build an index that its transaction needs", async (users, world) => {
+  for (const id of ["a", "b"]) await world.clerk.putJson(`${name}/${id}`, { email: "a" });
+  await world.add("j");
+  const clerk = world.clerkOn("w1");
+  const outcomes = [];
+  const signUp = () => usersOf(clerk).insert({ email: "c" }).then(() => collection(clerk, name).insert({}));
+  world.work(async (job) => outcomes.push(await outcomeOf(transact(clerk, signUp, { job }))));
+  await world.drained();
+  assertEquals([outcomes, world.errors, await users.count()], [["unbuildable"], [], 2]);
 });
 
 /** Runs `transact` with a job after `prepare`, and returns its error. */
