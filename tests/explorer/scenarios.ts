@@ -1,6 +1,6 @@
 /**
  * The scenarios. All features together have far too many states, so each scenario combines those that bear on one part
- * of Raft. The gate runs these bounds, and `test:weekly` the larger ones. `docs/testing.md` has the numbers of states.
+ * of Raft. The gate runs these bounds, and `test:weekly` the larger ones. `../coverage.md` has the numbers of states.
  *
  * Reads and duplicates do not go together: each copy of a request for a read index may start a new round of heartbeats,
  * so the states would never end.

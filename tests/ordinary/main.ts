@@ -1,5 +1,5 @@
 /**
- * Runs the matrix of ordinary work. `docs/testing.md` describes it.
+ * Runs the matrix of ordinary work. `docs/testing.md` describes it, and `../coverage.md` its rules.
  *
  * @module
  */
