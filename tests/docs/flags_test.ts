@@ -18,14 +18,14 @@ Deno.test("docs/flags.md is current", async () => {
 
 /** Returns the row of a command, with the rows of its flags. */
 function rowsOf(name: string): string {
-  return page.split(/^\| \*\*`/m).find((text) => text.startsWith(`${name}\``) || text.startsWith(`${name} `)) ??
+  return page.split(/^\|\*\*`/m).find((text) => text.startsWith(`${name}\``) || text.startsWith(`${name} `)) ??
     "";
 }
 
 Deno.test("docs/flags.md shows defaults and shared flags, and marks a flag that is no setting", () => {
-  assertMatch(rowsOf("node"), /`--cluster <name>` \| .* Default: balsa\. \|$/m);
+  assertMatch(rowsOf("node"), /`--cluster <name>`\|.* Default: balsa\.\|$/m);
   assertMatch(rowsOf("cas"), /`--json`.*; `--ttl`, `--keep-ttl` as in `put`/);
-  assertMatch(rowsOf("del"), /`--prefix <prefix>`† \|/);
+  assertMatch(rowsOf("del"), /`--prefix <prefix>`†\|/);
   assertMatch(rowsOf("member add"), /^member add <name> <host:port>`/);
   assertMatch(rowsOf("put"), /^put <key> \[value\]`/);
 });
@@ -42,9 +42,18 @@ Deno.test("docs/flags.md names every flag of a command in the command's rows", (
   }
 });
 
-Deno.test("docs/flags.md repeats the row of a single flag, instead of referring to another command", () => {
-  assertMatch(rowsOf("disk export"), /`--prefix <prefix>` \| Only keys/);
-  assertMatch(rowsOf("shards node"), /`--listen <address>` \|/);
+Deno.test("docs/flags.md refers to a related command for a single flag, but not to an unrelated one", () => {
+  assertMatch(rowsOf("shards leave"), /`--force` as in `shards join`/);
+  assertMatch(rowsOf("disk export"), /`--prefix <prefix>`\|Only keys/);
+  assertMatch(rowsOf("shards node"), /`--listen <address>`\|/);
+});
+
+Deno.test("docs/flags.md has the details of each command, or says that its help has them", () => {
+  for (const { name, details } of commands) {
+    const rows = rowsOf(name);
+    if (details === undefined || rows === "") continue;
+    assertEquals(page.includes(`### balsa ${name}\n`), !rows.includes("`--help` has details."), name);
+  }
 });
 
 Deno.test("docs/flags.md shows the details of a command as prose", () => {
