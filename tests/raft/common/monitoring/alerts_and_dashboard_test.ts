@@ -140,10 +140,14 @@ Deno.test("docs/metrics.md lists every metric and every event, exactly as the co
     const named = name.endsWith("_total") ? "counter" : name.endsWith("_duration_seconds") ? "histogram" : "gauge";
     assertEquals(kind, named, name);
   }
-  for (const [level, heading] of Object.entries({ error: "Errors", warn: "Warnings", info: "Information" })) {
+  for (const [level, heading] of Object.entries({ error: "Errors", warn: "Warnings" })) {
     const events = Object.entries(nodeEvents).filter(([, [itsLevel]]) => itsLevel === level);
     assertEquals(rowsUnder(heading), events.map(([name, [, meaning]]) => [name, meaning]));
   }
+  // The page only names the events that need no action.
+  const [, names = ""] = /### Information\n\n([^]+?)\n\n/.exec(page) ?? [];
+  const informative = Object.entries(nodeEvents).filter(([, [level]]) => level === "info");
+  assertEquals(names.match(/(?<=`)\w+(?=`)/g), informative.map(([name]) => name));
 });
 
 testNeeding("promtool")("docs/monitoring/alerts.yml: promtool accepts the rules", async () => {
