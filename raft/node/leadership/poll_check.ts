@@ -50,10 +50,15 @@ export class PollCheck {
     return this.#starvedAtMs;
   }
 
+  /** Whether the next tick completes half an election timeout of silence. */
+  awaitsPeers(silentTicks: number): boolean {
+    return silentTicks + 1 >= this.firstCheckTicks;
+  }
+
   /** Returns whether this tick is deaf. The arguments are the waits for the peers and for the disk before it. */
   tick(silentTicks: number, writeMs: number): boolean {
     const { timing } = this.#node;
-    const awaitsPeers = silentTicks + 1 >= this.firstCheckTicks;
+    const awaitsPeers = this.awaitsPeers(silentTicks);
     const awaitsDisk = writeMs >= this.firstCheckTicks * timing.tickMs;
     const isDeaf = awaitsPeers && this.isPending && this.#deafTicks < maxWaitTicks(timing);
     if (isDeaf) this.#deafTicks += 1;
