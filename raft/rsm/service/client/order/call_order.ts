@@ -118,7 +118,9 @@ export class CallOrder {
 
   /** Whether a call with these claims would have to wait for nothing. */
   isClear(claims: readonly Claim[]): boolean {
-    using place = this.take(claims);
+    const place = this.take(claims);
+    // A minifier would inline `using place`, and drop its disposal.
+    using _place = place;
     return place.isClear;
   }
 
