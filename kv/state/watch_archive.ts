@@ -17,7 +17,7 @@
  * @module
  */
 import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
-import { firstWhere, KeyIndex, overlaps, type WatchSelection } from "./key_index.ts";
+import { firstWhere, ChangeIndex, overlaps, type WatchSelection } from "./change_index.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
 /**
@@ -102,7 +102,7 @@ class Generation {
   lastIndex = 0;
   /** The changes that were kept, in log order. None of their keys lies in a gap. */
   #changes: PlacedChange[] = [];
-  #keys = new KeyIndex();
+  #keys = new ChangeIndex();
   /** Sorted by key, and disjoint. */
   #gaps: readonly Gap[] = [];
   /** The gap that discarded the last change. Consecutive changes often have similar keys. */
@@ -135,7 +135,7 @@ class Generation {
     const items = shrink([...this.#gaps, ...this.#changes].sort(byKey), maxBytes / 2);
     const kept = new Set(items);
     this.#changes = this.#changes.filter((one) => kept.has(one));
-    this.#keys = new KeyIndex(this.#changes.map(({ key }) => key));
+    this.#keys = new ChangeIndex(this.#changes.map(({ key }) => key));
     this.#gaps = items.filter((item) => "lastKey" in item);
     this.#lastGap = undefined;
     this.#bytes = totalWeightOf(items);

@@ -26,7 +26,7 @@ import {
   valuesOf,
 } from "../../operations/queries.ts";
 import type { BorrowedEntry } from "../../state/entry.ts";
-import { firstWhere } from "../../state/key_index.ts";
+import { firstWhere } from "../../state/change_index.ts";
 import { type GroupId, maxShardCount, type ShardConfiguration, shardIn } from "../config.ts";
 import type { GroupState } from "./state.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";

@@ -45,7 +45,7 @@ const visitsPerSort = 8;
  * A list of keys that is indexed lazily. Writers only append, so a list that nobody searches costs nothing more.
  * However many searches there are, they spend a constant amount of work on each key that they do not select.
  */
-export class KeyIndex {
+export class ChangeIndex {
   /** In the order of their changes. Use {@link truncate} to remove keys. */
   readonly keys: string[];
   /** The lowest and highest of the first `#boundedCount` keys. */
