@@ -12,7 +12,6 @@ const shellPackages = [
   "jsr:@cliffy/command@1.2.1/completions",
   "jsr:@cliffy/command@1.2.1/help",
   "jsr:@std/cli@^1.0.0/unicode-width",
-  "jsr:@std/encoding@^1.0.0/base64",
   "jsr:@std/encoding@^1.0.0/hex",
 ];
 const testPackages = [

@@ -11,7 +11,8 @@ import { counted } from "../../common/render.ts";
 import { Interrupted, type ShellCommand, type ShellContext } from "../../common/session.ts";
 import { clearProgress, showProgress } from "../../common/progress.ts";
 import { textBytes } from "./bytes.ts";
-import { Reading, type ReadOptions } from "./reading.ts";
+import type { ReadOptions } from "./layout.ts";
+import { Reading } from "./reading.ts";
 import { Repeats } from "./repeats.ts";
 import { Writes } from "./writes.ts";
 
@@ -39,6 +40,8 @@ export const importCommand: ShellCommand = {
     ["--separator <character>", 'The character between the columns of a table, or "tab"'],
     ["--header <line>", 'The number of the header\'s line, or "none"'],
     ["--columns <key,value>", "The names or numbers of the two columns to import"],
+    ["--skip <parts>", 'Parts of a table that are no data: "comments", "spaces" or "total"'],
+    ["--keep <parts>", "Those of them that are data"],
     ["--format <format>", '"csv" for a table with any separator, or "scan" for the output of scan'],
     ["--last-wins", "If a key has several values, store the last"],
   ],
@@ -57,33 +60,30 @@ async function importKeys(context: ShellContext, flags: Flags, words: readonly s
   const repeats = flags.isSet("lastWins") ? null : new Repeats();
   const writes = new Writes(context, repeats === null);
   const reading = new Reading(options, input.isFile ? null : repeats);
-  // A stream cannot be read twice, so its checksum is verified only after its values have been written.
-  let isUnverified = false;
-  let isRefused = false;
+  let isCompressed = false;
+  let isRead = false;
   try {
     if (input.isFile) {
       await check(context, input, new Reading(options, repeats));
       for (const part of repeats?.furtherPasses() ?? []) await check(context, input, new Reading(options, part));
     }
-    for await (const entries of reading.batches(textBytes(input.blocks(), () => isUnverified = !input.isFile))) {
+    for await (const entries of reading.batches(textBytes(input.blocks(), () => isCompressed = true))) {
       await writes.add(entries);
       if (writes.failures.length > 0) break;
       showProgress(output, input.share, `${writes.done} keys imported`);
     }
-    if (writes.failures.length === 0) isUnverified = false;
-  } catch (error) {
-    isRefused = true;
-    throw error;
+    isRead = writes.failures.length === 0;
   } finally {
     await writes.end();
     clearProgress(output);
-    if (writes.done > 0 || !isRefused) {
+    if (writes.done > 0 || isRead) {
       const { form = "", remarks = [] } = reading.reader ?? {};
       output.note(`${form === "" ? "" : `${form}: `}${counted(writes.done, "key")} imported`);
       for (const remark of remarks) output.note(remark);
       if (writes.expiring > 0) output.note(`Keys that expire: ${writes.expiring}`);
     }
-    if (isUnverified && writes.done > 0) {
+    // A stream cannot be read twice, so its checksum is verified only after its values have been written.
+    if (isCompressed && !input.isFile && !isRead && writes.done > 0) {
       output.note(
         "The imported keys and values may be wrong, because the compressed input could not be verified. " +
           "Import an intact copy; a file is verified before anything is written",
@@ -111,12 +111,17 @@ function readOptions(flags: Flags, path: string | undefined): ReadOptions {
   const header = checked("header", /^(?:[1-9]\d{0,5}|none)$/, 'the number of a line, or "none"');
   const columns = checked("columns", /^([^,]+),(?!\1$)[^,]+$/, "two names or numbers, such as sku,price or 1,3");
   const format = checked("format", /^(?:csv|scan)$/, "csv or scan") as ReadOptions["format"];
-  if (format === "scan" && (separator ?? header ?? columns) !== null) {
-    throw new UsageError("Cannot use --format scan with --separator, --header or --columns: those describe a table");
+  const choices = Object.fromEntries(["skip", "keep"].flatMap((choice) => {
+    const parts = checked(choice, /^(?:(?:comments|spaces|total)(?:,|$))+$/, "comments, spaces or total, or a list");
+    return parts?.split(",").map((part) => [part, choice]) ?? [];
+  }));
+  if (format === "scan" && (separator ?? header ?? columns ?? flags.text("skip")) !== null) {
+    throw new UsageError("Cannot use --format scan with --separator, --header, --columns or --skip: it is no table");
   }
   return {
     path,
     format,
+    choices,
     separator: separator !== null && separator.length > 1 ? "\t" : separator,
     header: header === null ? null : Number(header.replace("none", "0")),
     columns: columns?.split(",") ?? null,
@@ -125,12 +130,15 @@ function readOptions(flags: Flags, path: string | undefined): ReadOptions {
 
 /** A file or standard input. */
 class Input implements Disposable {
+  /** Whether it can be read again. */
+  readonly isFile: boolean;
   readonly #file: Deno.FsFile | null;
   /** Where a regular file starts and ends; null for anything else. */
   readonly #extent: { readonly start: number; readonly size: number } | null;
   #readBytes = 0;
 
   private constructor(file: Deno.FsFile | null, extent: { start: number; size: number } | null) {
+    this.isFile = extent !== null;
     this.#file = file;
     this.#extent = extent;
   }
@@ -149,11 +157,6 @@ class Input implements Disposable {
       // `deno task` changes the directory, so a relative path may not be where the user expects.
       throw new CommandFailed(`Cannot read ${resolve(expanded)}: ${error instanceof Error ? error.message : error}`);
     }
-  }
-
-  /** Whether it can be read again. */
-  get isFile(): boolean {
-    return this.#extent !== null;
   }
 
   /** How much of it the current pass has read, from 0 to 1; null if its size is unknown. */

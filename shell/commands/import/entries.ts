@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { Buffer } from "node:buffer";
 import type { SnapshotEntry } from "../../../mod.ts";
 import { maxKeyBytes, maxKeyTtlMs, maxValueBytes, type OpenKvEntry } from "../../../kv/internal.ts";
 import { quote } from "../../../raft/internal.ts";
@@ -39,24 +40,18 @@ export function isComment(text: string): boolean {
   return /^\s*(?:#+(?:\s|$)|\/\/(?:\s|$)|```\w*\s*$)/.test(text);
 }
 
-/** Throws if no store would accept a key or its value. */
+/** Throws if no store would accept a key or its value. A code unit has at most three bytes, so few are measured. */
 export function checkLimits({ key, value }: ImportedKey, line: number): void {
   if (key === "") throw lineError(line, "the key is empty");
-  if (exceeds(key, maxKeyBytes)) {
+  if (3 * key.length > maxKeyBytes && Buffer.byteLength(key) > maxKeyBytes) {
     throw lineError(line, `the key ${quote(key)} is too long; use at most ${maxKeyBytes} bytes`);
   }
-  if (exceeds(value, maxValueBytes)) {
+  if (3 * value.length > maxValueBytes && Buffer.byteLength(value) > maxValueBytes) {
     throw lineError(line, `the value of ${quote(key)} is too long; use at most ${maxValueBytes} bytes`);
   }
   if (!key.isWellFormed() || (typeof value === "string" && !value.isWellFormed())) {
     throw lineError(line, "a \\u escape is half of a surrogate pair; complete it, or remove it");
   }
-}
-
-function exceeds(data: string | Uint8Array, maxBytes: number): boolean {
-  if (typeof data !== "string") return data.length > maxBytes;
-  // A UTF-16 code unit takes at most three bytes in UTF-8, so a short string need not be encoded.
-  return 3 * data.length > maxBytes && new TextEncoder().encode(data).length > maxBytes;
 }
 
 /** Adds a TTL, given as a number or as its digits. With null or "", the key does not expire. */
@@ -72,11 +67,7 @@ export function withTtl(entry: ImportedKey, given: unknown, line: number): Impor
 /** Matches the name of a field or column that seems to say when a key expires. */
 export const expiryName = /(?<![a-z])ttl|expir/i;
 
-/** Parses JSON; returns undefined if `text` is none. */
-export function tryParse(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+/** Decodes lower-case hex, as `export` and `scan` write it; returns null for anything else. */
+export function bytesOfHex(text: unknown): Uint8Array | null {
+  return typeof text === "string" && text.length % 2 === 0 && !/[^\da-f]/.test(text) ? Uint8Array.fromHex(text) : null;
 }

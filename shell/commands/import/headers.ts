@@ -3,6 +3,7 @@
  *
  * @module
  */
+import { amountOf } from "./totals.ts";
 
 /** The names of a column of keys. The first pattern that a header matches decides. */
 export const keyNames = [/^keys?$/, /^(?:(?:key ?)?name|id|setting|property|parameter|variable|option|field)$/];
@@ -22,21 +23,31 @@ const columnWord = new RegExp(
   "i",
 );
 
-const isWords = (cell: string): boolean => /^\p{L}[\p{L}\p{M}\p{Sc} _()%-]*$/u.test(cell);
-const isCapitalized = (cell: string): boolean => /^\p{Lu}/u.test(cell);
+/** Words, which after a capital may have punctuation, as in `Price/kg` and `Art. no.` */
+const isLabel = (cell: string): boolean =>
+  /^(?:\p{L}[\p{L}\p{M}\p{Sc} _()%-]*|\p{Lu}[\p{L}\p{M}\p{Sc} _()%/.:#&'?[\]-]*)$/u.test(cell);
+const isCapitalized = (cell: string): boolean => /^[\p{Lu}\p{Lo}]/u.test(cell);
+/** An amount, a date or a time. */
+const isNumeric = (cell: string): boolean => !Number.isNaN(amountOf(cell)) || /^[(+-]?\d[\d\s.,:/)eTZ+-]*$/.test(cell);
 
 /**
  * Returns whether the first of some rows may name their columns, so that importing it would be a guess. `isSorted` says
- * that it has its place in the order of `scan`, which outweighs the weak signs.
+ * that it has its place in the order of `scan`, which outweighs the weakest sign.
  */
 export function mayBeHeader(rows: readonly (readonly [key: string, value: string])[], isSorted: boolean): boolean {
   const [first = ["", ""], ...others] = rows;
   if (first.every((cell) => columnWord.test(cell))) return true;
-  if (!first.every(isWords)) return false;
+  // Text above a column of numbers. With capitals, it is enough that most are numbers.
+  const values = others.map(([, value]) => value).filter((value) => /[\p{L}\d]/u.test(value));
+  const numbers = values.filter(isNumeric).length;
+  const isAboveNumbers = first.every(isCapitalized)
+    ? numbers > values.length / 2
+    : numbers >= Math.max(2, values.length);
+  if (isAboveNumbers && /\p{L}/u.test(first[1]) && !isNumeric(first[1]) && isLabel(first[0])) return true;
+  if (!first.every(isLabel)) return false;
   const hasOwnCase = first.every(isCapitalized) && others.length > 0 && !others.some(([key]) => isCapitalized(key));
-  if (hasOwnCase) return true;
-  if (isSorted) return false;
   const hasOneCase = isCapitalized(first[0]) === isCapitalized(first[1]);
-  const standsOut = (column: 0 | 1): boolean => others.length >= 2 && !others.some((row) => isWords(row[column]));
-  return (hasOneCase && first.some((cell) => columnWord.test(cell))) || standsOut(0) || standsOut(1);
+  const standsOut = (column: 0 | 1): boolean => others.length >= 2 && !others.some((row) => isLabel(row[column]));
+  return hasOwnCase || standsOut(0) || standsOut(1) ||
+    (!isSorted && hasOneCase && first.some((cell) => columnWord.test(cell)));
 }

@@ -20,20 +20,17 @@
  *
  * @module
  */
-import { decodeBase64 } from "jsr:@std/encoding@^1.0.0/base64";
-import { decodeHex } from "jsr:@std/encoding@^1.0.0/hex";
-import type { OpenKvEntry } from "../../../kv/internal.ts";
+import { type OpenKvEntry, parseJson } from "../../../kv/internal.ts";
 import { quote } from "../../../raft/internal.ts";
 import { didYouMean } from "../../common/failure.ts";
 import {
+  bytesOfHex,
   expiryName,
-  type ImportedEntry,
   type ImportedKey,
   type ImportReader,
   isComment,
   lineError,
   type OnEntry,
-  tryParse,
   withTtl,
 } from "./entries.ts";
 import { JsonValues, type RawValue } from "./json_values.ts";
@@ -96,13 +93,9 @@ function isEtcdResponse(members: Members): boolean {
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
 function fromBase64(text: unknown): string | Uint8Array | null {
   if (typeof text !== "string") return null;
-  // `decodeBase64` rejects the line breaks that encoders insert, so they are removed. Wrong padding indicates a
-  // truncated value, but `decodeBase64` accepts it, so the padding is checked here.
-  const digits = text.replace(/[\t\n\f\r ]/g, "");
-  const isComplete = digits.endsWith("=") ? digits.length % 4 === 0 : digits.length % 4 !== 1;
-  if (!isComplete || !/^[A-Za-z\d+/]*={0,2}$/.test(digits)) return null;
-  const bytes = decodeBase64(digits);
+  let bytes: Uint8Array | null = null;
   try {
+    bytes = Uint8Array.fromBase64(text);
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
   } catch {
     return bytes;
@@ -140,7 +133,7 @@ export class JsonReader implements ImportReader {
 
   read(text: string, line: number): void {
     // Fast path: a line is almost always exactly one value.
-    const whole = this.#values.isAtTopLevel && text.startsWith("{") ? tryParse(text) : undefined;
+    const whole = this.#values.isAtTopLevel && text.startsWith("{") ? parseJson(text) : undefined;
     if (whole !== undefined) return this.#readValue(whole, { text, line, isInArray: false });
     // No line starts within a string, so this can only be a comment.
     const code = isComment(text) || /^\s*\/\//.test(text) ? "" : text;
@@ -153,33 +146,29 @@ export class JsonReader implements ImportReader {
   }
 
   #readValue(value: unknown, found: RawValue): void {
-    for (const entry of this.#entriesOf(value, found)) this.#onEntry(entry, found.line);
-  }
-
-  #entriesOf(value: unknown, found: RawValue): ImportedEntry[] {
     const { line, isInArray } = found;
     if (typeof value !== "object" || value === null || Array.isArray(value)) throw lineError(line, ownForm);
     if (this.#object !== null) throw lineError(this.#object.line, `it has no "key"; ${ownForm}`);
     const members = value as Members;
-    if (isEtcdResponse(members)) return this.#etcdResponse(members, found);
+    if (isEtcdResponse(members)) return this.#readEtcdResponse(members, found);
     const foreign = foreignForms.find(({ matches }) => matches(members));
-    if (foreign !== undefined) return [this.#foreignEntry(foreign, members, line)];
+    if (foreign !== undefined) return this.#readForeign(foreign, members, line);
     if ("openKv" in members && openKvEncodings.some((name) => name in members)) {
-      return [{ openKv: openKvEntry(members, line) }];
+      return this.#onEntry({ openKv: openKvEntry(members, line) }, line);
     }
     const isAlone = !isInArray && this.#forms.size === 0;
     const own = ownMembers(members);
     // A single object with "Key", but without "Value", maps keys to values.
     if ("key" in members || ("key" in own && (!isAlone || "value" in own || "bytes" in own))) {
       this.#forms.add("");
-      return [ownEntry(own, found)];
+      checkMembers(own, ownFields, line);
+      return this.#onEntry(withTtl(keyAndValue(own, found), own["ttlMs"], line), line);
     }
     if (!isAlone) throw lineError(line, `it has no "key"; ${ownForm}`);
     this.#object = found;
-    return [];
   }
 
-  #etcdResponse({ kvs = [], more }: Members, { line }: RawValue): ImportedEntry[] {
+  #readEtcdResponse({ kvs = [], more }: Members, { line }: RawValue): void {
     const [etcd] = foreignForms;
     if (!Array.isArray(kvs) || etcd === undefined) throw lineError(line, '"kvs" in the etcd response is not an array');
     // Detect an export made with `--keys-only`, which omits all values. etcd also omits an empty value, so a missing
@@ -195,28 +184,24 @@ export class JsonReader implements ImportReader {
       this.#remarks.push("etcd has more keys than this response contains: export them without --limit");
     }
     this.#forms.add(etcd.name);
-    return kvs.map((entry) => this.#foreignEntry(etcd, entry, line));
+    for (const entry of kvs) this.#readForeign(etcd, entry, line);
   }
 
-  #foreignEntry(form: ForeignForm, members: Members, line: number): ImportedEntry {
+  #readForeign(form: ForeignForm, members: Members, line: number): void {
     checkMembers(members, form.members, line);
     const { key, value } = form.read(members);
     if (typeof key !== "string") {
       throw lineError(line, `the ${form.name} key is not valid UTF-8, and Balsa requires UTF-8 keys`);
     }
     if (typeof value !== "string" && !(value instanceof Uint8Array)) {
-      throw lineError(
-        line,
-        `the value of ${quote(key)} is not base64${
-          form.name === "base64" ? "" : `, although ${form.name} exports values in base64`
-        }`,
-      );
+      const although = form.name === "base64" ? "" : `, although ${form.name} exports values in base64`;
+      throw lineError(line, `the value of ${quote(key)} is not base64${although}`);
     }
     this.#forms.add(form.name);
     for (const [name, what] of Object.entries(form.lost)) {
       if (members[name]) this.#lost.set(what, (this.#lost.get(what) ?? 0) + 1);
     }
-    return withTtl({ key, value }, members["ttlMs"], line);
+    this.#onEntry(withTtl({ key, value }, members["ttlMs"], line), line);
   }
 
   /** Reads an object that maps keys to values. `JSON.parse` would hide a repeated key, and turn 1.10 into 1.1. */
@@ -290,24 +275,13 @@ function ownMembers(members: Members): Members {
   return Object.fromEntries(renamed);
 }
 
-function ownEntry(members: Members, found: RawValue): ImportedKey {
-  checkMembers(members, ownFields, found.line);
-  return withTtl(keyAndValue(members, found), members["ttlMs"], found.line);
-}
-
-function keyAndValue(members: Members, found: RawValue): ImportedKey {
-  const { line } = found;
-  const { key, value, bytes } = members;
-  if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(line, ownForm);
+function keyAndValue({ key, value, bytes }: Members, found: RawValue): ImportedKey {
+  if (typeof key !== "string" || (value === undefined) === (bytes === undefined)) throw lineError(found.line, ownForm);
   if (typeof value === "string") return { key, value };
   if (value !== undefined) return { key, value: jsonOfValue(found) };
-  if (isHex(bytes)) return { key, value: decodeHex(bytes) };
-  throw lineError(line, ownForm);
-}
-
-/** Returns whether `text` is lower-case hex, as `export` writes it. */
-function isHex(text: unknown): text is string {
-  return typeof text === "string" && text.length % 2 === 0 && !/[^\da-f]/.test(text);
+  const decoded = bytesOfHex(bytes);
+  if (decoded === null) throw lineError(found.line, ownForm);
+  return { key, value: decoded };
 }
 
 const openKvEncodings = ["v8", "le64", "bytes"] as const;
@@ -316,11 +290,10 @@ function openKvEntry(members: Members, line: number): OpenKvEntry {
   checkMembers(members, ["openKv", ...openKvEncodings, "expiresAtMs"], line);
   const { openKv: key, expiresAtMs = 0 } = members;
   const [encoding, ...others] = openKvEncodings.filter((name) => name in members);
-  const hex = encoding && members[encoding];
+  const data = bytesOfHex(encoding && members[encoding]);
   const isKey = typeof key === "string" && /^[\0-\xff]+$/.test(key);
-  const isValue = isHex(hex) && others.length === 0;
-  if (encoding === undefined || !isKey || !isValue || typeof expiresAtMs !== "number") {
+  if (encoding === undefined || !isKey || data === null || others.length > 0 || typeof expiresAtMs !== "number") {
     throw lineError(line, "it is not a Deno.openKv entry in the format that balsa export writes");
   }
-  return { key, data: decodeHex(hex), encoding, expiresAtMs };
+  return { key, data, encoding, expiresAtMs };
 }

@@ -15,8 +15,6 @@ export interface RawValue {
 
 /** Splits text into its JSON values, which are concatenated or in an array. */
 export class JsonValues {
-  /** The number of the line that was read last. */
-  #line = 0;
   /** The preceding lines of an unfinished value. */
   #pendingLines: string[] = [];
   #firstLine = 0;
@@ -40,7 +38,6 @@ export class JsonValues {
 
   /** Reads the next line, and returns the values that end on that line. */
   read(text: string, line: number): RawValue[] {
-    this.#line = line;
     const found: RawValue[] = [];
     let start = this.#brackets.length > 0 ? 0 : -1;
     for (let at = 0; at < text.length; at++) {
@@ -48,7 +45,7 @@ export class JsonValues {
       if (start === -1) {
         if (this.#separators.includes(character) || character.trim() === "") continue;
         if (character === "[" && this.#arrayLine === 0) {
-          this.#arrayLine = this.#line;
+          this.#arrayLine = line;
           continue;
         }
         if (character === "]" && this.#arrayLine > 0) {
@@ -56,10 +53,10 @@ export class JsonValues {
           continue;
         }
         start = at;
-        this.#firstLine = this.#line;
+        this.#firstLine = line;
       }
-      if (character === '"') at = this.#endOfString(text, at);
-      else if (character === "{" || character === "[") this.#open(character);
+      if (character === '"') at = this.#endOfString(text, at, line);
+      else if (character === "{" || character === "[") this.#open(character, line);
       else if (character === "}" || character === "]") this.#brackets.pop();
       if (character > " ") this.#previous = character;
       // The value is not complete yet if a bracket is still open, or if this is the middle of a number or a literal.
@@ -80,24 +77,24 @@ export class JsonValues {
   }
 
   /** Throws if no value can start here. After a lost brace, the rest of the file would be collected as one value. */
-  #open(bracket: string): void {
+  #open(bracket: string, line: number): void {
     const enclosing = this.#brackets.at(-1);
     const isExpected = enclosing === "{" ? this.#previous === ":" : "[,".includes(this.#previous);
-    if (this.#line > this.#firstLine && !isExpected) {
+    if (line > this.#firstLine && !isExpected) {
       throw lineError(
         this.#firstLine,
-        `the value that starts there never ends; check for a missing brace or comma up to line ${this.#line}`,
+        `the value that starts there never ends; check for a missing brace or comma up to line ${line}`,
       );
     }
     this.#brackets.push(bracket);
   }
 
-  #endOfString(text: string, from: number): number {
+  #endOfString(text: string, from: number, line: number): number {
     for (let at = text.indexOf('"', from + 1); at !== -1; at = text.indexOf('"', at + 1)) {
       let first = at;
       while (text.charAt(first - 1) === "\\") first--;
       if ((at - first) % 2 === 0) return at;
     }
-    throw lineError(this.#line, "a string has no closing quote");
+    throw lineError(line, "a string has no closing quote");
   }
 }

@@ -7,22 +7,15 @@
 import { readLines, TextError } from "../../../raft/internal.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { portable } from "./collections.ts";
-import { checkLimits, type ImportedEntry, type ImportReader, isComment, type OnEntry } from "./entries.ts";
+import { checkLimits, type ImportedEntry, type ImportReader, isComment, lineError, type OnEntry } from "./entries.ts";
 import { refuseEnvFile } from "./env.ts";
 import { JsonReader } from "./json.ts";
-import { findLayout, type TableOptions } from "./layout.ts";
+import { findLayout, type ReadOptions } from "./layout.ts";
 import { ImportLimits } from "./limits.ts";
 import type { Repeats } from "./repeats.ts";
-import { isFilled } from "./rows.ts";
-import { ScanReader } from "./scan_output.ts";
+import { isFilled, isSkipped } from "./rows.ts";
+import { isInScanOrder, scanReader, scanSplitter } from "./scan_output.ts";
 import { TableReader } from "./table.ts";
-
-/** What the command line says about the input. */
-export interface ReadOptions extends TableOptions {
-  /** Undefined for standard input. */
-  readonly path: string | undefined;
-  readonly format: "csv" | "scan" | null;
-}
 
 /** The head of a file, which chooses its reader, has this many lines besides blanks and comments, or this length. */
 const headLines = 100;
@@ -65,7 +58,7 @@ export class Reading {
       if (!(error instanceof TextError)) throw error;
       throw new CommandFailed(`Cannot import ${this.#options.path ?? "standard input"}: ${error.message}`);
     }
-    if (this.#headRows > 0) (this.reader ?? this.#readHead()).end();
+    if (this.reader !== null || this.#head.some((text) => /[^ \r]/.test(text))) (this.reader ?? this.#readHead()).end();
     yield held.concat(this.#entries);
   }
 
@@ -74,7 +67,7 @@ export class Reading {
     if (this.reader !== null) return this.reader.read(text, this.#line);
     this.#head.push(text);
     this.#headLength += text.length + 1;
-    if (isContent(text) || text.includes("\t")) this.#headRows++;
+    if (!isSkipped(text)) this.#headRows++;
     const hasHeader = this.#line > (this.#options.header ?? 0);
     if (hasHeader && (this.#headRows >= headLines || this.#headLength >= maxHeadLength)) this.#readHead();
   }
@@ -96,10 +89,6 @@ export class Reading {
   }
 }
 
-function isContent(text: string): boolean {
-  return isFilled(text) && !isComment(text);
-}
-
 /** A key may start with a bracket too: a hash tag as in `{u}/ada`, or an array as in `["users",1]` before a tab. */
 function startsJson(text: string): boolean {
   return /^\s*[[{]/.test(text) &&
@@ -108,14 +97,27 @@ function startsJson(text: string): boolean {
 
 function readerFor(head: readonly string[], options: ReadOptions, onEntry: OnEntry): ImportReader {
   const { format, separator, header, columns, path } = options;
-  if (format === "scan") return new ScanReader(onEntry);
-  if ((format ?? separator ?? header ?? columns) === null) {
-    if (startsJson(head.find((text) => isContent(text) && !/^\s*\/\//.test(text)) ?? "")) {
-      return new JsonReader(onEntry);
+  if (format === "scan") return scanReader(onEntry);
+  const mayBeScan = (format ?? columns) === null;
+  const isSorted = mayBeScan && !header && (separator ?? "\t") === "\t" && isInScanOrder(head);
+  try {
+    if ((format ?? separator ?? header ?? columns) === null) {
+      if (startsJson(head.find((text) => isFilled(text) && !isComment(text) && !/^\s*\/\//.test(text)) ?? "")) {
+        if (isSorted) throw lineError(1, "it may be JSON; remove its tabs");
+        return new JsonReader(onEntry);
+      }
+      refuseEnvFile(head, path);
     }
-    refuseEnvFile(head, path);
+    const layout = findLayout(head, options, isSorted);
+    const isPlain = layout.separator === "\t" && layout.names === null && layout.value === 1 && !layout.isPadded;
+    if (isSorted && !(isPlain && layout.linesBefore === 0)) {
+      const part = layout.names === null ? "padding or another separator" : "a header";
+      throw lineError(1, `it may be data, or begin a table with ${part}; for a table, give --format csv`);
+    }
+    const rows = isPlain && mayBeScan ? scanSplitter(head.slice(layout.linesBefore), isSorted) : null;
+    return new TableReader(layout, options, rows, onEntry);
+  } catch (error) {
+    if (isSorted && error instanceof CommandFailed) error.message += ". For the output of scan, give --format scan";
+    throw error;
   }
-  const layout = findLayout(head, options);
-  const scanReader = format === null ? ScanReader.of(head, layout, onEntry) : null;
-  return scanReader ?? new TableReader(layout, header !== null, onEntry);
 }

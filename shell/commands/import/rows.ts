@@ -5,7 +5,8 @@
  * @module
  */
 import { maxValueBytes } from "../../../kv/internal.ts";
-import { lineError } from "./entries.ts";
+import { CommandFailed } from "../../common/failure.ts";
+import { isComment, lineError } from "./entries.ts";
 
 /** Removes the CR of a line that ends in CRLF. */
 export function withoutCr(text: string): string {
@@ -17,14 +18,17 @@ export function isFilled(cell: string): boolean {
   return cell.trim() !== "";
 }
 
+/** Splits the lines of a table into cells. */
+export type Splitter = Pick<RowSplitter, "isInCell" | "read" | "end">;
+
 /** Joins lines into rows. A row has several lines if a quoted cell contains a line break. */
 export class RowSplitter {
-  /** The number of the current row's first line. */
-  line = 0;
   /** Whether a cell without quotes around it has contained one. No program writes CSV like that. */
   hasStrayQuote = false;
   readonly #separator: string;
   readonly #trims: boolean;
+  /** The number of the current row's first line. */
+  #line = 0;
   #cells: string[] = [];
   /** The text so far of a cell whose quote is open; otherwise null. */
   #quoted: string | null = null;
@@ -43,7 +47,7 @@ export class RowSplitter {
   /** Reads a line, and returns the cells of the row that it ends; null if the row goes on. Throws if it is misquoted. */
   read(text: string, line: number): string[] | null {
     if (this.#quoted === null) {
-      this.line = line;
+      this.#line = line;
       this.#cells = [];
     }
     for (let at = 0;; at++) {
@@ -59,7 +63,7 @@ export class RowSplitter {
 
   /** Throws if a quote is open. */
   end(): void {
-    if (this.isInCell) throw lineError(this.line, "a quote that is opened there is never closed");
+    if (this.isInCell) throw lineError(this.#line, "a quote that is opened there is never closed");
   }
 
   /** Reads a cell's quoted part, if any. Returns the position after that, or -1 if it goes on in the next line. */
@@ -77,7 +81,7 @@ export class RowSplitter {
     if (end !== -1) return end + 1;
     if (this.#quoted.length <= maxValueBytes) return -1;
     throw lineError(
-      this.line,
+      this.#line,
       `a quote that is opened there is not closed within the ${maxValueBytes} bytes that a value may have; ` +
         "check its quotes, or split the value",
     );
@@ -86,9 +90,38 @@ export class RowSplitter {
   #endCell(unquoted: string): void {
     if (this.#quoted === null) this.hasStrayQuote ||= unquoted.includes('"');
     else if (isFilled(unquoted)) {
-      throw lineError(this.line, "a cell goes on after its closing quote; within quotes, write each quote twice");
+      throw lineError(this.#line, "a cell goes on after its closing quote; within quotes, write each quote twice");
     }
     this.#cells.push(this.#quoted ?? (this.#trims ? unquoted.trim() : unquoted));
     this.#quoted = null;
   }
+}
+
+/** The rows that a separator makes of some lines, without the empty ones. */
+export interface Sample {
+  readonly separator: string;
+  readonly rows: readonly (readonly string[])[];
+  /** Whether a CSV writer could have put the quotes where they are. */
+  readonly isWellQuoted: boolean;
+}
+
+/** Splits lines into rows, up to the first that is misquoted. */
+export function sampleOf(lines: readonly string[], separator: string): Sample {
+  const splitter = new RowSplitter(separator);
+  const rows: string[][] = [];
+  try {
+    for (const text of lines) {
+      const cells = !splitter.isInCell && isSkipped(text) ? null : splitter.read(text, 0);
+      if (cells?.some(isFilled)) rows.push(cells);
+    }
+    return { separator, rows, isWellQuoted: !splitter.hasStrayQuote };
+  } catch (error) {
+    if (!(error instanceof CommandFailed)) throw error;
+    return { separator, rows, isWellQuoted: false };
+  }
+}
+
+/** Returns whether a line is blank or a comment. With a tab, it may be a key that `scan` has printed. */
+export function isSkipped(text: string): boolean {
+  return !isFilled(text) || (isComment(text) && !text.includes("\t"));
 }

@@ -6,93 +6,75 @@
  *
  * @module
  */
-import { decodeHex } from "jsr:@std/encoding@^1.0.0/hex";
+import { parseJson } from "../../../kv/internal.ts";
 import { quote } from "../../../raft/internal.ts";
 import { keyBreaks, renderField, valueBreaks } from "../../common/render.ts";
-import { type ImportReader, lineError, type OnEntry, tryParse } from "./entries.ts";
-import { isSkipped, type Layout, sampleOf } from "./layout.ts";
-import { isFilled, withoutCr } from "./rows.ts";
-
-/** Returns the key and the value of a line, as printed; null if it has no tab. */
-function fieldsOf(text: string): [key: string, value: string] | null {
-  const tab = text.indexOf("\t");
-  return tab === -1 ? null : [text.slice(0, tab), withoutCr(text.slice(tab + 1))];
-}
+import { bytesOfHex, type ImportReader, lineError, type OnEntry } from "./entries.ts";
+import { isFilled, isSkipped, sampleOf, type Splitter, withoutCr } from "./rows.ts";
 
 /** Undoes `renderField`. */
 function parseField(field: string, breaks: RegExp): string {
-  const text = field.startsWith('"') ? tryParse(field) : undefined;
+  const text = field.startsWith('"') ? parseJson(field) : undefined;
   return typeof text === "string" && renderField(text, breaks) === field ? text : field;
+}
+
+/** Undoes `renderPair`. Returns no cells if the line has no tab. */
+function pairOf(text: string): string[] {
+  const tab = text.indexOf("\t");
+  if (tab === -1) return [];
+  return [parseField(text.slice(0, tab), keyBreaks), parseField(withoutCr(text.slice(tab + 1)), valueBreaks)];
+}
+
+/** `scan` prints the bytes 00 ff and the string "0x00ff" alike. */
+function bytesOf(value: string): Uint8Array | null {
+  return value.startsWith("0x") ? bytesOfHex(value.slice(2)) : null;
+}
+
+/** Returns whether `scan` could have printed exactly these lines, with or without `--reverse`. */
+export function isInScanOrder(lines: readonly string[]): boolean {
+  const keys = lines.map((text) => text.endsWith("\r") ? "" : pairOf(text)[0] ?? "");
+  return [keys, keys.toReversed()].some((order) => order.every((key, at) => key > (order[at - 1] ?? "")));
 }
 
 /** Returns whether some lines have quotes that a spreadsheet would not write. */
 function isFromScan(lines: readonly string[]): boolean {
-  const hasEscapes = (text: string): boolean => {
-    const [key, value] = fieldsOf(text) ?? ["", ""];
-    return parseField(key, keyBreaks) !== key || parseField(value, valueBreaks) !== value;
-  };
+  const hasEscapes = (text: string): boolean => pairOf(text).join("\t") !== withoutCr(text);
   return lines.some(hasEscapes) || !sampleOf(lines, "\t").isWellQuoted;
 }
 
-/** Returns whether lines with tabs and no header show that `scan` has not printed them. */
-function isFromSpreadsheet(lines: readonly string[]): boolean {
-  if (!lines.every((text) => text.includes("\t"))) return true;
-  if (isFromScan(lines)) return false;
-  const rows = lines.map((text) => withoutCr(text).split("\t"));
-  const hasDoubledQuote = (cell: string): boolean => /^"[^"]*"".*"$/.test(cell) && tryParse(cell) === undefined;
-  const isEmptyColumn = (at: number): boolean => rows.every((cells) => cells.length > 2 && cells.at(at) === "");
-  const hasEmptyColumn = isEmptyColumn(0) || (rows.length > 1 && isEmptyColumn(-1));
-  return hasEmptyColumn || lines.every((text) => text.startsWith('"')) || rows.flat().some(hasDoubledQuote);
+/** Reads a file that a flag declares to be the output of `scan`. */
+export function scanReader(onEntry: OnEntry): ImportReader {
+  const read = (text: string, line: number): void => {
+    const [key, value] = pairOf(text);
+    if (key !== undefined && value !== undefined) onEntry({ key, value: bytesOf(value) ?? value }, line);
+    else if (isFilled(text)) throw lineError(line, "it has no tab; give it a key and a value, or remove it");
+  };
+  return { form: "TSV", remarks: [], read, end: () => {} };
 }
 
-/** Reads the output of `scan`. */
-export class ScanReader implements ImportReader {
-  readonly form = "TSV";
-  readonly remarks: readonly string[];
-  /** Null if a flag has named the format. */
-  readonly #layout: Layout | null;
-  readonly #onEntry: OnEntry;
-  #isCertain: boolean;
-
-  constructor(onEntry: OnEntry, layout: Layout | null = null, isCertain = true) {
-    this.remarks = layout?.remarks ?? [];
-    this.#layout = layout;
-    this.#onEntry = onEntry;
-    this.#isCertain = isCertain;
-  }
-
-  /** Returns a reader if `scan` may have printed the table that begins with `head`, and otherwise null. */
-  static of(head: readonly string[], layout: Layout, onEntry: OnEntry): ScanReader | null {
-    if (layout.separator !== "\t" || layout.names !== null || layout.width === Infinity) return null;
-    const lines = head.slice(layout.linesBefore).filter((text) => !isSkipped(text));
-    return isFromSpreadsheet(lines) ? null : new ScanReader(onEntry, layout, isFromScan(lines));
-  }
-
-  read(text: string, line: number): void {
-    if (this.#layout !== null && (line <= this.#layout.linesBefore || isSkipped(text))) return;
-    const fields = fieldsOf(text);
-    if (fields === null) {
-      if (!isFilled(text)) return;
-      throw lineError(line, "it has no tab; give it a key and a value, or remove it");
-    }
-    const [key, value] = fields;
-    this.#isCertain ||= text.includes('"') && isFromScan([text]);
-    if (!this.#isCertain) {
-      if (value.includes("\t")) throw ambiguity(line, "its second tab may be part of the value", "start a column");
-      if (key.startsWith('"') || value.startsWith('"')) {
-        throw ambiguity(line, "its quotes may be part of the text", "enclose a cell");
-      }
-    }
-    // `scan` prints the bytes 00 ff and the string "0x00ff" alike.
-    const isHex = value.startsWith("0x") && value.length % 2 === 0 && /^0x[\da-f]*$/.test(value);
-    if (isHex && this.#layout !== null) throw ambiguity(line, `${quote(value)} may be bytes`, "text");
-    const parsed = isHex ? decodeHex(value.slice(2)) : parseField(value, valueBreaks);
-    this.#onEntry({ key: parseField(key, keyBreaks), value: parsed }, line);
-  }
-
-  end(): void {}
-}
-
-function ambiguity(line: number, asScan: string, asCsv: string): Error {
-  return lineError(line, `${asScan}, as in the output of scan, or ${asCsv}; give --format scan or --format csv`);
+/**
+ * Returns a splitter for two columns with tabs and no header, or null if a spreadsheet has written them. Lines that are
+ * not `isSorted` may still be from `scan`: they may have been edited, or several outputs joined.
+ */
+export function scanSplitter(head: readonly string[], isSorted: boolean): Splitter | null {
+  const lines = head.filter((text) => !isSkipped(text));
+  if (!lines.every((text) => text.includes("\t"))) return null;
+  let isCertain = isFromScan(lines);
+  const isFromSpreadsheet = lines.every((text) => /^"|\t\r?$/.test(text)) ||
+    lines.some((text) => /(?:^|\t)"[^"\t\\]*""/.test(text));
+  if (isFromSpreadsheet && !isSorted && !isCertain) return null;
+  const refuse = (line: number, asScan: string, asCsv: string): never => {
+    throw lineError(line, `${asScan}, as in the output of scan, or ${asCsv}; give --format scan or --format csv`);
+  };
+  const read = (text: string, line: number): string[] => {
+    const [key = text, value] = pairOf(text);
+    if (value === undefined) return [key];
+    isCertain ||= text.includes('"') && isFromScan([text]);
+    if (!isCertain && value.includes("\t")) refuse(line, "its second tab may be part of the value", "start a column");
+    if (!isCertain && /(?:^|\t) *"/.test(text)) refuse(line, "its quotes may be part of the text", "enclose a cell");
+    if (key !== "" && !isFilled(text)) refuse(line, "its white space may be a key", "an empty row");
+    if (bytesOf(value) !== null) refuse(line, `${quote(value)} may be bytes`, "text");
+    return [key, value];
+  };
+  return { isInCell: false, read, end: () => {} };
 }

@@ -3,53 +3,67 @@
  *
  * @module
  */
+import { quote } from "../../../raft/internal.ts";
 import { counted } from "../../common/render.ts";
-import { type ImportReader, isComment, lineError, type OnEntry, withTtl } from "./entries.ts";
+import { type ImportedKey, type ImportReader, isComment, lineError, type OnEntry, withTtl } from "./entries.ts";
 import { nameOf } from "./headers.ts";
-import type { Layout } from "./layout.ts";
-import { isFilled, RowSplitter } from "./rows.ts";
+import { keeps, type Layout, type ReadOptions } from "./layout.ts";
+import { isFilled, RowSplitter, type Splitter } from "./rows.ts";
+import { Totals } from "./totals.ts";
 
 /** Reads CSV, with any separator. */
 export class TableReader implements ImportReader {
   readonly form: string;
   readonly remarks: readonly string[];
   readonly #layout: Layout;
-  readonly #isHeaderGiven: boolean;
+  readonly #options: ReadOptions;
   readonly #onEntry: OnEntry;
-  readonly #rows: RowSplitter;
+  readonly #rows: Splitter;
+  readonly #totals = new Totals();
+  /** The number of the current row's first line. */
+  #line = 0;
+  /** A row that may be the total, unless another follows. */
+  #held: [entry: ImportedKey, line: number] | null = null;
 
-  constructor(layout: Layout, isHeaderGiven: boolean, onEntry: OnEntry) {
+  constructor(layout: Layout, options: ReadOptions, rows: Splitter | null, onEntry: OnEntry) {
     this.form = layout.separator === "\t" ? "TSV" : "CSV";
     this.remarks = layout.remarks;
     this.#layout = layout;
-    this.#isHeaderGiven = isHeaderGiven;
+    this.#options = options;
     this.#onEntry = onEntry;
-    this.#rows = new RowSplitter(layout.separator, layout.isPadded);
+    this.#rows = rows ?? new RowSplitter(layout.separator, layout.isPadded);
   }
 
   read(text: string, line: number): void {
-    const { linesBefore, separator } = this.#layout;
-    if (line <= linesBefore) return;
-    if (!this.#rows.isInCell && isComment(text)) {
-      if (!text.includes(separator)) return;
-      throw lineError(line, "it may be a comment or data; remove it, or put quotes around its first cell");
+    const { linesBefore, separator, names } = this.#layout;
+    if (!this.#rows.isInCell) {
+      this.#line = line;
+      // Only a header shows that a comment with a separator is above the data.
+      if (line <= linesBefore && (names !== null || !isComment(text))) return;
+      const doubt = "it may be a comment or data";
+      if (isComment(text) && !(text.includes(separator) && keeps(this.#options, "comments", line, doubt))) return;
     }
     const cells = this.#rows.read(text, line);
-    if (cells?.some(isFilled)) this.#readRow(separator === "\t" ? this.#aligned(cells) : cells, this.#rows.line);
+    // White space within quotes is data.
+    if (!cells?.some((cell) => isFilled(cell) || (cell !== "" && text.includes('"')))) return;
+    this.#readRow(separator === "\t" ? this.#aligned(cells) : cells, this.#line);
   }
 
   end(): void {
     this.#rows.end();
+    if (this.#held !== null) this.#addTotal(...this.#held);
   }
 
   #readRow(cells: readonly string[], line: number): void {
-    const { names, key: keyAt, value: valueAt, ttlMs } = this.#layout;
+    const { names, key: keyAt, value: valueAt, width, maxCells } = this.#layout;
     const key = cells[keyAt];
     const value = cells[valueAt];
     if (key === undefined || value === undefined) {
       throw lineError(line, `it has only ${counted(cells.length, "column")}; give it a key and a value, or remove it`);
     }
-    if (cells.length > 2 && this.#hasStrayCell(cells)) {
+    const isStray = (cell: string, at: number): boolean =>
+      at >= width && at !== keyAt && at !== valueAt && isFilled(cell);
+    if (cells.length > maxCells || cells.some(isStray)) {
       throw lineError(
         line,
         `it has ${cells.length} columns, and no header says what all of them ` +
@@ -57,29 +71,30 @@ export class TableReader implements ImportReader {
       );
     }
     const isHeader = names !== null && nameOf(key) === names[keyAt] && nameOf(value) === names[valueAt];
-    if (isHeader && !this.#isHeaderGiven) {
+    if (isHeader && this.#options.header === null) {
       throw lineError(line, "it repeats the header; remove it, or give --header if it is data");
     }
-    this.#onEntry(withTtl({ key, value }, ttlMs === -1 ? "" : cells[ttlMs], line), line);
+    const entry = withTtl({ key, value }, names?.includes("ttlms") ? cells[names.indexOf("ttlms")] : "", line);
+    if (this.#held !== null) this.#onEntry(...this.#held);
+    const place = this.#totals.add(key, value);
+    this.#held = place === "last" ? [entry, line] : null;
+    if (place === "anywhere") this.#addTotal(entry, line);
+    else if (place === null) this.#onEntry(entry, line);
   }
 
-  #hasStrayCell(cells: readonly string[]): boolean {
-    const { names, key, value, width, maxCells } = this.#layout;
-    if (cells.length > maxCells) return true;
-    const hasOthers = names !== null || width === Infinity;
-    return cells.some((cell, at) => at !== key && at !== value && (at >= width || !hasOthers) && isFilled(cell));
+  #addTotal(entry: ImportedKey, line: number): void {
+    const doubt = `${quote(entry.key)} may be the total of the rows above, or data`;
+    if (keeps(this.#options, "total", line, doubt)) this.#onEntry(entry, line);
   }
 
   /** Who aligns two columns with tabs types a different number of them in each row. */
   #aligned(cells: readonly string[]): readonly string[] {
     const { names, key, value, width } = this.#layout;
-    if (cells.length === 2 && width === 2) return cells;
+    if (cells.length === 2 && key + value === 1) return cells;
     const filled = cells.filter(isFilled);
     const hasTwoColumns = names === null ? width !== Infinity : names.filter(isFilled).length === 2;
-    if (!hasTwoColumns || filled.length !== 2 || cells.indexOf(filled[0] ?? "") !== Math.min(key, value)) return cells;
-    return [
-      ...Array<string>(Math.max(key, value)).fill("").with(Math.min(key, value), filled[0] ?? ""),
-      filled[1] ?? "",
-    ];
+    const [first = "", second = ""] = filled;
+    if (!hasTwoColumns || filled.length !== 2 || cells.indexOf(first) !== Math.min(key, value)) return cells;
+    return [...Array<string>(Math.max(key, value)).fill("").with(Math.min(key, value), first), second];
   }
 }

@@ -1,7 +1,8 @@
 /** Tables as people, spreadsheets and `scan` write them: what they mean, and which are refused as ambiguous. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
 import type { ImportedKey } from "../../../shell/commands/import/entries.ts";
-import { Reading, type ReadOptions } from "../../../shell/commands/import/reading.ts";
+import type { ReadOptions } from "../../../shell/commands/import/layout.ts";
+import { Reading } from "../../../shell/commands/import/reading.ts";
 import { Repeats } from "../../../shell/commands/import/repeats.ts";
 import { CommandFailed } from "../../../shell/common/failure.ts";
 import { renderPair } from "../../../shell/common/render.ts";
@@ -12,7 +13,14 @@ import { slow } from "../../support/slow.ts";
 type Pair = readonly [key: string, value: string | Uint8Array];
 type Options = Partial<ReadOptions>;
 
-const noFlags: ReadOptions = { path: undefined, format: null, separator: null, header: null, columns: null };
+const noFlags: ReadOptions = {
+  path: undefined,
+  choices: {},
+  format: null,
+  separator: null,
+  header: null,
+  columns: null,
+};
 
 /** Reads a text that arrives in small blocks. */
 async function read(text: string, options: Options = {}): Promise<{ pairs: Pair[]; remarks: readonly string[] }> {
@@ -32,38 +40,47 @@ const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<stri
   ["Name,Value\ncolor,blue\nsize,5"],
   ["name,key,value\nA,color,blue\nB,size,5"],
   [",key,value\n0,color,blue\n1,size,5"],
-  ["Settings, March\n\nkey,value\ncolor,blue\nsize,5"],
   ["Settings\n,\ncolor,blue\nsize,5"],
-  ["# Monday, 9:00\ncolor,blue\n# in cm\nsize,5"],
+  ["# Monday\ncolor,blue\n# in cm\nsize,5"],
+  ["# Monday, 9:00\nkey,value\ncolor,blue\nsize,5"],
   ["# value,key\nblue,color\n5,size"],
-  ["color; blue\nsize; 5"],
-  ["color,\tblue\nsize,\t5"],
+  ["color ; blue\nsize  ; 5"],
   ["key  ,value\ncolor,blue\nsize ,5"],
   ["key\t\tvalue\ncolor\tblue\nsize\t\t\t5"],
-  ["color\tblue\t\nsize\t5\t"],
-  ['"color"\t"blue"\n"size"\t"5"'],
+  ["color\tblue\t\r\nsize\t5\t\r\n"],
+  ["Key\tValue\r\ncolor\tblue\r\nsize\t5\r\n"],
+  ['"color"\t"blue"\n"size"\t"5"\n"color"\t"blue"'],
   ["```csv\nkey,value\ncolor,blue\nsize,5\n```"],
   ["| Key   | Value |\n|-------|------:|\n| color | blue  |\n| size  |     5 |"],
   ["milk\t1,20\ntea\t3,50", { milk: "1,20", tea: "3,50" }],
   ["milk;1,20\ntea;3", { milk: "1,20", tea: "3" }],
   ['milk;"1,20"', { milk: "1,20" }],
-  ['a,"x\ty"', { a: "x\ty" }],
+  ['a,"x\ty"\nb,1', { a: "x\ty", b: "1" }],
   ['pipe,5" wide\nrod,6"', { pipe: '5" wide', rod: '6"' }],
   ["a,1\nb, 2", { a: "1", b: " 2" }],
   ["name,Ada\n#fff,white", { name: "Ada", "#fff": "white" }],
   ["{u}/ada,1\n{u}/bob,2", { "{u}/ada": "1", "{u}/bob": "2" }],
   ['a\t"x\ny"\nb\t"1,20"', { a: "x\ny", b: "1,20" }],
-  ['a\t"say ""hi"""', { a: 'say "hi"' }],
+  ['a\t"say ""hi"""\r\nb\t\r\n', { a: 'say "hi"', b: "" }],
+  ['key,value\n--,--\n" ",', { "--": "--", " ": "" }],
+  ['"""",\nb,1', { '"': "", b: "1" }],
+  // No header, and no total.
+  ["app/name,shop\napp/port,80\napp/size,5", { "app/name": "shop", "app/port": "80", "app/size": "5" }],
+  ["Milch;1,20 €\nTee;3 €\nBrot;2 €", { Milch: "1,20 €", Tee: "3 €", Brot: "2 €" }],
+  ["a,1\nb,2\nc,3", { a: "1", b: "2", c: "3" }],
+  ["a,0\nb,0\nc,0\nd,0", { a: "0", b: "0", c: "0", d: "0" }],
+  ["a,1\nb,2\ntotal,3\nz,9", { a: "1", b: "2", total: "3", z: "9" }],
+  ["a,1\nb,2\ntotal,7", { a: "1", b: "2", total: "7" }],
   // A value that looks like a header.
   ["columns,id|name|value\nsize,5", { columns: "id|name|value", size: "5" }],
   ['a,"x\n\nkey,value\nb,2\n"\nc,3', { a: "x\n\nkey,value\nb,2\n", c: "3" }],
   // The output of `scan`.
   ["columns\tid,name,value", { columns: "id,name,value" }],
   ['{u}/ada\t{"a":1,"b":2}\nz\t"text"', { "{u}/ada": '{"a":1,"b":2}', z: '"text"' }],
-  ['["users",1]\t x \nb\t', { '["users",1]': " x ", b: "" }],
+  ['["users",1]\t x \nb\ty', { '["users",1]': " x ", b: "y" }],
   ["a\t1\nkey\tvalue\nz\t2", { a: "1", key: "value", z: "2" }],
-  ["color\tblue\nport\t80\nsize\t5", { ...both, port: "80" }],
-  ["# a\t1\nPORT=\t80", { "# a": "1", "PORT=": "80" }],
+  ["name\tada\nsize\t5", { name: "ada", size: "5" }],
+  ["PORT=\t80", { "PORT=": "80" }],
 ];
 
 Deno.test("import: reads tables as people save and type them", async () => {
@@ -93,7 +110,33 @@ const ambiguous: readonly (readonly [text: string, problem: string, ...settled: 
   ["a,x\ty\nb,z\tw", 'could be tab or ","', [{ separator: "," }, ["a", "x\ty"]], [{ separator: "\t" }, ["a,x", "y"]]],
   ["key,value\nkey,value", "line 2: it repeats the header", [{ header: 1 }, ["key", "value"]]],
   ["Shop,\n,\na,1", 'line 1: "Shop," may be a title', [{ header: 0 }, ["Shop", ""]]],
-  ["key,value\n# a, b", "line 2: it may be a comment or data"],
+  ["Artikel;Preis/kg\nMilch;1,20", 'line 1: "Artikel;Preis/kg" may be a header', [{ header: 1 }, ["Milch", "1,20"]]],
+  ["Art.-Nr.;Preis 2024\nA;1 €\nB;offen\nC;2 €", "may be a header"],
+  ["artikel\tpreis/kg\nbirne\t1\nfeige\t-\nmilch\t2", "may be a header"],
+  ["商品,価格\n牛乳,120", "may be a header"],
+  ["By,Ada\n\nkey,value\na,1", "line 1: it may be a title or data", [{ header: 3 }, ["a", "1"]]],
+  ["key,value\n# a,b", "line 2: it may be a comment or data", [{ choices: { comments: "keep" } }, ["# a", "b"]]],
+  [
+    "# a,1\nb,2",
+    "line 1: it may be a comment or data; give --skip comments or --keep comments",
+    [{ choices: { comments: "keep" } }, ["# a", "1"]],
+    [{ choices: { comments: "skip" } }, ["b", "2"]],
+  ],
+  ["# a,1", "may be a comment", [{ choices: { comments: "keep" } }, ["# a", "1"]]],
+  ["# a\t1\nb\t2", "may be a comment", [{ format: "scan" }, ["# a", "1"]]],
+  ["a, 1\nb, 2", "line 1: the spaces beside the separators", [{ choices: { spaces: "keep" } }, ["a", " 1"]]],
+  ["key,value\na, 1", "line 2: the spaces beside the separators", [{ choices: { spaces: "skip" } }, ["a", "1"]]],
+  [
+    "name\tvalue\nsize\t5",
+    "line 1: it may be data, or begin a table with a header",
+    [{ format: "scan" }, ["name", "value"]],
+    [{ format: "csv" }, ["size", "5"]],
+  ],
+  ['"a"\t"x"', "its quotes may be", [{ format: "scan" }, ['"a"', '"x"']], [{ format: "csv" }, ["a", "x"]]],
+  ["ab,1\nc ,2", "the spaces beside the separators", [{ choices: { spaces: "keep" } }, ["ab", "1"]]],
+  ["a\t;2", 'could be tab or ";"', [{ separator: ";" }, ["a\t", "2"]]],
+  ["a\t1\n \t", "line 2: its white space may be a key"],
+  ['{"a":1}\t', "it may be JSON", [{ format: "scan" }, ['{"a":1}', ""]]],
   ["id,name,value\n1,a,b", "which of", [{ columns: ["Name", "value"] }, ["a", "b"]]],
   ["sku,note,cost\na,b,1", "has 3 columns", [{ columns: ["sku", "cost"] }, ["a", "1"]]],
   ["a,b,1", "has 3 columns", [{ columns: ["3", "1"] }, ["1", "a"]]],
@@ -115,9 +158,26 @@ Deno.test("import: refuses an ambiguous table with its line, and flags settle it
   }
 });
 
-Deno.test("import: says which parts of a table it has left out", async () => {
+Deno.test("import: refuses a row that may be a total, and flags settle it", async () => {
+  const tables = [
+    "a,1\nb,2\ntotal,3",
+    "a;1,20\nb;1.000,10 €\nYhteensä;1.001,30 €\n;\n",
+    "a\t0.1\nb\t0.2\nsum\t0.3",
+    "a,0.33\nb,0.33\nSumme:,0.67",
+    "a,1\nb,2\nTOTAL,=SUM(B1:B2)",
+    "a,1\nb,2\nTotal,3\nc,4",
+  ];
+  for (const text of tables) {
+    await assertRejects(() => read(text), CommandFailed, "line 3: ", text);
+    await assertRejects(() => read(text), CommandFailed, "or data; give --skip total or --keep total", text);
+    const { pairs } = await read(text, { choices: { total: "keep" } });
+    assertEquals((await read(text, { choices: { total: "skip" } })).pairs, pairs.toSpliced(2, 1), text);
+    assertEquals(pairs.length, text.includes("c,4") ? 4 : 3, text);
+  }
+});
+
+Deno.test("import: says which columns of a table it has left out", async () => {
   assertEquals((await read("Shop\n# Monday\n\nkey,Notes,value\na,b,c")).remarks, [
-    'Skipped 2 lines above the table, from "Shop"',
     "Columns that were not imported: notes",
   ]);
 });
@@ -215,10 +275,11 @@ slow.test("import: a table that is written in any form is read back; without a h
       });
       assertEquals(found.pairs, pairs, context);
     };
-    await assertReads(writer.csv(pairs, separator, true));
+    // With tabs and in the order of `scan`, a header may be data.
+    await assertReads(writer.csv(pairs, separator, true), separator === "\t" ? { format: "csv" } : {});
     await assertReads(writer.json(pairs));
     const withoutHeader: readonly (readonly [string, Options])[] = [
-      [writer.csv(pairs, separator, false), { format: "csv", separator, header: 0 }],
+      [writer.csv(pairs, separator, false), { format: "csv", separator, header: 0, choices: { spaces: "skip" } }],
       [pairs.map(([key, value]) => `${renderPair(key, value)}\n`).join(""), { format: "scan" }],
     ];
     for (const [text, flags] of withoutHeader) {
@@ -230,9 +291,50 @@ slow.test("import: a table that is written in any form is read back; without a h
       headerless++;
       await assertReads(text).catch((error) => {
         if (!(error instanceof CommandFailed)) throw error;
-        refused++;
+        // The writer pads many tables, and starts many keys with "# ".
+        if (!/--keep (?:spaces|comments)/.test(error.message)) refused++;
       });
     }
   }
   assert(refused < headerless / 8, `${refused} of ${headerless} were refused`);
+});
+
+slow.test("import: without flags, the output of scan gives the same keys, or is refused with the flag to give", async () => {
+  const words = [
+    "key",
+    "name",
+    "value",
+    "Total",
+    "a",
+    "1",
+    "2",
+    "0x00",
+    "sep=",
+    "A=",
+    "--",
+    "# ",
+    "//",
+    "```",
+    "\ufeff",
+  ];
+  const marks = ['"', '""', '"a"', '"a\\n"', " ", "\t", "\n", "\r", ",", ";", "|", "\\", "{", "[", "[]", '{"a":1}'];
+  let imported = 0;
+  const all = seeds(5_000);
+  for (const seed of all) {
+    const writer = new Writer(seed);
+    const parts = Array.from({ length: writer.pick(2, 3, 8) }, () => writer.pick(...words, ...marks));
+    const text = (): string =>
+      Array.from({ length: writer.pick(0, 1, 1, 1, 2, 3) }, () => writer.pick(...parts)).join("");
+    const keys = [...new Set(Array.from({ length: writer.pick(1, 2, 3, 6) }, () => text() || "k"))].sort();
+    const pairs = writer.pick(keys, keys.toReversed()).map((key): Pair => [key, text()]);
+    const output = pairs.map((pair) => `${renderPair(...pair)}\n`).join("");
+    const found = await read(output).catch((error: Error) => error);
+    if (found instanceof Error) {
+      assert(/^Cannot import line \d+: .* --/s.test(found.message), `${found} in ${JSON.stringify(output)}`);
+    } else {
+      assertEquals(found.pairs, pairs, `seed ${seed}: ${JSON.stringify(output)}`);
+      imported++;
+    }
+  }
+  assert(imported > all.length / 2, `only ${imported} were imported`);
 });

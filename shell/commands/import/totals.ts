@@ -1,0 +1,39 @@
+/**
+ * Tells a row with the total of a table from a row of data, by its sum and its label.
+ *
+ * @module
+ */
+
+const label =
+  /^(?:(?:grand |sub-?)?tota+le?s?|sum(?:me|ma|a)?|somme|soma|(?:ins)?gesamt\p{L}*|итого|合計|合计)\s*:?$/iu;
+
+/** Returns the number in a cell such as `-3`, `1.234,50 €` or `$1,200`; NaN if it holds anything else. */
+export function amountOf(cell: string): number {
+  const [, sign, whole, fraction = ""] =
+    /^(?:\p{Sc}\s?)?([+-]?)\p{Sc}?([1-9]\d{0,2}(?:[.,'\s]\d{3})+|\d+)(?:[.,](\d+))?\s?(?:[\p{Sc}%]|\p{L}{1,3})?$/u
+      .exec(cell.trim()) ?? [];
+  return whole === undefined ? NaN : Number(`${sign}${whole.replace(/\D/g, "")}.${fraction}`);
+}
+
+/** Adds up the values of a table. */
+export class Totals {
+  #sum = 0;
+  #addends = 0;
+
+  /** Adds a row. Returns where it may be the total of the rows above: as the last row, anywhere, or nowhere (null). */
+  add(key: string, value: string): "last" | "anywhere" | null {
+    const amount = /^-?\d+(?:\.\d+)?$/.test(value) ? Number(value) : amountOf(value);
+    const isSum = this.#addends > 0 && Math.abs(amount - this.#sum) <= Math.abs(amount) * 1e-12;
+    const hasLabel = label.test(key.trim());
+    // With a capital, a total may also be rounded, a formula, or that of another column.
+    const isCaption = hasLabel && this.#addends > 0 && !/^\s*\p{Ll}/u.test(key);
+    // Without a label, a sum as simple as 1 + 2 = 3 is a coincidence.
+    const isTotal = isSum && (hasLabel || this.#addends > (/[1-9].*[1-9]/.test(value) ? 1 : 2));
+    if (isTotal && isCaption) return "anywhere";
+    if (amount) {
+      this.#sum += amount;
+      this.#addends++;
+    }
+    return isTotal || isCaption || (hasLabel && value === "") ? "last" : null;
+  }
+}
