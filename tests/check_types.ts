@@ -7,7 +7,9 @@
 import manifest from "../deno.json" with { type: "json" };
 import { configFlags } from "./support/deno_config.ts";
 
-const source = ["mod.ts", "raft", "kv", "mapreduce", "shell", "tools", "examples", "without_jsr"];
+// The recipes in JavaScript import packages that only `ecosystem/` installs.
+const examples = "examples/**/*.ts";
+const source = ["mod.ts", "raft", "kv", "mapreduce", "shell", "tools", examples, "without_jsr"];
 const programs = JSON.stringify(manifest.tasks).match(/\btests\/[\w/]+\.ts\b/g) ?? [];
 const config = await configFlags();
 

@@ -5,11 +5,19 @@
  */
 import { assert } from "@std/assert";
 
-/** Returns the first code block after the mention of a file. */
+const docs = new URL("../../docs/", import.meta.url);
+
+/**
+ * Returns a file that a guide names: the target of the link on its first mention, or else the next code block. So the
+ * same test also runs the last release's guide, which may print what is now a file in `examples/`.
+ */
 export function blockOf(page: string, file: string): string {
-  const text = Deno.readTextFileSync(new URL(`../../docs/${page}.md`, import.meta.url));
-  assert(text.includes(`\`${file}\``), `${page}.md does not mention ${file}`);
-  return /^```\w.*\n([^]*?)^```/m.exec(text.slice(text.indexOf(`\`${file}\``)))![1]!;
+  const text = Deno.readTextFileSync(new URL(`${page}.md`, docs));
+  const mention = `\`${file}\``;
+  assert(text.includes(mention), `${page}.md does not mention ${file}`);
+  const rest = text.slice(text.indexOf(mention) + mention.length);
+  const link = /^\]\((\.\.\/examples\/[^)]+)\)/.exec(rest)?.[1];
+  return link === undefined ? /^```\w.*\n([^]*?)^```/m.exec(rest)![1]! : Deno.readTextFileSync(new URL(link, docs));
 }
 
 /** A fenced code block of a guide. */

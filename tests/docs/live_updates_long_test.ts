@@ -1,4 +1,4 @@
-/** Runs the recipe for live updates of docs/frameworks.md on three real instances, and its page in Chromium. */
+/** Runs the recipe for live updates of examples/frameworks/ on three real instances, and its page in Chromium. */
 import { assert, assertEquals } from "@std/assert";
 import { Clerk, type WatchEvent } from "../../mod.ts";
 import { BrowserPage } from "../runtimes/browser_page.ts";
@@ -8,7 +8,7 @@ import { freePorts } from "../support/free_ports.ts";
 import { Subprocess } from "../support/subprocess.ts";
 import { until } from "../support/until.ts";
 import { nodeModule, nodeVariables, writeApp } from "./guide_app.ts";
-import { blockOf, blocksOf } from "./guide_blocks.ts";
+import { blockOf } from "./guide_blocks.ts";
 
 /** Instances of the recipe, each with a node. */
 class Instances implements AsyncDisposable {
@@ -23,11 +23,10 @@ class Instances implements AsyncDisposable {
     this.nodes = addresses.splice(0, count);
     this.sites = addresses.splice(0, count);
     this.#monitors = addresses;
-    const guide = Deno.readTextFileSync(new URL("../../docs/frameworks.md", import.meta.url));
     writeApp(this.#folder, {
       "balsa.mjs": nodeModule.replace("server.clerk()", `server.clerk(${clerkOptions})`),
       "updates.mjs": blockOf("frameworks", "updates.mjs"),
-      "updates.html": blocksOf(guide).find(({ introduction }) => introduction.includes("`updates.html`"))!.text,
+      "updates.html": blockOf("frameworks", "updates.html"),
     });
   }
 

@@ -1,9 +1,11 @@
 /**
- * Installs the packed tarball beside real packages from npm, and the programs of docs/frameworks.md.
+ * Installs the packed tarball beside real packages from npm, and the recipes for frameworks.
  *
  * @module
  */
+import { globSync } from "node:fs";
 import { dirname } from "node:path";
+import { fileURLToPath } from "node:url";
 import { buildPackage } from "../../tools/npm.ts";
 import { Program } from "./program.ts";
 
@@ -68,6 +70,14 @@ export function programsOf(page: string): Record<string, string> {
   const text = Deno.readTextFileSync(new URL(`../../${page}`, import.meta.url));
   const blocks = [...text.matchAll(/`([\w./+]+)`:\n\n```js\n([^]*?)^```/gm)];
   return Object.fromEntries(blocks.map(([, name, program = ""]) => [name, withNodeFromEnv(program)]));
+}
+
+/** Like {@link programsOf}, for `docs/frameworks.md` and the files of `examples/frameworks/`. */
+export function frameworkPrograms(): Record<string, string> {
+  const cwd = fileURLToPath(new URL("../../examples/frameworks/", import.meta.url));
+  const files = globSync("**/*.{js,mjs}", { cwd })
+    .map((name) => [name, withNodeFromEnv(Deno.readTextFileSync(cwd + name))]);
+  return { ...Object.fromEntries(files), ...programsOf("docs/frameworks.md") };
 }
 
 /** Changes a program as the guide says for several instances. That also keeps it off the default port. */

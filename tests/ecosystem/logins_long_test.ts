@@ -6,7 +6,7 @@
  */
 import { assertEquals } from "@std/assert";
 import { freePorts } from "../support/free_ports.ts";
-import { install, programsOf, writeFiles } from "./install.ts";
+import { frameworkPrograms, install, writeFiles } from "./install.ts";
 import { Program } from "./program.ts";
 
 const logins = 2_000;
@@ -16,7 +16,7 @@ Deno.test("Express: 2,000 logins on three nodes all arrive logged in", async () 
   await using stack = new AsyncDisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
   const node = await install(cwd, ["express", "express-rate-limit", "express-session"]);
-  writeFiles(cwd, programsOf("docs/frameworks.md"));
+  writeFiles(cwd, frameworkPrograms());
   const ports = freePorts(6);
   const addresses = ports.slice(3).map((port) => `127.0.0.1:${port}`);
   const apps = addresses.map((address, at) =>

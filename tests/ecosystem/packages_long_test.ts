@@ -1,6 +1,6 @@
 /**
  * Installs the packed tarball beside real packages from npm. Then runs Jest and Vitest on the files in `project/`, and
- * the programs of docs/frameworks.md.
+ * the programs of docs/frameworks.md and examples/frameworks/.
  *
  * @module
  */
@@ -10,7 +10,7 @@ import manifest from "../../package.json" with { type: "json" };
 import { Clerk, KvServer } from "../../mod.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { until } from "../support/until.ts";
-import { install, type Package, programsOf, writeFiles } from "./install.ts";
+import { frameworkPrograms, install, type Package, writeFiles } from "./install.ts";
 import { Program } from "./program.ts";
 
 const packages: Package[] = [
@@ -162,7 +162,7 @@ Deno.test("the npm package works with test runners, frameworks and the libraries
   using stack = new DisposableStack();
   const cwd = stack.adopt(Deno.makeTempDirSync(), (path) => Deno.removeSync(path, { recursive: true }));
   cpSync(new URL("project", import.meta.url), cwd, { recursive: true });
-  writeFiles(cwd, { ...programsOf("docs/frameworks.md"), "typed.mts": typedProgram });
+  writeFiles(cwd, { ...frameworkPrograms(), "typed.mts": typedProgram });
   const node = await install(cwd, packages);
   const deno = [Deno.execPath(), "run", "-A"];
   const run = (...args: string[]) => new Program([node, ...args], cwd, instances(1)[0]).succeeds();

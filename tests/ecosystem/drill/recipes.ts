@@ -1,14 +1,14 @@
 /**
- * The recipes of the guides, as printed. Each only gains the drill's route and job, and a stream if it has none.
+ * The recipes of the guides and of `examples/frameworks/`. Each only gains the drill's route and job, and a stream if it has none.
  *
  * @module
  */
 import { assertStringIncludes } from "@std/assert";
-import { programsOf } from "../install.ts";
+import { frameworkPrograms, programsOf } from "../install.ts";
 import { body } from "./clients.ts";
 import type { Recipe } from "./drill.ts";
 
-const guide = programsOf("docs/frameworks.md");
+const guide = frameworkPrograms();
 const modules = Object.fromEntries(["balsa.mjs", "serve.mjs", "shutdown.mjs"].map((name) => [name, guide[name]!]));
 const deno = [Deno.execPath(), "run", "-A"];
 

@@ -1,4 +1,4 @@
-// Stops during a tick of node-cron, as docs/frameworks.md advises. The tick's write must succeed.
+// Stops during a tick of node-cron, as examples/frameworks/cron.mjs advises. The tick's write must succeed.
 import { cronCoordinator } from "@balsa/balsa/adapters";
 import { schedule, setRunCoordinator, shutdown } from "node-cron";
 import { setTimeout } from "node:timers/promises";
