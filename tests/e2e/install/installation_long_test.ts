@@ -19,6 +19,7 @@ import { serveJsr } from "./jsr.ts";
 const root = new URL("../../../", import.meta.url);
 const readme = await Deno.readTextFile(new URL("README.md", root));
 const example = avoidingDefaultPort(/```ts\n([\s\S]*?)```/.exec(readme)?.[1] ?? "");
+const exampleOutput = /^\[ "Ada", "Grace" \]$/m;
 const wrongCall = (from: string): string =>
   `import { Clerk } from "${from}";\nawait new Clerk(["127.0.0.1:1"]).put("a", 5);`;
 
@@ -80,11 +81,17 @@ class Folder implements AsyncDisposable {
   }
 }
 
+/** Returns the README's example, with `from` as the main module. */
+function exampleFrom(from: string): string {
+  const collections = from.startsWith("http") ? from.replace(/mod(?=\.[jt]s$)/, "collections") : `${from}/collections`;
+  return example.replace('"@balsa/balsa/collections"', `"${collections}"`).replace('"@balsa/balsa"', `"${from}"`);
+}
+
 /** Asserts that the README's example runs when it imports from `from`, and that type declarations are available. */
 async function assertWorks(folder: Folder, from = "@balsa/balsa", program = "app/main.ts"): Promise<void> {
   const directory = program.slice(0, program.lastIndexOf("/"));
-  await folder.write(program, example.replace("@balsa/balsa", from));
-  assertMatch(await folder.do(`cd ${directory} && deno run -A main.ts`), /^\{ name: "Ada" \}$/m);
+  await folder.write(program, exampleFrom(from));
+  assertMatch(await folder.do(`cd ${directory} && deno run -A main.ts`), exampleOutput);
   await folder.write(`${directory}/wrong.ts`, wrongCall(from));
   const { code, text } = await folder.run(`cd ${directory} && deno check --allow-import wrong.ts`);
   assert(code !== 0 && text.includes("TS2345"), text);
@@ -260,18 +267,19 @@ Deno.test("installation: each artifact of a release can be installed and used", 
   });
   const host = `http://127.0.0.1:${port}${prefix}`;
 
-  await test.step("mod.js from a URL loads in one request and has types", async () => {
-    await folder.write("counter.ts", example.replace("@balsa/balsa", `${host}/mod.js`));
-    assertMatch(await folder.do("deno run -A counter.ts"), /^\{ name: "Ada" \}$/m);
-    assertEquals(requests, ["/mod.js"]);
+  await test.step("mod.js from a URL loads in one request, and collections.js in one more, and it has types", async () => {
+    await folder.write("counter.ts", exampleFrom(`${host}/mod.js`));
+    assertMatch(await folder.do("deno run -A counter.ts"), exampleOutput);
+    assertEquals(requests.toSorted(), ["/collections.js", "/mod.js"]);
     await assertWorks(folder, `${host}/mod.js`, "url/main.ts");
-    assert(requests.length <= 5, requests.join(" "));
+    assert(requests.length <= 6, requests.join(" "));
   });
 
   await test.step("the documented import works with the documented permissions", async () => {
-    await folder.write("limited/main.ts", example.replace(/^import .*/, servedFrom(host, recipes.importFromUrl)));
+    const program = exampleFrom(`${host}/mod.ts`).replace(/^import .*/, servedFrom(host, recipes.importFromUrl));
+    await folder.write("limited/main.ts", program);
     const text = await folder.do(`cd limited && ${servedFrom(host, recipes.runWithPermissions)}`);
-    assertMatch(text, /^\{ name: "Ada" \}$/m);
+    assertMatch(text, exampleOutput);
   });
 
   await test.step("testing.js and mod.js share the same classes", async () => {
