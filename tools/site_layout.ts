@@ -11,10 +11,10 @@ import type { Content, Link } from "./site_markdown.ts";
 
 /** The order of the pages, by their path in `docs/`. A page that is not named here is listed under "Project". */
 const groups: Readonly<Record<string, readonly string[]>> = {
-  "Start": ["start", "install", "shell", "playground", "labs", "faq"],
-  "Keys and values": ["store", "modelling", "locks", "queues", "frameworks", "http", "deno_kv"],
-  "Your own state": ["replicate", "timers", "migrations", "state_machine", "raft", "mapreduce"],
-  "Operations": [
+  "Start": ["start", "install", "shell", "faq"],
+  "Build an app": ["modelling", "store", "queues", "locks", "frameworks", "embed", "http", "deno_kv"],
+  "Build an app on your own state": ["replicate", "timers", "migrations", "state_machine", "raft"],
+  "Operate a cluster": [
     "cluster",
     "security",
     "deploy",
@@ -26,8 +26,8 @@ const groups: Readonly<Record<string, readonly string[]>> = {
     "upgrades",
     "shards",
   ],
-  "Reference": ["guarantees", "limits", "errors", "flags", "metrics", "benchmarks"],
-  "Internals": ["architecture", "testing"],
+  "The course": ["labs", "playground", "mapreduce"],
+  "Reference": ["guarantees", "limits", "errors", "flags", "metrics", "benchmarks", "architecture", "testing"],
 };
 
 const topLinks: readonly Link[] = [
