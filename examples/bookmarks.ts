@@ -31,7 +31,7 @@ await bookmarks.update(id, (old) => ({ ...old, tags: [...old.tags, "raft"] }));
 console.log((await bookmarks.getBy("url", ["ada", "a.example"]))?.tags); // [ "ci", "raft" ]
 console.log(await bookmarks.get("missing"), await bookmarks.delete("missing")); // null false
 
-await owners.put({ id: "ada", name: "Ada", checked: 0 }); // inserts or replaces
+await owners.put({ id: "ada", name: "Ada", checked: 0 }); // an upsert: inserts or replaces
 await owners.put({ id: "guest", name: "Guest", checked: 0 }, { ttlMs: 60_000 });
 
 function* rows() {

@@ -1,4 +1,4 @@
-/** The rule of thumb for the work of a transaction, in docs/modelling.md and docs/limits.md. */
+/** The rules of thumb for the size of a record and the work of a transaction, in docs/modelling.md and docs/limits.md. */
 import { assert, assertEquals } from "@std/assert";
 import { collection, transact } from "../../../kv/collections/mod.ts";
 import { KvServer } from "../../../mod.ts";
@@ -48,4 +48,22 @@ slow.test("10,000 new index entries fit, or 5,000 changed ones, and a refusal sa
   const fitted = Number(/after (\d+) of its 2500 operations\); split it/.exec(message)?.[1]);
   assert(fitted >= 1_250, message);
   await change(fitted);
+});
+
+Deno.test("a record of 200 bytes counts about 370, and an index entry on a short field about 220", async () => {
+  await using server = await KvServer.inMemory();
+  await using clerk = server.clerk();
+  const bytesOf = async (name: string, options: object): Promise<number> => {
+    const users = collection(clerk, name, options);
+    const insert = (mail: string) => users.insert({ mail: mail.repeat(20), bio: "x".repeat(129) });
+    await users.sync();
+    await insert("a");
+    const before = server.status().storeBytes;
+    await insert("b");
+    return server.status().storeBytes - before;
+  };
+  const record = await bytesOf("app/plain", {});
+  const unique = await bytesOf("app/users", { unique: { mail: ["mail"] } }) - record;
+  const indexed = await bytesOf("app/staff", { indexes: { mail: ["mail"] } }) - record;
+  assertEquals([record, unique, indexed], [377, 210, 233]);
 });
