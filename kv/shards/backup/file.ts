@@ -20,10 +20,9 @@ import { endOfPrefix } from "../../values.ts";
 import { indexOfSnapshot, shardFromSnapshot } from "./merged_snapshot.ts";
 import { backupGroup, clusterNameOf, type ShardConfiguration } from "../config.ts";
 import type { HostedShard } from "../machine/hosted_shard.ts";
-import { type Backup, openBackup } from "../../../raft/rsm/admin/backup.ts";
+import { type Backup, BackupError, type BackupInfo, openBackup } from "../../../raft/rsm/admin/backup.ts";
 import { CborError } from "../../../raft/common/encoding/cbor.ts";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
-import { BackupError, type BackupInfo } from "../../../raft/rsm/admin/backup.ts";
 import { encodeSnapshotHeader, openSnapshot } from "../../../raft/common/encoding/snapshot_header.ts";
 import { cancellable, untilAborted } from "../../../raft/common/async/cancellable.ts";
 

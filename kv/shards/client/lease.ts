@@ -120,7 +120,7 @@ export class ShardsLease implements AsyncDisposable {
     this.#lost.abort(new ClerkError("leaseLost", `The lease is lost: ${closedReason}`));
   }
 
-  /** Reports the lease as lost because its client was closed, and releases it at all shards. */
+  /** Reports the lease as lost, and releases it at all shards. */
   #lose(message: string, cause: unknown): void {
     if (this.#hasEnded) return;
     this.#lost.abort(new ClerkError("leaseLost", message, { cause }));

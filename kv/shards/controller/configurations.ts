@@ -42,14 +42,17 @@ export function keyOf(number: number): string {
   return `${prefix}${number}`;
 }
 
-/** Returns a transaction that writes a configuration only if the previous configuration is still the newest. */
-export function writeOf(configuration: ShardConfiguration): Transaction {
-  const { number } = configuration;
-  const before = { key: latestKey, ...number === 0 ? { absent: true as const } : { value: String(number - 1) } };
-  const value = encodeCbor(configurationToCbor(configuration));
+/** Returns the write that stores a configuration. */
+export function putOf(configuration: ShardConfiguration): AnswerWrite {
+  return { kind: "put", key: keyOf(configuration.number), value: encodeCbor(configurationToCbor(configuration)) };
+}
+
+/** Returns a transaction that writes a configuration only if `newest` is still the newest number; -1 stands for none. */
+export function writeOf(configuration: ShardConfiguration, newest: number = configuration.number - 1): Transaction {
+  const before = { key: latestKey, ...newest === -1 ? { absent: true as const } : { value: String(newest) } };
   return {
     compare: [before],
-    then: [{ kind: "put", key: keyOf(number), value }, { kind: "put", key: latestKey, value: String(number) }],
+    then: [putOf(configuration), { kind: "put", key: latestKey, value: String(configuration.number) }],
   };
 }
 

@@ -39,12 +39,14 @@ import {
   type GroupAnswer,
   keyOf,
   latestKey,
+  putOf,
   questionKey,
+  writeOf,
 } from "./configurations.ts";
 import { firstConfiguration, type GroupId, groupsOf, isGivenUp, noGroup, type ShardConfiguration } from "../config.ts";
-import { configurationFromCbor, configurationToCbor } from "../config_codec.ts";
+import { configurationFromCbor } from "../config_codec.ts";
 import { configurationsBetween } from "./reconstruction.ts";
-import { decodeCbor, encodeCbor } from "../../../raft/common/encoding/cbor.ts";
+import { decodeCbor } from "../../../raft/common/encoding/cbor.ts";
 import { defineThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import type { Refusal } from "../../../raft/wire/reply.ts";
 
@@ -75,7 +77,7 @@ export class ControllerState {
 
   /** The newest configuration; null if there is none. */
   get latest(): ShardConfiguration | null {
-    const text = String(this.#read(latestKey));
+    const text = this.latestNumber;
     if (text === "") return null;
     const found = this.at(Number(text));
     if (found === null) throw new Error(`configuration ${text} is the newest, but it is missing`);
@@ -139,15 +141,8 @@ export class ControllerState {
     const answers = this.#answers();
     const { latest } = this;
     const [newest = null] = reportedConfigurations(answers).sort((left, right) => right.number - left.number);
-    if (newest !== null && newest.number > (latest?.number ?? -1)) {
-      const compare = latest === null
-        ? { key: latestKey, absent: true as const }
-        : { key: latestKey, value: String(latest.number) };
-      return transactionOf({
-        compare: [compare],
-        then: [putOf(newest), { kind: "put", key: latestKey, value: String(newest.number) }],
-      });
-    }
+    const latestNumber = latest?.number ?? -1;
+    if (newest !== null && newest.number > latestNumber) return transactionOf(writeOf(newest, latestNumber));
     if (latest === null || !this.#knowsGroups || this.#silentGroups(answers).length > 0) return null;
     // There may be groups that are unknown to this controller and have newer configurations. Give them time to answer.
     if (askingMs < minAskingMs) return null;
@@ -246,8 +241,4 @@ export class ControllerState {
 /** Returns the configurations that the answers contain. */
 function reportedConfigurations(answers: ReadonlyMap<GroupId, GroupAnswer>): ShardConfiguration[] {
   return [...answers.values()].flatMap(({ configuration }) => configuration ?? []);
-}
-
-function putOf(configuration: ShardConfiguration): AnswerWrite {
-  return { kind: "put", key: keyOf(configuration.number), value: encodeCbor(configurationToCbor(configuration)) };
 }

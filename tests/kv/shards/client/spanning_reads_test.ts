@@ -5,7 +5,7 @@ import { ClerkError, type GetOptions, ShardClerk, ShardTokens } from "../../../.
 import type { KvAnswer } from "../../../../kv/operations/answers.ts";
 import type { KvQuery } from "../../../../kv/operations/queries.ts";
 import type { ShardRouter } from "../../../../kv/shards/client/router.ts";
-import type { SingleShardClient } from "../../../../kv/shards/client/single_shard.ts";
+import type { StoreCalls } from "../../../../kv/client/store_calls.ts";
 import { SpanningReads } from "../../../../kv/shards/client/spanning_reads.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
@@ -203,7 +203,7 @@ Deno.test("shards: a group's answer is dropped if one of its shards was found at
   };
   const reads = new SpanningReads(
     { groupOf: (shard) => owners[shard] } as ShardRouter,
-    () => ({ ask }) as unknown as SingleShardClient,
+    () => ({ ask }) as unknown as StoreCalls,
   );
   assertEquals(await reads.read(countAll, configuration(1, 1, 1), {}), { kind: "count", count: 2 });
 });
