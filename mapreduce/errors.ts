@@ -3,7 +3,6 @@
  *
  * @module
  */
-import { OptionsCheck } from "../raft/common/arguments.ts";
 
 /** Thrown when a job is invalid or has failed. The message says why, and what to change. */
 export class JobError extends Error {
@@ -13,9 +12,6 @@ export class JobError extends Error {
 
 /** Creates the error for an invalid argument. */
 export const invalidArgument = (message: string): JobError => new JobError(message);
-
-/** Checks the arguments of the functions that take no options. */
-export const argumentsCheck: OptionsCheck<unknown> = new OptionsCheck<unknown>(invalidArgument, {});
 
 /** A job's code is blocking its thread. The thread can be stopped only by exiting the process. */
 export class StuckError extends Error {

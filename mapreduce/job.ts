@@ -19,7 +19,7 @@
  *
  * @module
  */
-import { argumentsCheck, errorText, JobError } from "./errors.ts";
+import { errorText, JobError } from "./errors.ts";
 import { decodeText, TextError } from "../raft/common/encoding/text.ts";
 import { createHash } from "node:crypto";
 
@@ -102,7 +102,6 @@ export interface Job {
  * module in messages.
  */
 export function jobFromModule(module: Readonly<Record<string, unknown>>, where: string): Job {
-  argumentsCheck.assertArguments("jobFromModule()", { module: [module, "object"] });
   const cannot = (problem: string): JobError => new JobError(`Cannot run the job ${where}: ${problem}`);
   for (const name of ["mapLine", "map", "reduce", "combine", "partition"]) {
     const value = module[name];

@@ -118,7 +118,7 @@ export class CoordinatorClient implements AsyncDisposable {
 
 /** The argument of {@link submitJob}. Each worker resolves relative directories against its own working directory. */
 export type JobDescription = Omit<JobSettings, "moduleHash"> & {
-  /** The input files of each map task; see `groupInputs`. */
+  /** The input files of each map task. */
   readonly inputs: readonly (readonly string[])[];
 };
 

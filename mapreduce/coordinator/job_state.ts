@@ -23,7 +23,7 @@ import {
 } from "../protocol/protocol.ts";
 import type { JobPhase, JobStatus, RunningTask } from "../protocol/status.ts";
 import { type CborValue, maxItems } from "../../raft/common/encoding/cbor.ts";
-import { integerFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { arrayFrom, arrayOf, integerFrom } from "../../raft/common/encoding/fields.ts";
 import { truncate } from "../../raft/common/encoding/truncate.ts";
 import { replicatedMessages } from "../protocol/replicated_messages.ts";
 
@@ -101,14 +101,12 @@ class TaskState {
     return [attempts, worker, leaseUntilMs, winner, losses, Number(isCounted), [...failed]];
   }
 
-  /** Decodes {@link toCbor}. Throws {@link ShapeError}. */
+  /** Decodes {@link toCbor}. Throws `ShapeError`. */
   static fromCbor(value: CborValue): TaskState {
-    if (!Array.isArray(value) || value.length !== 7) throw new ShapeError("a task must be an array of 7 items");
-    const items: readonly CborValue[] = value;
+    const items = arrayOf(value, 7, "a task");
     const number = (position: number): number =>
       integerFrom(items[position], 0, Number.MAX_SAFE_INTEGER, `item ${position} of a task`);
-    const failed = items[6];
-    if (!Array.isArray(failed)) throw new ShapeError("a task's failed attempts must be an array");
+    const failed = arrayFrom(items[6], "a task's failed attempts");
     const task = new TaskState();
     task.attempts = number(0);
     task.worker = textFrom(items[1], maxNameCharacters, "a task's worker");

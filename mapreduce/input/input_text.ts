@@ -12,6 +12,7 @@ import { type FilePart, partOf } from "./inputs.ts";
 import type { JobContext } from "../job.ts";
 import { inputBlockBytes } from "../limits.ts";
 import { readLines, readText, TextError, TextTooLongError } from "../../raft/common/encoding/text.ts";
+import { messageOf } from "../../raft/common/errors/errors.ts";
 
 const dirtyAdvice = "give --parameter dirtyInput=true";
 
@@ -39,7 +40,7 @@ export async function* readFileLines(part: FilePart, isDirty: boolean): AsyncGen
 }
 
 function unreadable(error: unknown): JobError {
-  return new JobError(`Cannot read the input file: ${accessHint(reasonOf(error))}${adviceFor(error)}`, {
+  return new JobError(`Cannot read the input file: ${accessHint(messageOf(error))}${adviceFor(error)}`, {
     cause: error,
   });
 }
@@ -64,10 +65,6 @@ async function* blocksOf({ path, start, end }: FilePart, isDirty: boolean): Asyn
   throw new CompressionError(
     `other bytes follow its gzip data; replace it with an intact copy, or to ignore them, ${dirtyAdvice}`,
   );
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }
 
 function* fileBlocks(file: Deno.FsFile, maxBytes: number): Generator<Uint8Array> {

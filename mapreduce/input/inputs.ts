@@ -21,9 +21,10 @@
  * @module
  */
 import { compressionOf, signatureBytes, zstdContentBytes } from "./compression.ts";
-import { argumentsCheck, JobError } from "../errors.ts";
+import { JobError } from "../errors.ts";
 import { maxMaps, openingBytes, tasksPerWorker, usualMapBytes } from "../limits.ts";
 import { syncsDirectories } from "../../raft/common/platform/operating_system.ts";
+import { messageOf } from "../../raft/common/errors/errors.ts";
 
 /** Returns the path of the file that lists a map task's input files. */
 function inputsPath(workDirectory: string, map: number): string {
@@ -103,8 +104,7 @@ export function examineInput(path: string): InputFile {
     if (file.readSync(bytes) !== 4) return { path, textBytes: size };
     return { path, textBytes: Math.max(size, new DataView(bytes.buffer).getUint32(0, true)) };
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new JobError(`Cannot read the input file ${path}: ${reason}`, { cause: error });
+    throw new JobError(`Cannot read the input file ${path}: ${messageOf(error)}`, { cause: error });
   }
 }
 
@@ -113,7 +113,6 @@ export function examineInput(path: string): InputFile {
  * of similar size. Creates more tasks if the average task would otherwise exceed `usualMapBytes`.
  */
 export function groupInputs(files: readonly InputFile[], workers: number): string[][] {
-  argumentsCheck.assertArguments("groupInputs()", { files: [files, "array"], workers: [workers, "number"] });
   return groupBySize(files, workers).map((group) => group.map(({ path }) => path));
 }
 
@@ -148,9 +147,10 @@ export async function readInputs(workDirectory: string, map: number): Promise<re
   try {
     return JSON.parse(await Deno.readTextFile(path));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
     throw new JobError(
-      `Cannot read the list of input files ${path}: ${reason}; every worker needs access to the job's work directory, ` +
+      `Cannot read the list of input files ${path}: ${
+        messageOf(error)
+      }; every worker needs access to the job's work directory, ` +
         'so pass it to "balsa mapreduce worker" with --write',
       { cause: error },
     );

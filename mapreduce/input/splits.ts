@@ -10,6 +10,7 @@ import { compressionOf } from "./compression.ts";
 import { JobError } from "../errors.ts";
 import { type FilePart, groupBySize, type InputFile, type MapInput, partOf } from "./inputs.ts";
 import { tasksPerWorker, usualMapBytes } from "../limits.ts";
+import { messageOf } from "../../raft/common/errors/errors.ts";
 
 const lineFeed = 10;
 const blockBytes = 1024 * 1024;
@@ -48,8 +49,7 @@ export async function splitFile(path: string, partBytes: number, signal?: AbortS
     }
   } catch (error) {
     signal?.throwIfAborted();
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new JobError(`Cannot read the input file ${path}: ${reason}`, { cause: error });
+    throw new JobError(`Cannot read the input file ${path}: ${messageOf(error)}`, { cause: error });
   }
 }
 

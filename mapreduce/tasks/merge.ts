@@ -26,10 +26,10 @@ export function* mergeRuns(paths: readonly string[]): Generator<Group> {
   const heap: Source[] = [];
   for (const [order, path] of paths.entries()) {
     const reader = files.use(new RunReader(path));
-    if (!reader.advance()) continue;
-    heap.push({ reader, order });
-    siftUp(heap);
+    if (reader.advance()) heap.push({ reader, order });
   }
+  // A sorted array is a heap.
+  heap.sort((a, b) => isBefore(a, b) ? -1 : 1);
   for (let top = heap[0]; top !== undefined; top = heap[0]) {
     const { reader } = top;
     yield reader.group;
@@ -75,15 +75,6 @@ function isBefore(a: Source, b: Source): boolean {
   const first = a.reader.group.key;
   const second = b.reader.group.key;
   return first === second ? a.order < b.order : first < second;
-}
-
-function siftUp(heap: Source[]): void {
-  let child = heap.length - 1;
-  while (child > 0) {
-    const parent = (child - 1) >> 1;
-    if (!swapIfBefore(heap, child, parent)) return;
-    child = parent;
-  }
 }
 
 function siftDown(heap: Source[]): void {

@@ -12,6 +12,7 @@ import { dirname } from "node:path";
 import { JobError } from "../errors.ts";
 import { outputName, reduceDirectory, resultDirectory, syncDirectory } from "../input/inputs.ts";
 import type { TaskGrant } from "../protocol/protocol.ts";
+import { messageOf } from "../../raft/common/errors/errors.ts";
 
 /**
  * Resolves when the whole output is durable under its final name. Rejects with {@link JobError} if the output cannot be
@@ -26,8 +27,7 @@ export async function runPublishTask(grant: TaskGrant): Promise<void> {
     } catch (error) {
       // The error is harmless if another worker has published the output in the meantime.
       if (await firstMissing(outputDirectory, names) !== null) {
-        const reason = error instanceof Error ? error.message : String(error);
-        throw new JobError(`Cannot publish the output as ${outputDirectory}: ${reason}`, { cause: error });
+        throw new JobError(`Cannot publish the output as ${outputDirectory}: ${messageOf(error)}`, { cause: error });
       }
     }
   }

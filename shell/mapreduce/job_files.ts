@@ -8,6 +8,7 @@ import { examineInput, type InputFile, maxTextBytes } from "../../mapreduce/inte
 import { globSync } from "node:fs";
 import { basename, dirname, join, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";
+import { messageOf } from "../../raft/internal.ts";
 
 /**
  * Expands glob patterns (`*`, `?`, `[…]`, `**`) into a list of files without duplicates. The matches of each pattern
@@ -123,7 +124,7 @@ export function checkOutput(output: string): string {
     names = entriesOf(path);
     if (names === null) Deno.mkdirSync(dirname(path), { recursive: true });
   } catch (error) {
-    throw cannot(`${reasonOf(error)}; give --output a directory that does not exist yet`);
+    throw cannot(`${messageOf(error)}; give --output a directory that does not exist yet`);
   }
   if (names === null) return path;
   if (names.length > 0) throw cannot("the directory is not empty; remove it, or give --output another one");
@@ -150,7 +151,7 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
         ? `Cannot run the job: its work directory ${path} exists; another run is using it, or an earlier run was killed and left ` +
           "it behind: remove it, or give --output another directory"
         : `Cannot run the job: cannot create its work directory next to the output directory: ${
-          reasonOf(error)
+          messageOf(error)
         }; give --output a directory ` +
           "that can be created",
     );
@@ -166,7 +167,7 @@ export function makeWorkDirectory(path: string, outputDirectory: string): void {
     throw new JobError(
       `Cannot write output to ${outputDirectory}: the output is written elsewhere and renamed when it is complete, ` +
         `but that rename fails here: ${
-          reasonOf(error)
+          messageOf(error)
         }; if the output directory is a mount point, give --output a directory in it, such as ` +
         `${outputDirectory}/out`,
     );
@@ -190,8 +191,4 @@ function entriesOf(path: string): readonly Deno.DirEntry[] | null {
     if (error instanceof Deno.errors.NotFound) return null;
     throw error;
   }
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

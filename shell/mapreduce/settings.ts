@@ -6,7 +6,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { JobError } from "../../mapreduce/mod.ts";
+import { JobError, type WorkerOptions } from "../../mapreduce/mod.ts";
 import type { TlsOptions } from "../../mod.ts";
 import { netPermission, type NodeSettings, toArguments } from "../process/node_settings.ts";
 import { checkGrantable, runScript, threadSources } from "../scripts.ts";
@@ -33,19 +33,10 @@ export interface ClusterSettings {
   readonly tls?: TlsOptions | undefined;
 }
 
-/** Settings of a worker's process. */
-export interface WorkerSettings extends ClusterSettings {
-  /** A unique name. */
-  readonly worker: string;
-  /** See `WorkerOptions.job`; null for any job. */
-  readonly job: string | null;
-  /** Whether the worker exits when no job is running. */
-  readonly exitWhenIdle: boolean;
-  /** The worker exits if no coordinator has responded for this many milliseconds. */
-  readonly giveUpMs: number;
-  /** See `WorkerOptions.bufferBytes`; null for the default. */
-  readonly bufferBytes: number | null;
-}
+/** Settings of a worker's process, which gets them as JSON. */
+export type WorkerSettings =
+  & ClusterSettings
+  & Pick<WorkerOptions, "worker" | "job" | "exitWhenIdle" | "timeoutMs" | "bufferBytes">;
 
 /** A worker's permissions. */
 export interface WorkerAccess {

@@ -25,18 +25,7 @@ async function work(settings: WorkerSettings): Promise<void> {
   const { worker } = settings;
   const log = (text: string): void => console.error(`${new Date().toISOString()} ${worker}: ${text}`);
   log(`requesting tasks from ${settings.servers.join(", ")}`);
-  const working = runWorker({
-    servers: settings.servers,
-    clusterName: settings.clusterName,
-    tls: settings.tls,
-    worker,
-    exitWhenIdle: settings.exitWhenIdle,
-    ...(settings.job === null ? {} : { job: settings.job }),
-    timeoutMs: settings.giveUpMs,
-    ...(settings.bufferBytes === null ? {} : { bufferBytes: settings.bufferBytes }),
-    threadScript: scriptAt("task_thread"),
-    onEvent: log,
-  });
+  const working = runWorker({ ...settings, threadScript: scriptAt("task_thread"), onEvent: log });
   await Promise.race([working, untilStopped()]);
 }
 
