@@ -19,13 +19,9 @@
  * state has id 0 if it was last changed by a command from before cluster version 4, which every node ran itself (see
  * `legacy_commands.ts`).
  *
- * Nodes of late 0.1 differ in two ways. They send no checksum: the last chunk carries the transfer number, which
- * counts from 1. And they answer a query for an unknown id with the first chunk of a transfer. Clients of that release
- * ignore the third field of the last chunk.
- *
  * @module
  */
-import { ShapeError } from "../../../common/encoding/fields.ts";
+import { text, union, unsigned } from "../../../common/encoding/layout.ts";
 import type { Shape } from "../../../common/encoding/shape.ts";
 
 /** A query about the state. */
@@ -58,7 +54,7 @@ export interface StateChunk {
   /** The number of this chunk, from 0. */
   readonly at: number;
   readonly isLast: boolean;
-  /** The CRC-32 of all chunks. It is null in every chunk but the last, and null if the node does not send checksums. */
+  /** The CRC-32 of all chunks. It is null in every chunk but the last. */
   readonly checksum: number | null;
   readonly bytes: Uint8Array;
 }
@@ -80,31 +76,17 @@ export function bytesOfChanges({ changes }: KeptChanges): number {
 }
 
 /** Encodes queries. */
-export const feedQueries: Shape<FeedQuery> = {
-  write(to, query) {
-    if (query.kind === "jobs") return to.value([2, query.state, query.cursor]);
-    const fields = query.kind === "since" ? [0, query.id] : [1, query.transfer, query.at];
-    to.array(fields.length);
-    for (const field of fields) to.integer(field);
-  },
-  read(from) {
-    const fields = from.array();
-    const kind = from.unsigned();
-    if (kind === 0 && fields === 2) return { kind: "since", id: from.unsigned() };
-    if (kind === 1 && fields === 3) return { kind: "chunk", transfer: from.unsigned(), at: from.unsigned() };
-    if (kind === 2 && fields === 3) return { kind: "jobs", state: from.text(), cursor: from.text() };
-    throw new ShapeError(`no query of kind ${kind} has ${fields} fields`);
-  },
-};
+export const feedQueries: Shape<FeedQuery> = union<FeedQuery>("a query of kind", "kind", {
+  since: [0, { id: unsigned }],
+  chunk: [1, { transfer: unsigned, at: unsigned }],
+  jobs: [2, { state: text, cursor: text }],
+});
 
 /** Encodes answers. */
 export const feedAnswers: Shape<FeedAnswer> = {
   write(to, answer) {
     if (answer.kind === "jobs") return to.value([3, answer.page]);
-    if (answer.kind === "none") {
-      to.array(1);
-      return to.integer(2);
-    }
+    if (answer.kind === "none") return to.value([2]);
     if (answer.kind === "changes") {
       to.array(3);
       to.integer(0);
@@ -115,11 +97,8 @@ export const feedAnswers: Shape<FeedAnswer> = {
         to.bytes(changes);
       }
     } else {
-      const { id, transfer, at, checksum } = answer;
-      to.array(6);
-      for (const field of [1, id, checksum === null ? transfer : checksumBase + checksum, at]) to.integer(field);
-      to.boolean(answer.isLast);
-      to.bytes(answer.bytes);
+      const { id, transfer, at, isLast, checksum, bytes } = answer;
+      to.value([1, id, checksum === null ? transfer : checksumBase + checksum, at, isLast, bytes]);
     }
   },
   read(from) {
@@ -137,7 +116,7 @@ export const feedAnswers: Shape<FeedAnswer> = {
     const transfer = from.unsigned();
     const at = from.unsigned();
     const isLast = from.boolean();
-    const checksum = isLast && transfer >= checksumBase ? transfer - checksumBase : null;
+    const checksum = isLast ? transfer - checksumBase : null;
     return { kind: "chunk", id, transfer, at, isLast, checksum, bytes: from.bytes() };
   },
   bytesOf(answer) {

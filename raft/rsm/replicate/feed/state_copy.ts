@@ -15,9 +15,6 @@
  *   long poll does not start a load.
  * - `follow()` iterators fail when no node has answered for `timeoutMs`.
  *
- * There is one case in which a load cannot be verified: a node of late 0.1 sends neither an id nor a checksum if
- * its cluster version is below 4.
- *
  * @module
  */
 import { crc32 } from "../../../common/encoding/checksums.ts";

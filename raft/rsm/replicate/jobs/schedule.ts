@@ -27,7 +27,7 @@ import { truncate } from "../../../common/encoding/truncate.ts";
 import type { Random } from "../../../common/ports/clock.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 import { encodeArgument } from "../state/codec.ts";
-import { current, isOldRun, StateError } from "../state/copy.ts";
+import { current, StateError } from "../state/copy.ts";
 import { keyProblem } from "../../service/idempotency.ts";
 import { sortable, timeOf } from "../../service/records.ts";
 import { encodedUndefined, maxResultBytes } from "../program/object_protocol.ts";
@@ -166,8 +166,7 @@ export class Schedule {
     if (options !== undefined && typeof options !== "object") {
       throw new StateError(`Cannot schedule ${name}: the options must be an object, as in { key }`);
     }
-    // The releases that wrote such entries did not check the options, and the entries must replay unchanged.
-    if (!isOldRun()) afterCheck.assert("after()", options ?? {});
+    afterCheck.assert("after()", options ?? {});
     const index = options?.key === undefined ? "" : indexOf(options.key);
     const bytes = encodeArgument(argument, current.run?.valueObserver);
     if (bytes.length > maxArgumentBytes) {

@@ -7,10 +7,7 @@ import { Buffer } from "node:buffer";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
 
 const thresholds = defineThresholds("bytePatch", {
-  /**
-   * Minimum length of an array that gets a patch. Shorter arrays are written to the log whole, because `connect()`
-   * clients of late 0.1 cannot apply a patch and must reload the state when they receive one.
-   */
+  /** Minimum length of an array that gets a patch. Shorter arrays are written to the log whole. */
   minBytes: { normal: 256, tiny: 1 },
   /** Number of bytes that are compared natively at a time. */
   blockBytes: { normal: 4096, tiny: 2 },

@@ -30,8 +30,7 @@
  * Codes 7 and 10 add maps to a queue. In the values of later writes, each ReplicatedMap is encoded as a mere marker.
  * The reader replaces each marker with the next map from the queue.
  *
- * Codes 10 and 11 require cluster version 7. A `connect()` client of late 0.1 rejects them, and then loads the
- * state again.
+ * Codes 10 and 11 require cluster version 7.
  *
  * @module
  */

@@ -155,7 +155,7 @@ Deno.test("feed: a query for an unknown id is answered after the node has caught
 });
 
 Deno.test("feed: an unknown query is rejected", () => {
-  assertThrows(() => feedQueries.read(new CborReader(Uint8Array.of(0x81, 2))), Error, "no query of kind 2");
+  assertThrows(() => feedQueries.read(new CborReader(Uint8Array.of(0x81, 2))), Error, "of kind 2 must have");
 });
 
 for (const [bytes, atOnce] of [[100, 50], [2 ** 20, 4]] as const) {

@@ -68,7 +68,7 @@ function test(name: string, body: (world: StateCopyFixture) => Promise<void>): v
 const faults: Record<string, (answer: Extract<FeedAnswer, { kind: "chunk" }>) => FeedAnswer> = {
   "wrong bytes": (chunk) => chunk.at === 5 ? { ...chunk, bytes: chunk.bytes.map(() => 98) } : chunk,
   "undecodable bytes": (chunk) => ({ ...chunk, bytes: chunk.bytes.map(() => 255) }),
-  "a different id and no checksum (older nodes send none)": (chunk) => ({
+  "a different id and no checksum": (chunk) => ({
     ...chunk,
     checksum: null,
     ...chunk.at === 5 && { id: 99, bytes: chunk.bytes.map(() => 98) },
