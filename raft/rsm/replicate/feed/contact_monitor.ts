@@ -4,30 +4,32 @@
  * @module
  */
 import type { Clock, Timer } from "../../../common/ports/clock.ts";
+import { invariant } from "../../../core/invariant.ts";
 
 /** Options of a {@link ContactMonitor}. */
 export interface ContactMonitorOptions {
   readonly clock: Clock;
   /** Whether there is no contact with the cluster now. */
   readonly isLost: () => boolean;
-  /** Time without contact, in milliseconds, after which waits fail. */
+  /** Time without contact, in milliseconds, after which a wait fails. */
   readonly limitMs: number;
-  /** Returns the error with which waits fail. */
+  /** Returns the error with which a wait fails. */
   readonly error: () => Error;
 }
 
 /** Interval, in milliseconds, at which contact is checked while a wait is pending. */
 const checkMs = 250;
 
-/** Fails pending waits when a process has been out of contact with its cluster for too long. */
+/** Fails a pending wait when a process has been out of contact with its cluster for too long. */
 export class ContactMonitor {
   readonly #options: ContactMonitorOptions;
-  readonly #waiting = new Set<(error: Error) => void>();
+  /** Ends the pending wait, with an error or null. There is at most one, which all viewers share (`viewers.ts`). */
+  #settle: ((error: Error | null) => void) | null = null;
   /**
-   * The pending waits for each `change` promise. They share one `then` callback, because a callback cannot be removed
+   * The pending `change` of the latest wait. Its waits share one `then` callback, because a callback cannot be removed
    * from a promise. If each wait had its own callback, failed waits would leak memory until the promise settles.
    */
-  readonly #changes = new WeakMap<Promise<void>, Set<() => void>>();
+  #change: Promise<void> | null = null;
   #timer: Timer | null = null;
   /** When contact was lost, in monotonic milliseconds; null if there is contact. */
   #lostAtMs: number | null = null;
@@ -37,73 +39,50 @@ export class ContactMonitor {
     this.#options = options;
   }
 
-  /** Whether any wait is pending. */
-  get hasWaiters(): boolean {
-    return this.#waiting.size > 0;
+  /** Whether a wait is pending. */
+  get isWaiting(): boolean {
+    return this.#settle !== null;
   }
 
   /** Resolves when `change` resolves. Rejects if contact has been lost for too long, or if the signal is aborted. */
   during(change: Promise<void>, signal: AbortSignal): Promise<void> {
-    const waits = this.#waitsFor(change);
+    invariant(!this.isWaiting, "waits for a change must not overlap");
+    if (change !== this.#change) this.#observe(change);
     return new Promise((resolve, reject) => {
-      const end = (): void => {
-        waits.delete(succeed);
-        this.#waiting.delete(fail);
-        if (this.#waiting.size === 0) this.#stop();
+      const abort = (): void => this.fail(new Error("the signal was aborted", { cause: signal.reason }));
+      this.#settle = (error) => {
+        this.#settle = null;
+        this.#timer?.cancel();
+        this.#lostAtMs = null;
         signal.removeEventListener("abort", abort);
-      };
-      const fail = (error: Error): void => {
-        end();
-        reject(error);
-      };
-      const abort = (): void => fail(new Error("the signal was aborted", { cause: signal.reason }));
-      const succeed = (): void => {
-        end();
-        resolve();
+        if (error === null) resolve();
+        else reject(error);
       };
       if (signal.aborted) return abort();
       signal.addEventListener("abort", abort);
-      waits.add(succeed);
-      this.#waiting.add(fail);
       this.#check();
     });
   }
 
-  /** Fails all pending waits. */
-  failAll(error: Error): void {
-    for (const fail of [...this.#waiting]) fail(error);
+  /** Fails the pending wait, if there is one. */
+  fail(error: Error): void {
+    this.#settle?.(error);
   }
 
-  #waitsFor(change: Promise<void>): Set<() => void> {
-    const known = this.#changes.get(change);
-    if (known !== undefined) return known;
-    const waits = new Set<() => void>();
-    this.#changes.set(change, waits);
+  #observe(change: Promise<void>): void {
+    this.#change = change;
     void change.then(() => {
-      this.#changes.delete(change);
-      for (const succeed of waits) succeed();
+      if (this.#change !== change) return;
+      this.#change = null;
+      this.#settle?.(null);
     });
-    return waits;
   }
 
   #check(): void {
     const { clock, isLost, limitMs, error } = this.#options;
     const nowMs = clock.monotonicMs();
     this.#lostAtMs = isLost() ? this.#lostAtMs ?? nowMs : null;
-    if (this.#lostAtMs !== null && nowMs - this.#lostAtMs >= limitMs) {
-      this.failAll(error());
-    }
-    if (this.#waiting.size > 0) {
-      this.#timer ??= clock.after(checkMs, () => {
-        this.#timer = null;
-        this.#check();
-      });
-    }
-  }
-
-  #stop(): void {
-    this.#timer?.cancel();
-    this.#timer = null;
-    this.#lostAtMs = null;
+    if (this.#lostAtMs !== null && nowMs - this.#lostAtMs >= limitMs) this.fail(error());
+    else this.#timer = clock.after(checkMs, () => this.#check());
   }
 }

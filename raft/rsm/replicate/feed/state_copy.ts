@@ -339,7 +339,7 @@ export class StateCopy {
     if (this.#following === null) this.#answeredMs = this.#settings.clock.monotonicMs();
     const change = this.#contact.during(this.#change.promise, signal);
     change.catch(() => {
-      if (this.#contact.hasWaiters) return;
+      if (this.#contact.isWaiting) return;
       // Nobody waits for a change any more. Abort the long poll, which would keep the process alive.
       this.#following?.abort();
       this.#following = null;
@@ -347,7 +347,7 @@ export class StateCopy {
     if (this.#following === null) {
       const following = new AbortController();
       this.#following = following;
-      this.#follow(following).catch((error) => following.signal.aborted || this.#contact.failAll(error));
+      this.#follow(following).catch((error) => following.signal.aborted || this.#contact.fail(error));
     }
     return change;
   }
@@ -362,7 +362,7 @@ export class StateCopy {
     const waitMs = Math.min(thresholds.waitMs, Math.ceil(timeoutMs / 4));
     const pauses = new Backoff(minPauseMs, maxPauseMs, random);
     try {
-      while (this.#contact.hasWaiters && !following.signal.aborted) {
+      while (this.#contact.isWaiting && !following.signal.aborted) {
         const origin = this.#origin();
         const answer = origin.id > 0 ? await this.#waitForChanges(origin.id, waitMs, signal) : null;
         if (answer?.kind === "changes") {

@@ -47,7 +47,7 @@ export interface Followed {
   readonly read: (selector: Selector) => unknown;
   /**
    * Resolves when the state has changed since the call. Rejects if `signal` is aborted. Also rejects if this process
-   * has lost contact with the cluster, because the state may then be out of date.
+   * has lost contact with the cluster, because the state may then be out of date. Calls never overlap.
    */
   readonly nextChange: (signal: AbortSignal) => Promise<void>;
 }
