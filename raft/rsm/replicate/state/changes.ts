@@ -50,6 +50,7 @@ import {
   type Place,
   StateError,
 } from "./copy.ts";
+import { decodeState, encodeState } from "./slices.ts";
 
 /** The kinds of writes. */
 export const changeCodes = { set: 0, add: 1, delete: 2, clear: 3, splice: 4, order: 5, assign: 6, patch: 11 } as const;
@@ -69,14 +70,8 @@ export interface Move {
   readonly recorded: readonly unknown[];
 }
 
-/** How {@link writeChanges} encodes large values. */
-export interface ChangeFormat extends Pick<StateCodec, "encode"> {
-  /**
-   * Returns a function that describes a map as a {@link Move}. That function returns null if the map must be written
-   * whole.
-   */
-  readonly movesOf: () => (map: LargeCollection) => Move | null;
-}
+/** Describes a map as a {@link Move}. Returns null if the map must be written whole. */
+type MoveOf = (map: LargeCollection) => Move | null;
 
 /** One write. */
 export interface Change {
@@ -115,20 +110,12 @@ export interface ChangeWriter {
   last: object | null;
 }
 
-/** Encodes and decodes a whole state, for {@link writeChanges} and {@link replayChanges}. */
-export interface StateCodec {
-  /** Encodes a state; see `state.ts`. */
-  readonly encode: (root: object) => Uint8Array;
-  /** Decodes a state. */
-  readonly decode: (bytes: Uint8Array) => object;
-}
-
 /** Appends the writes of a finished command. Throws a {@link StateError} if they exceed `maxBytes`. */
 export function writeChanges(
   changeWriter: ChangeWriter,
   changes: readonly Change[],
   maxBytes: number,
-  format: ChangeFormat,
+  moveOf: MoveOf,
 ): void {
   const { to } = changeWriter;
   const begin = to.length;
@@ -153,7 +140,7 @@ export function writeChanges(
   if (maps.length > 0) {
     const writes = to.view().slice(begin);
     to.reset(begin);
-    writeMaps(to, maps, format);
+    writeMaps(to, maps, maxBytes, moveOf);
     to.raw(writes);
   }
   const bytes = to.length - begin;
@@ -167,13 +154,12 @@ export function writeChanges(
 }
 
 /** Appends a command's new ReplicatedMaps. They must precede the writes that refer to them. */
-function writeMaps(to: CborWriter, maps: readonly LargeCollection[], { encode, movesOf }: ChangeFormat): void {
-  const moveOf = movesOf();
+function writeMaps(to: CborWriter, maps: readonly LargeCollection[], maxBytes: number, moveOf: MoveOf): void {
   const whole: LargeCollection[] = [];
   const flush = (): void => {
     if (whole.length === 0) return;
     to.integer(mapsCode);
-    to.bytes(encode(whole.splice(0)));
+    to.bytes(encodeState(whole.splice(0), maxBytes));
   };
   for (const map of maps) {
     const move = moveOf(map);
@@ -223,7 +209,7 @@ export function writeCheck(to: CborWriter, digest: number): void {
 }
 
 /** The state that {@link replayChanges} modifies. */
-export interface ReplayTarget extends Pick<StateCodec, "decode"> {
+export interface ReplayTarget {
   /** The state. */
   root: object;
   /** Called with the digest that the state must have at this point. */
@@ -250,8 +236,8 @@ export function replayChanges(bytes: Uint8Array, state: ReplayTarget): void {
       if (code === movedCode) {
         stored ??= largeCollectionsIn(state.root);
         maps.push(readMoved(reader, plain, stored));
-      } else if (code === mapsCode) maps.push(...state.decode(reader.bytes()) as LargeCollection[]);
-      else if (code === initialCode) state.root = state.decode(reader.bytes());
+      } else if (code === mapsCode) maps.push(...decodeState(reader.bytes()) as LargeCollection[]);
+      else if (code === initialCode) state.root = decodeState(reader.bytes());
       else if (code === checkCode) state.check(reader.unsigned());
       else {
         if (!reader.skipNull()) {

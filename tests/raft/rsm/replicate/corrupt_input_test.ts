@@ -16,7 +16,7 @@ type Row = readonly [code: number, key: string, first: unknown, second?: unknown
 function encodeChanges(...rows: readonly Row[]): Uint8Array {
   const to = new CborWriter();
   const changes = rows.map(([code, key, first, second]) => ({ container: null, code, keys: [key], first, second }));
-  writeChanges({ to, last: null }, changes, Infinity, { encode: () => new Uint8Array(), movesOf: () => () => null });
+  writeChanges({ to, last: null }, changes, Infinity, () => null);
   return to.finish();
 }
 
@@ -45,7 +45,7 @@ Deno.test("replay: a change that does not match the state undoes the earlier cha
     [[changeCodes.order, "list", [1, 0]], "on Array"],
   ];
   for (const [invalid, text] of cases) {
-    const target = { root: initial(), decode: () => ({}), check: () => {} };
+    const target = { root: initial(), check: () => {} };
     assertThrows(() => replayChanges(encodeChanges(...valid, invalid), target), StateError, text);
     assertEquals(target.root, initial());
   }
