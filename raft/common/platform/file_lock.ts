@@ -143,7 +143,8 @@ export function describeHolder(path: string): string {
   return `held by process ${holder}, which is this process, or one with the same id in another container. Another ` +
     "thread may have started the node, as under deno serve --parallel, or an earlier node was not closed. Run one " +
     "node for each directory, and connect to it with a client, such as a Clerk. Under hot reload, start it once: " +
-    "await (globalThis.store ??= KvServer.start(…)).";
+    "await (globalThis.store ??= KvServer.start(…)). A node of replicate() keeps its old commands, so close it " +
+    "first: await globalThis.app?.close(); globalThis.app = await replicate(…).";
 }
 
 /**

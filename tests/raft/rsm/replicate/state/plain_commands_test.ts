@@ -14,6 +14,7 @@ import {
   ReplicatedMap,
   StateError,
 } from "../../../../../raft/rsm/replicate/replicate.ts";
+import { StorageError } from "../../../../../raft/common/ports/file_system.ts";
 
 const address = "127.0.0.1:0"; // On a fixed port, a new node first waits for other members.
 
@@ -178,14 +179,14 @@ Deno.test("replicate: a command's error keeps its code, and each call accepts it
   await assertRejects(() => app.call.pay(undefined, { timeoutMs: -1 }), Error, "timeoutMs is -1");
 });
 
-Deno.test("replicate: starting a node twice in one process fails with an error that names the running node and suggests a fix", async () => {
+Deno.test("replicate: starting a node twice in one process fails with an error that names this process and suggests a fix", async () => {
   const dataDir = await Deno.makeTempDir();
   const listen = "127.0.0.1:0";
   const options = { id: "n1", listen, peers: { n1: listen }, dataDir, state: () => ({}), commands: {} };
   {
     await using _first = await replicate(options);
-    const error = await assertRejects(() => replicate(options), StateError);
-    assertStringIncludes(error.message, "this process is already running n1 on");
+    const error = await assertRejects(() => replicate(options), StorageError);
+    assertStringIncludes(error.message, "which is this process");
     assertStringIncludes(error.message, "await globalThis.app?.close()");
   }
   await (await replicate(options))[Symbol.asyncDispose]();
