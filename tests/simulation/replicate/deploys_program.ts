@@ -8,14 +8,14 @@
  *
  * @module
  */
-import {
-  type MigrationStep,
-  type ProgramOptions,
-  type Replicated,
-  type ReplicatedContext,
-  type ReplicatedEffect,
-  type ReplicatedMap,
-} from "../../../raft/rsm/replicate/replicate.ts";
+import type {
+  MigrationStep,
+  ProgramOptions,
+  ReplicatedContext,
+  ReplicatedEffect,
+} from "../../../raft/rsm/replicate/program/program.ts";
+import type { Replicated } from "../../../raft/rsm/replicate/replicate.ts";
+import type { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 
 /** The newest edition. */

@@ -4,7 +4,9 @@
  *
  * @module
  */
-import { type ReadonlyState, type Replicated, ReplicatedMap } from "../../../raft/rsm/replicate/replicate.ts";
+import type { ReadonlyState } from "../../../raft/rsm/replicate/state/state_types.ts";
+import type { Replicated } from "../../../raft/rsm/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../raft/rsm/replicate/state/replicated_map.ts";
 import { withoutSources, withoutStack } from "./determinism.ts";
 import type { Plan } from "./plan.ts";
 

@@ -4,12 +4,8 @@
  * @module
  */
 import { connect, type Connected, type ConnectOptions } from "../../../../raft/rsm/replicate/connect.ts";
-import {
-  type ProgramOptions,
-  replicate,
-  type Replicated,
-  type ReplicateOptions,
-} from "../../../../raft/rsm/replicate/replicate.ts";
+import type { ProgramOptions } from "../../../../raft/rsm/replicate/program/program.ts";
+import { replicate, type Replicated, type ReplicateOptions } from "../../../../raft/rsm/replicate/replicate.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
 import { type ClusterOptions, SimulatedCluster } from "../../../support/simulated_cluster.ts";
 import type { ServiceOptions } from "../../../../raft/rsm/service/server/serving_node.ts";

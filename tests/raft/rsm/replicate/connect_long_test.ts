@@ -1,6 +1,7 @@
 /** `connect()` with large states, many clients, and a cluster that is replaced. */
 import { assert, assertEquals, assertRejects } from "@std/assert";
-import { CallError, type Replicated } from "../../../../raft/rsm/replicate/replicate.ts";
+import { CallError } from "../../../../raft/rsm/service/client/contracts/call_error.ts";
+import type { Replicated } from "../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 

@@ -1,6 +1,6 @@
 /** `connect()` clients have the same `call`, `read` and `follow` as nodes, and a read needs no log entry. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import { CommandError } from "../../../../raft/rsm/replicate/replicate.ts";
+import { CommandError } from "../../../../raft/rsm/replicate/program/calls.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { commands, type ShopCluster, state, withShop } from "./shop.ts";

@@ -6,7 +6,9 @@ import { encodeCopy } from "../../../../raft/rsm/replicate/state/codec.ts";
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
 import { errorFrom } from "../../../../raft/rsm/replicate/program/error_details.ts";
 import type { ObjectResult } from "../../../../raft/rsm/replicate/program/object_protocol.ts";
-import { replicate, ReplicatedMap, StateError } from "../../../../raft/rsm/replicate/replicate.ts";
+import { replicate } from "../../../../raft/rsm/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateError } from "../../../../raft/rsm/replicate/state/copy.ts";
 import { PlainState } from "../../../../raft/rsm/replicate/state/state.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 

@@ -1,6 +1,9 @@
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../../raft/server/platform.ts";
-import { CommandError, replicate, ReplicatedMap, StateError } from "../../../../raft/rsm/replicate/replicate.ts";
+import { CommandError } from "../../../../raft/rsm/replicate/program/calls.ts";
+import { replicate } from "../../../../raft/rsm/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateError } from "../../../../raft/rsm/replicate/state/copy.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { slow } from "../../../support/slow.ts";

@@ -1,7 +1,8 @@
 /** Commands, timers and migrations that block their leader. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
 import type { NodeEvent } from "../../../../raft/common/monitoring/events.ts";
-import { type ReplicatedContext, StateError } from "../../../../raft/rsm/replicate/replicate.ts";
+import type { ReplicatedContext } from "../../../../raft/rsm/replicate/program/program.ts";
+import { StateError } from "../../../../raft/rsm/replicate/state/copy.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 

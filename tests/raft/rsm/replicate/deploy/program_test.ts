@@ -3,13 +3,11 @@
  * run on the stored state.
  */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
-import {
-  CallError,
-  type ProgramOptions,
-  replicate,
-  ReplicatedMap,
-  StateError,
-} from "../../../../../raft/rsm/replicate/replicate.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import type { ProgramOptions } from "../../../../../raft/rsm/replicate/program/program.ts";
+import { replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../../../raft/rsm/replicate/object_machine.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";

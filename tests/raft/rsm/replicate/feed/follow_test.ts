@@ -4,7 +4,8 @@
  */
 import { assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { MemoryPlatform } from "../../../../../raft/server/platform.ts";
-import { CallError, replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import { replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { slow } from "../../../../support/slow.ts";

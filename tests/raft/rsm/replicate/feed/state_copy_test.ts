@@ -4,7 +4,7 @@ import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
 import { sleep } from "../../../../../raft/common/ports/clock.ts";
 import type { FeedAnswer, FeedQuery } from "../../../../../raft/rsm/replicate/feed/feed_protocol.ts";
 import { ObjectMachine } from "../../../../../raft/rsm/replicate/object_machine.ts";
-import { encodePlain } from "../../../../../raft/rsm/replicate/state/state.ts";
+import { encodePlain } from "../../../../../raft/rsm/replicate/state/codec.ts";
 import { StateCopy } from "../../../../../raft/rsm/replicate/feed/state_copy.ts";
 import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
 import type { ServiceCallOptions } from "../../../../../raft/rsm/service/client/contracts/options.ts";

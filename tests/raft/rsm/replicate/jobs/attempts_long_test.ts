@@ -1,6 +1,6 @@
 /** Jobs that crash, block or outlive their leader, and timers under load. */
 import { assert, assertEquals, assertMatch } from "@std/assert";
-import type { EffectContext, ReplicatedContext } from "../../../../../raft/rsm/replicate/replicate.ts";
+import type { EffectContext, ReplicatedContext } from "../../../../../raft/rsm/replicate/program/program.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
 import { importLastRelease } from "../../../../support/last_release.ts";

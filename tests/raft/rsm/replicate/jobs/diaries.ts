@@ -3,7 +3,8 @@
  *
  * @module
  */
-import type { JobInfo, ProgramOptions, ReplicatedContext } from "../../../../../raft/rsm/replicate/replicate.ts";
+import type { JobInfo } from "../../../../../raft/rsm/replicate/jobs/listing.ts";
+import type { ProgramOptions, ReplicatedContext } from "../../../../../raft/rsm/replicate/program/program.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 

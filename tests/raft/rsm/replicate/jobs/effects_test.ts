@@ -1,6 +1,6 @@
 /** Effects that return after their timeout. */
 import { assertAlmostEquals, assertEquals } from "@std/assert";
-import type { EffectContext } from "../../../../../raft/rsm/replicate/replicate.ts";
+import type { EffectContext } from "../../../../../raft/rsm/replicate/program/program.ts";
 import { test } from "./diaries.ts";
 import { slow } from "../../../../support/slow.ts";
 

@@ -1,6 +1,8 @@
 /** Calls with an `idempotencyKey`. */
 import { assertEquals, assertRejects } from "@std/assert";
-import { CommandError, type ProgramOptions, StateError } from "../../../../../raft/rsm/replicate/replicate.ts";
+import { CommandError } from "../../../../../raft/rsm/replicate/program/calls.ts";
+import type { ProgramOptions } from "../../../../../raft/rsm/replicate/program/program.ts";
+import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { slow } from "../../../../support/slow.ts";

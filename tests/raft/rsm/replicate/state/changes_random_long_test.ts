@@ -5,8 +5,8 @@
 import { assert, assertEquals } from "@std/assert";
 import { CborWriter } from "../../../../../raft/common/encoding/cbor_writer.ts";
 import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
-import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
-import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { copyPlain, StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import type { Growth } from "../../../../../raft/rsm/replicate/state/size.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "./random_program.ts";

@@ -1,7 +1,7 @@
 import { assert, assertEquals, assertThrows } from "@std/assert";
 import { CborError, decodeCbor, encodeCbor } from "../../../../../raft/common/encoding/cbor.ts";
-import { copyPlain, decodePlain, encodePlain } from "../../../../../raft/rsm/replicate/state/state.ts";
-import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { copyPlain, StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { decodePlain, encodePlain } from "../../../../../raft/rsm/replicate/state/codec.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";

@@ -7,13 +7,11 @@ import { assert, assertEquals, assertRejects, assertStringIncludes, assertThrows
 import { Buffer } from "node:buffer";
 import { isDeepStrictEqual } from "node:util";
 import { MemoryPlatform } from "../../../../../raft/server/platform.ts";
-import {
-  CommandError,
-  replicate,
-  type ReplicatedContext,
-  ReplicatedMap,
-  StateError,
-} from "../../../../../raft/rsm/replicate/replicate.ts";
+import { CommandError } from "../../../../../raft/rsm/replicate/program/calls.ts";
+import { replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
+import type { ReplicatedContext } from "../../../../../raft/rsm/replicate/program/program.ts";
+import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { slow } from "../../../../support/slow.ts";
 

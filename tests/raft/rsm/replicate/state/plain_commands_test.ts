@@ -7,13 +7,11 @@ import { inspect } from "node:util";
 import vm from "node:vm";
 import { MemoryPlatform } from "../../../../../raft/server/platform.ts";
 import { assignedVariable } from "../../../../../raft/rsm/replicate/state/assigned_variable.ts";
-import {
-  CallError,
-  CommandError,
-  replicate,
-  ReplicatedMap,
-  StateError,
-} from "../../../../../raft/rsm/replicate/replicate.ts";
+import { CallError } from "../../../../../raft/rsm/service/client/contracts/call_error.ts";
+import { CommandError } from "../../../../../raft/rsm/replicate/program/calls.ts";
+import { replicate } from "../../../../../raft/rsm/replicate/replicate.ts";
+import { ReplicatedMap } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
+import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
 import { StorageError } from "../../../../../raft/common/ports/file_system.ts";
 
 const address = "127.0.0.1:0"; // On a fixed port, a new node first waits for other members.

@@ -1,7 +1,8 @@
 /** Random programs have the same effect on a PlainState as on ordinary objects, and no effect if they throw. */
 import { assert, assertEquals, assertThrows } from "@std/assert";
-import { copyPlain, encodePlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
-import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { copyPlain, StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { encodePlain } from "../../../../../raft/rsm/replicate/state/codec.ts";
+import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain, runProgram } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";

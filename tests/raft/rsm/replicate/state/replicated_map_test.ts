@@ -8,8 +8,8 @@ import {
   ReplicatedMap,
   type ReplicatedRange,
 } from "../../../../../raft/rsm/replicate/state/replicated_map.ts";
-import { copyPlain, PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
-import { StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { copyPlain, StateError } from "../../../../../raft/rsm/replicate/state/copy.ts";
+import { PlainState } from "../../../../../raft/rsm/replicate/state/state.ts";
 import { SeededRandom } from "../../../../../raft/testing/seeded_random.ts";
 import { randomPlain } from "./random_program.ts";
 import { scaled } from "../../../../support/scaled.ts";
