@@ -52,12 +52,12 @@ export class SnapshotClose {
     return this.#deadlineMs !== null;
   }
 
-  /** See `SnapshotTaker.isDueAtClose`. */
+  /** See `SnapshotTaker.close`. */
   get isDue(): boolean {
     return this.#snapshots.isOverdue() || this.#spares.isDueAtClose;
   }
 
-  /** See `SnapshotTaker.expectClose`. */
+  /** See `SnapshotTaker.close`. */
   begin(): void {
     this.#begunMs ??= this.#clock.monotonicMs();
     if (this.#snapshots.isOverdue()) this.#snapshots.check();
@@ -76,7 +76,7 @@ export class SnapshotClose {
     while (this.#spares.isEnabled && !snapshots.isFree() && this.#leftMs > 0) await sleep(this.#clock, pollMs);
   }
 
-  /** See `SnapshotTaker.saveAtClose`. */
+  /** See `SnapshotTaker.close`. */
   saveSpare(): Promise<void> | null {
     const leftMs = this.#leftMs;
     const saving = leftMs > 0 ? this.#spares.saveAtClose() : null;

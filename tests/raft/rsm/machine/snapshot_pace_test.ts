@@ -135,7 +135,7 @@ Deno.test("a snapshot hurries as soon as somebody waits for it", async () => {
   const waiters: Record<string, (bench: Bench) => void> = {
     "a restore": (bench) => void bench.snapshotter.hold(),
     "a backup or a repair": (bench) => bench.snapshotter.request(50),
-    "a close": (bench) => bench.snapshotter.prepareClose(),
+    "a close": (bench) => bench.snapshotter.close.prepare(),
     "an entry that must not be replayed": (bench) => bench.snapshotDue = 50,
     "throttled commands": (bench) => bench.unappliedBytes = maxRaftStateBytes,
   };
