@@ -34,7 +34,7 @@ export const checks = {
   machine: checkOf({ clockRate: "number", wallOffsetMs: "number", disk }),
   run: checkOf({ timeoutMs: "number" }),
   kill: checkOf({ kind: ["process", "power"], disk: "unchecked" }),
-  trace: checkOf({ record: "boolean", maxLines: "number" }),
+  trace: checkOf({ record: "boolean" }),
   time: checkOf({ rate: "number", wallOffsetMs: "number" }),
   fault: checkOf({
     operation: "unchecked",

@@ -257,11 +257,6 @@ export class DiskFile {
     return this.#size;
   }
 
-  /** Number of changes that a power failure may undo. */
-  get unsyncedChanges(): number {
-    return this.#pending.length;
-  }
-
   /** Returns a copy of up to `length` bytes. */
   read(offset: number, length: number): Uint8Array {
     return this.#content.slice(Math.min(offset, this.#size), Math.min(offset + length, this.#size));

@@ -31,56 +31,37 @@ export interface MsRange {
 }
 
 /** Counters of traffic and faults. */
-export interface NetworkCounters {
+export class NetworkCounters {
   /** Requests sent, including lost ones (MIT 6.5840 counts these as RPCs). */
-  requests: number;
+  requests = 0;
   /** Replies sent, including lost ones. */
-  replies: number;
+  replies = 0;
   /** Bytes sent. */
-  bytes: number;
+  bytes = 0;
   /** Connections established. */
-  connections: number;
+  connections = 0;
   /** Connection attempts refused. */
-  refused: number;
+  refused = 0;
   /** Frames lost to faults. */
-  dropped: number;
+  dropped = 0;
   /** Frames delayed by faults. */
-  delayed: number;
+  delayed = 0;
   /** Frames delivered twice. */
-  duplicated: number;
+  duplicated = 0;
   /** Frames with a bit flipped. */
-  corrupted: number;
+  corrupted = 0;
   /** Connections broken in the middle of a frame. */
-  cut: number;
+  cut = 0;
   /** Frames lost or held by blocked links. */
-  blocked: number;
+  blocked = 0;
   /** Sockets that ended abnormally, without a call to `close`. The two ends of a connection count separately. */
-  reset: number;
-}
-
-function zeroCounters(): NetworkCounters {
-  return {
-    requests: 0,
-    replies: 0,
-    bytes: 0,
-    connections: 0,
-    refused: 0,
-    dropped: 0,
-    delayed: 0,
-    duplicated: 0,
-    corrupted: 0,
-    cut: 0,
-    blocked: 0,
-    reset: 0,
-  };
+  reset = 0;
 }
 
 /** A machine on the network. */
 export class NetworkMachine {
   /** The machine's name, which is usually the name of the node that runs on it. */
   readonly name: string;
-  /** A small integer that identifies the machine in the trace. */
-  readonly number: number;
   /** Set while all links from and to other machines are blocked. */
   isolated: BlockMode | null = null;
   /** Set while the machine has no power. Such a machine sends nothing, not even a TCP reset. */
@@ -89,9 +70,8 @@ export class NetworkMachine {
   requestsTo = 0;
 
   /** Created by {@link NetworkLinks}. */
-  constructor(name: string, number: number) {
+  constructor(name: string) {
     this.name = name;
-    this.number = number;
   }
 }
 
@@ -105,8 +85,6 @@ export class NetworkLink {
   blocked: BlockMode | null = null;
   /** Set by {@link NetworkLinks.partition}. */
   partitioned: BlockMode | null = null;
-  /** Overrides the network's faults. */
-  faults: FrameFaults | null = null;
   /** Overrides the network's latency. */
   latency: MsRange | null = null;
   /** Overrides the network's bandwidth. */
@@ -150,7 +128,7 @@ class NetworkLinks {
   machine(name: string): NetworkMachine {
     let machine = this.#machines.get(name);
     if (machine === undefined) {
-      machine = new NetworkMachine(name, this.#machines.size + 1);
+      machine = new NetworkMachine(name);
       this.#machines.set(name, machine);
     }
     return machine;
@@ -285,7 +263,7 @@ export class NetworkCore {
   /** Machines and their links. */
   readonly links = new NetworkLinks();
   /** Counters of traffic and faults. */
-  readonly counters: NetworkCounters = zeroCounters();
+  readonly counters: NetworkCounters = new NetworkCounters();
   /**
    * The receive buffer that all sockets share. A socket passes it to its handler, and overwrites it as soon as the
    * handler returns.
@@ -295,7 +273,7 @@ export class NetworkCore {
   readonly openSockets = new Set<OpenSocket>();
   /** Pipes whose data is being held by a blocked link. The sender of such a pipe may already be dead. */
   readonly holdingPipes = new Set<OpenPipe>();
-  /** The default frame faults, for links that do not override them. */
+  /** The frame faults of all links. */
   faults: FrameFaults | null = null;
   /** Called for every frame before faults apply. */
   interceptor: FrameInterceptor | null = null;

@@ -200,7 +200,7 @@ export class Pipe implements OpenPipe {
       });
       if (intercepted !== null) return intercepted;
     }
-    const faults = this.link.faults ?? core.faults;
+    const { faults } = core;
     return faults === null ? deliverPlainly : randomVerdict(faults, kind, core.random);
   }
 

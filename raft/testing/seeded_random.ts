@@ -61,15 +61,6 @@ export class SeededRandom implements Random {
     return minimum + this.next() * (maximum - minimum);
   }
 
-  /**
-   * Returns the time in milliseconds until the next event of a Poisson process with `perMinute` events per minute. The
-   * result is rounded to microseconds. Runtimes differ in the last bit of a logarithm, so without rounding the same
-   * seed would give different runs.
-   */
-  pauseMs(perMinute: number): number {
-    return Math.round(-Math.log(1 - this.next()) * 60_000_000 / perMinute) / 1000;
-  }
-
   /** Returns true with the given probability. If the probability is 0 or 1, no random number is consumed. */
   chance(probability: number): boolean {
     if (probability <= 0) return false;

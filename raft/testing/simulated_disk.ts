@@ -68,9 +68,6 @@ export const defaultDiskProfile: DiskProfile = {
   capacityBytes: Infinity,
 };
 
-/** A disk without latency. */
-export const instantDiskProfile: DiskProfile = { ...defaultDiskProfile, sync: { minMs: 0, maxMs: 0 } };
-
 /**
  * The effect of a fault.
  *
@@ -236,17 +233,6 @@ export class SimulatedDisk {
   /** Replaces a file's bytes, durably. Throws if the file does not exist. */
   overwrite(directory: string, name: string, bytes: Uint8Array): void {
     this.#file(directory, name).replace(bytes);
-  }
-
-  /** Flips one bit of a file (bit rot). Throws if the file or the byte does not exist. */
-  flipBit(directory: string, name: string, offset: number, bit: number): void {
-    const bytes = this.bytes(directory, name);
-    const old = bytes[offset];
-    if (old === undefined) {
-      throw new RangeError(`Cannot flip a bit at offset ${offset} of ${name}: the file has ${bytes.length} bytes`);
-    }
-    bytes[offset] = old ^ (1 << bit);
-    this.overwrite(directory, name, bytes);
   }
 
   /** Returns a copy of a directory, like a backup. */

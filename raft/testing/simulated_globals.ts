@@ -17,7 +17,7 @@ export function withPlatform<Result>(platform: Platform, run: () => Result): Res
     construct: (target, values, self) => Reflect.construct(target, values.length === 0 ? [now()] : values, self),
   });
   const fill = (values: Uint8Array): Uint8Array => values.map(() => Math.floor(256 * random.next()));
-  const functions: readonly (readonly [owner: object, name: string, value: unknown])[] = [
+  using _replaced = replaceGlobals([
     [date, "now", now],
     [globalThis, "Date", DateOfClock],
     [performance, "now", () => clock.monotonicMs()],
@@ -27,20 +27,27 @@ export function withPlatform<Result>(platform: Platform, run: () => Result): Res
       values.set(fill(values));
       return values;
     }],
-  ];
-  const before = functions.map(([owner, name]) => Object.getOwnPropertyDescriptor(owner, name));
-  for (const [owner, name, value] of functions) {
+  ]);
+  return run();
+}
+
+/** Replaces properties of global objects until the result is disposed of. */
+export function replaceGlobals(
+  values: readonly (readonly [owner: object, name: string, value: unknown])[],
+): Disposable {
+  const before = values.map(([owner, name]) => Object.getOwnPropertyDescriptor(owner, name));
+  for (const [owner, name, value] of values) {
     Object.defineProperty(owner, name, { configurable: true, writable: true, value });
   }
-  try {
-    return run();
-  } finally {
-    for (const [at, [owner, name]] of functions.entries()) {
-      // If the original function was inherited, deleting the replacement makes the original visible again.
-      if (before[at] === undefined) Reflect.deleteProperty(owner, name);
-      else Object.defineProperty(owner, name, before[at]);
-    }
-  }
+  return {
+    [Symbol.dispose](): void {
+      for (const [at, [owner, name]] of values.entries()) {
+        // If the original function was inherited, deleting the replacement makes the original visible again.
+        if (before[at] === undefined) Reflect.deleteProperty(owner, name);
+        else Object.defineProperty(owner, name, before[at]);
+      }
+    },
+  };
 }
 
 function hex(bytes: Uint8Array): string {

@@ -76,11 +76,6 @@ export class SimulatedNetwork implements PortDirectory {
     this.#core.faults = faults;
   }
 
-  /** Sets the frame faults of one direction of a link; null restores the default. */
-  setLinkFaults(from: string, to: string, faults: FrameFaults | null): void {
-    this.#core.links.link(from, to).faults = faults;
-  }
-
   /** Sets the latency of one direction of a link; null restores the default. */
   setLinkLatency(from: string, to: string, latency: MsRange | null): void {
     this.#core.links.link(from, to).latency = latency;
@@ -129,11 +124,6 @@ export class SimulatedNetwork implements PortDirectory {
   reconnect(name: string): void {
     this.#core.links.machine(name).isolated = null;
     this.#changed(`reconnect ${name}`);
-  }
-
-  /** Returns whether a machine was disconnected by {@link disconnect}. */
-  isDisconnected(name: string): boolean {
-    return this.#core.links.machine(name).isolated !== null;
   }
 
   /** Returns whether one direction of a link is blocked, for any reason. */

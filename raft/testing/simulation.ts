@@ -23,6 +23,7 @@ import { SimulatedFileSystem } from "./simulated_file_system.ts";
 import { SimulatedNetwork } from "./simulated_network.ts";
 import { Trace } from "./trace.ts";
 import { checks } from "./checks.ts";
+import { replaceGlobals } from "./simulated_globals.ts";
 
 /** Options of a {@link Simulation}. */
 export interface SimulationOptions {
@@ -50,7 +51,7 @@ export class SimulationError extends Error {
 }
 
 /** A simulation. Disposing of it kills all processes. */
-export class Simulation implements SimulatedWorld, Disposable {
+export class Simulation implements Disposable {
   /** The seed. */
   readonly seed: number | string;
   /** Virtual time. */
@@ -201,20 +202,6 @@ export interface MachineProfile {
   readonly disk?: Partial<DiskProfile>;
 }
 
-/** State shared by all machines of a simulation. */
-export interface SimulatedWorld {
-  /** Virtual time. */
-  readonly scheduler: Scheduler;
-  /** The trace of the run. */
-  readonly trace: Trace;
-  /** The root random number generator. */
-  readonly random: SeededRandom;
-  /** The network between the machines. */
-  readonly network: SimulatedNetwork;
-  /** What work costs, or undefined if it is free. */
-  readonly cost?: CostModel | undefined;
-}
-
 /** A machine and its process. */
 export class SimulatedProcess {
   /** Name of the machine and of the process. */
@@ -223,17 +210,17 @@ export class SimulatedProcess {
   readonly disk: SimulatedDisk;
   /** The machine's clock, which can drift or jump. */
   readonly time: SimulatedTime;
-  readonly #world: SimulatedWorld;
+  readonly #simulation: Simulation;
   readonly #number: number;
   #incarnation: Incarnation | null = null;
   #lives = 0;
 
   /** Used by {@link Simulation.process}. */
-  constructor(world: SimulatedWorld, name: string, number: number, profile: MachineProfile) {
-    this.#world = world;
+  constructor(simulation: Simulation, name: string, number: number, profile: MachineProfile) {
+    this.#simulation = simulation;
     this.#number = number;
     this.name = name;
-    const { scheduler, trace, random } = world;
+    const { scheduler, trace, random } = simulation;
     this.time = new SimulatedTime(scheduler, { rate: profile.clockRate ?? 1, wallOffsetMs: profile.wallOffsetMs ?? 0 });
     this.disk = new SimulatedDisk(scheduler, trace, random.stream(`disk/${name}`), number, profile.disk);
   }
@@ -264,7 +251,7 @@ export class SimulatedProcess {
    */
   start(): Platform {
     if (this.isAlive) throw new Error(`Cannot start process ${this.name}: it is ${this.state}; kill it first`);
-    const { scheduler, random, network, cost } = this.#world;
+    const { scheduler, random, network, cost } = this.#simulation;
     const life = ++this.#lives;
     const incarnation = new Incarnation(scheduler, `${this.name}#${life}`, this.#number * 1_000 + life, cost);
     this.#incarnation = incarnation;
@@ -314,7 +301,7 @@ export class SimulatedProcess {
   }
 
   #note(what: string): void {
-    const { trace, scheduler } = this.#world;
+    const { trace, scheduler } = this.#simulation;
     trace.mixText(this.name);
     trace.mixText(what);
     trace.line(scheduler.nowMs, `${this.name}: ${what}`);
@@ -362,7 +349,7 @@ function refusal(label: string, instead: string): () => never {
 }
 
 let depth = 0;
-let restore: (() => void)[] = [];
+let replaced: Disposable | null = null;
 
 /**
  * Enables the guard against real clocks, timers and randomness. Calls may be nested, and each call needs a matching
@@ -370,30 +357,15 @@ let restore: (() => void)[] = [];
  */
 export function raiseGuard(): void {
   if (depth++ > 0) return;
-  for (const { owner, name, label, instead } of forbidden) replace(owner, name, refusal(label, instead));
-  replace(globalThis, "Date", dateWithoutNow(Date));
-}
-
-function replace(owner: object, name: string, value: unknown): void {
-  const own = Object.getOwnPropertyDescriptor(owner, name);
-  Object.defineProperty(owner, name, {
-    configurable: true,
-    writable: true,
-    enumerable: own?.enumerable ?? false,
-    value,
-  });
-  // If the original function was inherited, deleting the replacement makes the original visible again.
-  restore.push(() => {
-    if (own === undefined) Reflect.deleteProperty(owner, name);
-    else Object.defineProperty(owner, name, own);
-  });
+  const refusals = forbidden.map(({ owner, name, label, instead }) => [owner, name, refusal(label, instead)] as const);
+  replaced = replaceGlobals([...refusals, [globalThis, "Date", dateWithoutNow(Date)]]);
 }
 
 /** Reverses one {@link raiseGuard}. */
 export function lowerGuard(): void {
   if (--depth > 0) return;
-  for (const undo of restore.reverse()) undo();
-  restore = [];
+  replaced?.[Symbol.dispose]();
+  replaced = null;
 }
 
 /**

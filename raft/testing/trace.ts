@@ -6,20 +6,20 @@
  */
 import { checks } from "./checks.ts";
 
+const maxLines = 100_000;
+
 /** A hash of all events, and optionally a readable record. */
 export class Trace {
   #low = 0x9e3779b9;
   #high = 0x85ebca6b;
   readonly #lines: string[] | null;
-  readonly #maxLines: number;
   readonly #float = new Float64Array(1);
   readonly #words = new Uint32Array(this.#float.buffer);
 
-  /** Creates an empty trace. If `record` is true, the trace keeps at least the last `maxLines` lines. */
-  constructor(options: { readonly record?: boolean; readonly maxLines?: number } = {}) {
+  /** Creates an empty trace. If `record` is true, the trace keeps at least the last 100,000 lines. */
+  constructor(options: { readonly record?: boolean } = {}) {
     checks.trace.assert("new Trace()", options);
     this.#lines = options.record === true ? [] : null;
-    this.#maxLines = options.maxLines ?? 100_000;
   }
 
   /** Whether lines are recorded. Check this first to avoid formatting a line that would be discarded. */
@@ -42,7 +42,7 @@ export class Trace {
     if (this.#lines === null) return;
     this.#lines.push(`${timeMs.toFixed(3).padStart(12)} ${text}`);
     // Dropping half of the lines at once keeps the amortized cost per line constant.
-    if (this.#lines.length > 2 * this.#maxLines) this.#lines.splice(0, this.#lines.length - this.#maxLines);
+    if (this.#lines.length > 2 * maxLines) this.#lines.splice(0, this.#lines.length - maxLines);
   }
 
   /** Adds a 32-bit number to the hash. */

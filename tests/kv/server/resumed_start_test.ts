@@ -11,6 +11,7 @@ import { dataDir, KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { setThresholds } from "../../support/thresholds.ts";
 import { inWorld, numberOf } from "../shards/in_world.ts";
+import { flipBit } from "../../support/simulated_disks.ts";
 
 const writes = 40;
 
@@ -227,7 +228,7 @@ slow(test)("a member repairs its log from the others, not from a wrong spare", {
   await cluster.stop("n1");
   const place = entryPlaces(diskOf(cluster).image(dataDir)).get(writes / 2);
   assert(place !== undefined);
-  diskOf(cluster).flipBit(dataDir, place.file, place.offset, 1);
+  flipBit(diskOf(cluster), dataDir, place.file, place.offset, 1);
   await restartWithWrongSpare(cluster);
   assert(events.some(({ message }) => message.includes("repaired with copies")));
 });

@@ -5,6 +5,7 @@ import { BackupError, restoreBackup, salvageDataDirectory, StorageError } from "
 import { snapshotLine, testLayer, testLayers } from "../../support/layers.ts";
 import { slow } from "../../support/slow.ts";
 import { crashesAt, Database, fetchBackup } from "./support.ts";
+import { flipBit } from "../../support/simulated_disks.ts";
 
 const alone = { size: 1 };
 const lines = ["a", snapshotLine];
@@ -68,7 +69,7 @@ testLayers("a node whose log is lost advises the import of its state", alone, as
   cluster.kill("n1");
   const { disk } = simulation.process("n1");
   const segment = disk.list("/data").find((name) => name.startsWith("wal-"));
-  disk.flipBit("/data", segment, new TextDecoder("latin1").decode(disk.bytes("/data", segment)).indexOf("first"), 1);
+  flipBit(disk, "/data", segment, new TextDecoder("latin1").decode(disk.bytes("/data", segment)).indexOf("first"), 1);
   const refusal = await assertRejects(() => database.start(cluster, "n1"), StorageError);
   assertMatch(refusal.message, /`importState` with `replacesCluster`.*disk recover/);
   const salvage = () => salvageDataDirectory("/data", freshNode(cluster, "/data").platform);

@@ -6,6 +6,7 @@ import { spareNames } from "../../../raft/storage/spare_snapshot.ts";
 import { DiskFullError } from "../../../raft/storage/storage.ts";
 import { type SimulatedDisk, Simulation } from "../../../raft/testing/mod.ts";
 import { batch, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";
+import { flipBit } from "../../support/simulated_disks.ts";
 
 interface Context {
   readonly disk: SimulatedDisk;
@@ -51,7 +52,7 @@ const harms: Record<string, (context: Context) => unknown> = {
     return storage.checkFiles?.();
   },
   "the log was unreadable": ({ disk, storage }) => {
-    disk.flipBit(dataDir, fileOf(disk, ".log"), 400, 1);
+    flipBit(disk, dataDir, fileOf(disk, ".log"), 400, 1);
     return storage.readEntries(6, { index: 20, term: 1 });
   },
   "the snapshot was unreadable": ({ disk, storage }) => {

@@ -23,6 +23,7 @@ import type { Recovery } from "./recovery.ts";
 import { momentOf } from "./step_crashes.ts";
 import { clockRatio } from "../plans/swarm_plan.ts";
 import { releases } from "./upgrades.ts";
+import { pauseMs } from "../../support/seeded_random.ts";
 
 interface Action {
   readonly ratePerMinute: number;
@@ -99,7 +100,7 @@ export class Nemesis implements Recovery {
   #repeat(action: Action): void {
     const { simulation, random } = this.#context;
     const era = this.#era;
-    simulation.scheduler.after(random.pauseMs(action.ratePerMinute), () => {
+    simulation.scheduler.after(pauseMs(random, action.ratePerMinute), () => {
       if (!this.#isActive || era !== this.#era) return;
       action.run();
       this.#repeat(action);

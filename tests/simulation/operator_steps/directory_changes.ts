@@ -11,6 +11,7 @@ import { importState } from "./layers.ts";
 import { dataDir, type Machine, type Settings, textOf } from "./machine.ts";
 import type { Change } from "./sequences.ts";
 import { wordPattern } from "./writes.ts";
+import { flipBit } from "../../support/simulated_disks.ts";
 
 /** No node ever runs here. */
 const unusedAddress = "127.0.0.1:7011";
@@ -88,5 +89,5 @@ function damage(machine: Machine): void {
   const inLog = places.filter(({ name }) => name.startsWith("wal-"));
   const choices = inLog.length > 0 ? inLog : places;
   const place = choices[Math.floor(choices.length / 2)];
-  if (place !== undefined) machine.process.disk.flipBit(dataDir, place.name, place.index, 0);
+  if (place !== undefined) flipBit(machine.process.disk, dataDir, place.name, place.index, 0);
 }

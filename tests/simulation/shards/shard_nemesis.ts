@@ -9,6 +9,7 @@ import { groupReadSituations } from "./group_reads.ts";
 import type { Counted } from "../reports/summary.ts";
 import type { ShardPlan } from "./shard_plan.ts";
 import type { ShardedWorld } from "../../support/sharded_world.ts";
+import { pauseMs } from "../../support/seeded_random.ts";
 
 /** The counters of a sharded run. */
 export const shardCounted: Counted = {
@@ -98,7 +99,7 @@ export class ShardNemesis {
 
   #repeat(ratePerMinute: number, action: () => void): void {
     if (ratePerMinute === 0) return;
-    this.#simulation.scheduler.after(this.#random.pauseMs(ratePerMinute), () => {
+    this.#simulation.scheduler.after(pauseMs(this.#random, ratePerMinute), () => {
       if (!this.#isActive) return;
       action();
       this.#repeat(ratePerMinute, action);

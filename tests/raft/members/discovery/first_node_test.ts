@@ -20,6 +20,7 @@ import { type DirectoryImage, Simulation } from "../../../../raft/testing/mod.ts
 import { dataDir, KvCluster } from "../../../support/simulated_cluster.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { slow } from "../../../support/slow.ts";
+import { flipBit } from "../../../support/simulated_disks.ts";
 
 const others = ["n2", "n3"];
 
@@ -215,7 +216,7 @@ test("it asks the others before it drops a last write that it may have acknowled
   world.kill("n1");
   const { file, offset } = [...entryPlaces(world.image()).values()].at(-1)!;
   disk.overwrite(dataDir, syncMarkerName, marker);
-  disk.flipBit(dataDir, file, offset, 0);
+  flipBit(disk, dataDir, file, offset, 0);
   await world.startSingle();
   assertMatch(world.messages("damageFound").join(), /perhaps the last write.*repaired with copies/);
   assertMatch(world.messages("damageFound")[0] ?? "", /Asking n2, n3$/);

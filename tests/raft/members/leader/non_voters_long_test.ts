@@ -11,6 +11,7 @@ import { maxListedNonVoters } from "../../../../raft/wire/limits.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { type NonVoterWorld, testWorld as test } from "../../../support/non_voter_world.ts";
+import { flipBit } from "../../../support/simulated_disks.ts";
 
 const four = ["r1", "r2", "r3", "r4"];
 
@@ -74,7 +75,7 @@ test("a voter with an uncertain last write does not wait for dead ones", {}, asy
   world.kill(victim);
   const { file, offset } = [...entryPlaces(disk.image(dataDir)).values()].at(-1)!;
   disk.overwrite(dataDir, syncMarkerName, marker);
-  disk.flipBit(dataDir, file, offset, 0);
+  flipBit(disk, dataDir, file, offset, 0);
   const events: string[] = [];
   const tookMs = await timeOf(world, () => world.start(victim, { onEvent: ({ message }) => events.push(message) }));
   assertStringIncludes(events.join("\n"), "perhaps the last write");

@@ -7,6 +7,7 @@ import { dataDir } from "../../../support/simulated_cluster.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
 import { Database } from "../../backup/support.ts";
 import { slow } from "../../../support/slow.ts";
+import { flipBit } from "../../../support/simulated_disks.ts";
 
 const alone = { size: 1 };
 const lines = Array.from({ length: 40 }, (_, at) => `line ${at}`);
@@ -25,7 +26,7 @@ function flipEntry({ simulation }: LayerContext, id = "n1"): void {
   const { disk } = simulation.process(id);
   const place = entryPlaces(disk.image(dataDir)).get(10);
   assert(place !== undefined);
-  disk.flipBit(dataDir, place.file, place.offset, 1);
+  flipBit(disk, dataDir, place.file, place.offset, 1);
 }
 
 function failReads({ simulation }: LayerContext, name: string, times = Infinity): void {
@@ -41,7 +42,7 @@ async function takeSnapshot({ cluster, simulation }: LayerContext): Promise<stri
 async function flipSnapshot(context: LayerContext): Promise<void> {
   const name = await takeSnapshot(context);
   const { disk } = context.simulation.process("n1");
-  disk.flipBit(dataDir, name, disk.bytes(dataDir, name).length - 100, 1);
+  flipBit(disk, dataDir, name, disk.bytes(dataDir, name).length - 100, 1);
 }
 
 const faults: Record<string, (context: LayerContext) => void | Promise<void>> = {

@@ -10,6 +10,7 @@ import { startNode } from "../../core/single.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";
 import { contextWith } from "../support/context.ts";
 import { cacheBudget } from "../../../../raft/common/platform/memory_limit.ts";
+import { flipBit } from "../../../support/simulated_disks.ts";
 
 const lines = Array.from({ length: 20 }, (_, at) => `line ${at}`);
 
@@ -39,7 +40,7 @@ function damageEntry({ simulation }: LayerContext, id: string): void {
   const { disk } = simulation.process(id);
   const place = entryPlaces(disk.image(dataDir)).get(10);
   assert(place !== undefined);
-  disk.flipBit(dataDir, place.file, place.offset, 1);
+  flipBit(disk, dataDir, place.file, place.offset, 1);
 }
 
 testEvicted("a restart loads no entry of a long log, and replay and catch-up read it from disk", async (context) => {

@@ -8,6 +8,7 @@ import { KvServer } from "../../../../mod.ts";
 import { sleep } from "../../../../raft/common/ports/clock.ts";
 import { salvageDataDirectory, StorageError } from "../../../../raft/mod.ts";
 import { type DirectoryImage, SeededRandom, Simulation } from "../../../../raft/testing/mod.ts";
+import { flipBit } from "../../../support/simulated_disks.ts";
 
 const dataDir = "/data";
 const keysPerRound = 10;
@@ -52,7 +53,7 @@ export async function sweepDamage(sweep: Sweep): Promise<SweepResult> {
     while (flips.length < sweep.flips) {
       const { file, offset } = randomPlace(files, random);
       store.disk.restore(dataDir, files);
-      store.disk.flipBit(dataDir, file, offset, offset % 8);
+      flipBit(store.disk, dataDir, file, offset, offset % 8);
       flips.push({ file, ...await store.recover() });
     }
     const savedIndex = Math.max(...[...files.keys()].map((name) => Number(/^snapshot-(\d+)/.exec(name)?.[1] ?? 0)));
