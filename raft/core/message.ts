@@ -8,16 +8,7 @@
  *
  * @module
  */
-import type {
-  Configuration,
-  ConfigurationEntry,
-  Entry,
-  EntryId,
-  LogIndex,
-  NodeId,
-  SnapshotMeta,
-  Term,
-} from "./types.ts";
+import type { ConfigurationEntry, Entry, EntryId, LogIndex, NodeId, SnapshotMeta, Term } from "./types.ts";
 
 /** Fields of every message. */
 export interface MessageHeader {
@@ -293,6 +284,3 @@ export type ProposalOutcome = EntryId | RefusalReason;
 
 /** Why a proposal was refused; in each case nothing was appended. */
 export type RefusalReason = "notLeader" | "transferringLeadership" | "overloaded" | "configurationChangeInProgress";
-
-/** Re-exported for the codecs, which need all types of a message's fields. */
-export type { Configuration };

@@ -6,7 +6,8 @@
 import type { LogIndex } from "../core/types.ts";
 import type { FileSystem } from "../common/ports/file_system.ts";
 import { hasPreamble, magics, preambleBytes, readRecord, recordTypes } from "./record.ts";
-import { readSegmentHeader, type SegmentInfo, segmentName } from "./wal.ts";
+import { readSegmentHeader, type SegmentInfo } from "./wal.ts";
+import { segmentName } from "./file_names.ts";
 
 /** A segment without entries after the snapshot. */
 export interface CoveredSegment extends SegmentInfo {

@@ -9,30 +9,32 @@ import { CborReader } from "../common/encoding/cbor_reader.ts";
 import { CborError } from "../common/encoding/cbor_value.ts";
 import { readEntry } from "../common/encoding/entry_codec.ts";
 import { shellWord } from "../common/errors/advice.ts";
-import { type FileSystem, StorageError } from "../common/ports/file_system.ts";
+import { type DamagedPlace, type FileSystem, StorageError } from "../common/ports/file_system.ts";
 import { messageOf } from "../common/errors/errors.ts";
 import { type DamagedLog, describeMissing, missingEntries, readDamagedLog } from "./damaged_log.ts";
-import { configurationOf, isSetAside, lastEntryOf, readDirectory, restoringName } from "./directory.ts";
-import { parseSpareName } from "./file_names.ts";
+import { configurationOf, isSetAside, lastEntryOf, readDirectory } from "./directory.ts";
+import {
+  metaName,
+  parseSnapshotName,
+  parseSpareName,
+  restoringName,
+  segmentName,
+  segmentNumbers,
+  syncMarkerName,
+} from "./file_names.ts";
 import type { TermRun } from "./known_log.ts";
-import { type Meta, metaName, readMeta } from "./meta.ts";
+import { type Meta, readMeta } from "./meta.ts";
 import { recordTypes, type StoredRecord } from "./record.ts";
 import { type ScannedBatch, SegmentScan } from "./segment_scan.ts";
-import { parseSnapshotName, SnapshotFile } from "./snapshot_file.ts";
+import { SnapshotFile } from "./snapshot_file.ts";
 import { snapshotNames } from "./snapshot_store.ts";
 import { spareNames } from "./spare_snapshot.ts";
-import { readSyncMarker, syncMarkerName } from "./sync_marker.ts";
-import { readHardState, readSegment, readSegmentHeader, segmentName, segmentNumbers } from "./wal.ts";
+import { readSyncMarker } from "./sync_marker.ts";
+import { readHardState, readSegment, readSegmentHeader } from "./wal.ts";
 import type { TornTail } from "./wal_recovery.ts";
 
 /** A problem in a directory. */
-export interface DirectoryProblem {
-  /** The file. */
-  readonly file: string;
-  /** The byte offset in the file at which the problem starts. */
-  readonly offset: number;
-  /** What is wrong. */
-  readonly found: string;
+export interface DirectoryProblem extends DamagedPlace {
   /** How to fix it. */
   readonly remedy: string;
 }
@@ -76,15 +78,9 @@ export interface SnapshotReport {
 }
 
 /** How the node can repair a damaged directory on its next start. */
-export interface RepairReport {
+export interface RepairReport extends Pick<DamagedLog, "last" | "hardState" | "isTailUncertain"> {
   /** The entries that other members must supply, as inclusive ranges. Empty if all entries are readable. */
   readonly missing: readonly (readonly [LogIndex, LogIndex])[];
-  /** The id of the log's last entry. The entry itself may be missing. */
-  readonly last: EntryId;
-  /** The term and vote that are known for certain. */
-  readonly hardState: HardState;
-  /** Whether the log may have held acknowledged entries after `last`. See {@link DamagedLog.isTailUncertain}. */
-  readonly isTailUncertain: boolean;
 }
 
 /** Report on a directory. */
@@ -322,7 +318,7 @@ class Examination {
     }
   }
 
-  #add(place: { readonly file: string; readonly offset: number; readonly found: string }): void {
+  #add(place: DamagedPlace): void {
     const { file, offset, found } = place;
     if (this.#problems.some((known) => known.file === file && known.offset === offset && known.found === found)) return;
     this.#problems.push({ file, offset, found });

@@ -22,7 +22,7 @@ import { isMediumError, skippingBadSectors } from "./bad_sectors.ts";
 import { type LogRemains, readRemains } from "./damaged_log.ts";
 import { latestConfiguration, readDirectory } from "./directory.ts";
 import { metaName, parseSnapshotName, restoringName, segmentNumbers } from "./file_names.ts";
-import { type Meta, readMeta } from "./meta.ts";
+import { blankMeta, type Meta, readMeta } from "./meta.ts";
 import { preambleBytes, readRecord, recordTypes } from "./record.ts";
 import type { SnapshotFile } from "./snapshot_file.ts";
 import { openSnapshots } from "./snapshot_store.ts";
@@ -191,19 +191,6 @@ async function ownerOfLog(fileSystem: FileSystem, names: readonly string[]): Pro
   const [owner] = owners;
   if (owner !== undefined && owners.size === 1) return owner;
   throw noStateError(fileSystem.directory, "its meta file is lost, and its log does not name exactly one owner");
-}
-
-function blankMeta(memberId: NodeId): Meta {
-  return {
-    memberId,
-    clusterName: "",
-    clusterId: "",
-    promised: null,
-    draft: null,
-    firstEntry: null,
-    origin: null,
-    successorId: "",
-  };
 }
 
 function noStateError(directory: string, reason: string): StorageError {

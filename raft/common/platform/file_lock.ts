@@ -5,7 +5,7 @@
  */
 import * as fs from "node:fs";
 import process from "node:process";
-import type { DirectoryLock } from "../ports/file_system.ts";
+import { type DirectoryLock, heldUntilDisposed } from "../ports/file_system.ts";
 import { nodeChildProcess } from "./builtins.ts";
 import { isHeld, subprocessesShareLocks } from "./operating_system.ts";
 
@@ -122,17 +122,6 @@ function flock(file: number, mode: "-s" | "-x"): Promise<boolean> {
       );
     });
   });
-}
-
-/** Returns a lock that calls `release` when it is first disposed of. */
-export function heldUntilDisposed(release: () => void): DirectoryLock {
-  let isLocked = true;
-  return {
-    [Symbol.dispose](): void {
-      if (isLocked) release();
-      isLocked = false;
-    },
-  };
 }
 
 /** Says who holds a lock file, and what to do about it. */

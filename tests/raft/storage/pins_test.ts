@@ -8,7 +8,7 @@ import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { noEviction } from "../../../raft/storage/log_image.ts";
 import { readMeta } from "../../../raft/storage/meta.ts";
 import { snapshotNames } from "../../../raft/storage/snapshot_store.ts";
-import { segmentName, segmentNumbers } from "../../../raft/storage/wal.ts";
+import { segmentName, segmentNumbers } from "../../../raft/storage/file_names.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { batch, command, commands, inChunks, owner, pattern, snapshotAt } from "./samples.ts";

@@ -6,7 +6,7 @@ import { FileStorage } from "../../../raft/storage/file_storage.ts";
 import { defersOldFiles } from "../../../raft/storage/quick_start.ts";
 import { recordHeaderBytes } from "../../../raft/storage/record.ts";
 import { SegmentScan } from "../../../raft/storage/segment_scan.ts";
-import { segmentName } from "../../../raft/storage/wal.ts";
+import { segmentName } from "../../../raft/storage/file_names.ts";
 import { seededRandom } from "../../support/seeded_random.ts";
 import { CrashFileSystem } from "./crash_file_system.ts";
 import { allEntries, openQuickly, saveSpare } from "./quick_open.ts";

@@ -12,7 +12,7 @@ import { hasQuorum } from "../../../raft/core/configuration.ts";
 import { type Configuration, nameOf } from "../../../raft/core/types.ts";
 import type { MemberAction, MemberChange } from "../../../raft/members/shared/protocol.ts";
 import { StorageError } from "../../../raft/common/ports/file_system.ts";
-import { metaName } from "../../../raft/storage/meta.ts";
+import { metaName } from "../../../raft/storage/file_names.ts";
 import type { DirectoryImage, SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { believedConfigurations } from "./believed_configurations.ts";
 import type { SwarmCluster } from "../world/cluster.ts";

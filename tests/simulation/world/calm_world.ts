@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { segmentNumbers } from "../../../raft/storage/wal.ts";
+import { segmentNumbers } from "../../../raft/storage/file_names.ts";
 import { SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { SwarmCluster } from "./cluster.ts";
 import { Counters } from "../reports/counters.ts";

@@ -7,8 +7,7 @@
 import { KvServer } from "../../../kv/kv_server.ts";
 import { nameOf, type NodeId } from "../../../raft/core/types.ts";
 import { isSetAside } from "../../../raft/storage/directory.ts";
-import { metaName } from "../../../raft/storage/meta.ts";
-import { segmentNumbers } from "../../../raft/storage/wal.ts";
+import { metaName, segmentNumbers } from "../../../raft/storage/file_names.ts";
 import type {
   CrashPolicy,
   DirectoryImage,

@@ -6,7 +6,7 @@ import { adoptDataDirectory, recoverDataDirectory } from "../../../../raft/rsm/a
 import { currentVersion } from "../../../../raft/core/version.ts";
 import { openSnapshot } from "../../../../raft/common/encoding/snapshot_header.ts";
 import { fetchView } from "../../../../raft/rsm/service/client/view_fetch.ts";
-import { syncMarkerName } from "../../../../raft/storage/sync_marker.ts";
+import { syncMarkerName } from "../../../../raft/storage/file_names.ts";
 import { maxListedNonVoters } from "../../../../raft/wire/limits.ts";
 import { dataDir } from "../../../support/simulated_cluster.ts";
 import { entryPlaces } from "../../../support/entry_damage.ts";

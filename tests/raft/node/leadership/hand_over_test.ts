@@ -12,7 +12,7 @@ import { contextWith } from "../support/context.ts";
 
 Deno.test("an offer transfers leadership to the first candidate; only one offer is in flight at a time", async () => {
   const events: RaftEvent[] = [];
-  const handOver = new HandOver(contextWith({ enqueue: (event) => events.push(event) }), undefined, () => true);
+  const handOver = new HandOver(contextWith({ enqueue: (event) => events.push(event) }), () => true);
   handOver.offerTo([]);
   handOver.offerTo(["n2", "n3"]);
   handOver.offerTo(["n3"]);
@@ -29,7 +29,7 @@ Deno.test("a leader that stops awaits a transfer in progress, unless its target 
     const progress = [{ id: "n2", matchIndex: 1, silentTicks: 0 }];
     const status = { transferTarget, progress, configuration: { voters: ["n1", "n2", "n3"] } };
     const raft = { role: "leader", status: () => status } as unknown as Raft;
-    const handOver = new HandOver(contextWith({ raft, enqueue: (event) => events.push(event) }), undefined, () => true);
+    const handOver = new HandOver(contextWith({ raft, enqueue: (event) => events.push(event) }), () => true);
     for (const id of exited) handOver.peerExited(id);
     const ended = handOver.run();
     handOver.endWait();
