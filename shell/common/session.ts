@@ -4,7 +4,6 @@
  *
  * @module
  */
-import type { Consistency, ReadResult, Value } from "../../mod.ts";
 import {
   Clerk,
   ClerkError,
@@ -33,46 +32,21 @@ import { palette, renderDuration, type ServerReport } from "./render.ts";
 import type { ClusterTarget, LocalNodes } from "./target.ts";
 import { describeWaiting, WaitingNotice } from "./waiting.ts";
 
-/** Options of a call on a {@link Store}. */
+/** The options that {@link call} adds to a call of the Clerk. */
 export interface CallOptions {
   /** Cancels the call when aborted. */
   readonly signal?: AbortSignal;
 }
 
-/**
- * The part of a Clerk (Balsa's client) that `get`, `put` and `append` use. The interface is small so that tests can
- * fake it.
- */
-export interface Store {
-  /** Returns the value and the version of `key`. A missing key has the value "" and the version 0. */
-  get(key: string, options?: CallOptions & { readonly consistency?: Consistency }): Promise<ReadResult>;
-  /** Sets the value of `key`. */
-  put(
-    key: string,
-    value: Value,
-    options?: CallOptions & { readonly lease?: number; readonly ttlMs?: number },
-  ): Promise<unknown>;
-  /** Appends to the value of `key`. */
-  append(key: string, value: Value, options?: CallOptions): Promise<unknown>;
-}
-
-/** The part of a `MembersClient` that commands use. The type is small so that tests can fake it. */
-export type MemberCalls = Pick<
-  MembersClient,
-  "list" | "add" | "promote" | "remove" | "move" | "lead" | "upgradeStatus" | "finishUpgrade"
->;
-
-/** Options for one call to a {@link MemberCalls} method: its timeout, abort signal and progress callbacks. */
+/** Options for one call to a `MembersClient` method: its timeout, abort signal and progress callbacks. */
 export type MemberCallOptions = Omit<MembersClientOptions, "network" | "clock" | "clusterName">;
 
-/** The part of a `TokensClient` that commands use. The type is small so that tests can fake it. */
+/** The calls that a `TokensClient` and a `ShardTokens` share. */
 export type TokenCalls = Pick<TokensClient, "add" | "remove" | "list" | typeof Symbol.asyncDispose>;
 
 /** A running shell. */
 export interface ShellContext {
   /** The cluster's keys and values. */
-  readonly store: Store;
-  /** The cluster's Clerk, for the key operations that {@link store} does not offer. */
   readonly clerk: Clerk | ShardClerk;
   /** Whether the store is sharded. */
   readonly isSharded: boolean;
@@ -85,7 +59,7 @@ export interface ShellContext {
   /** Whether a child process may read standard input; false while the shell reads commands from it. */
   readonly stdinIsFree: boolean;
   /** Creates a membership client for one call. */
-  readonly members: (options: MemberCallOptions) => MemberCalls;
+  readonly members: (options: MemberCallOptions) => MembersClient;
   /** Creates an access token client for one call. */
   readonly tokens: () => TokenCalls;
   /**
@@ -158,11 +132,6 @@ export async function withShell<T>(target: ClusterTarget, body: (context: ShellC
     ? new ShardClerk(target.servers, options)
     : new Clerk(target.servers, { ...options, clusterName });
   const context: ShellContext = {
-    store: {
-      get: (key, options) => clerk.getWithVersion(key, options),
-      put: (key, value, options) => clerk.put(key, value, options),
-      append: (key, value, options) => clerk.append(key, value, options),
-    },
     clerk,
     isSharded: target.isSharded === true,
     localNodes: target.localNodes,

@@ -4,10 +4,10 @@
  * @module
  */
 import { Clerk, type ReadResult, ShardClerk, type Value } from "../../kv/mod.ts";
-import { type MemberList, realPlatform, TokensClient, type UpgradeStatus } from "../../raft/mod.ts";
+import { type MemberList, type MembersClient, realPlatform, TokensClient, type UpgradeStatus } from "../../raft/mod.ts";
 import type { Output } from "../../shell/common/output.ts";
 import type { ReachableServer, ServerReport } from "../../shell/common/render.ts";
-import type { CallOptions, MemberCallOptions, MemberCalls, ShellContext, Store } from "../../shell/common/session.ts";
+import type { CallOptions, MemberCallOptions, ShellContext } from "../../shell/common/session.ts";
 import { WaitingNotice } from "../../shell/common/waiting.ts";
 
 /** An output that records everything written to it. */
@@ -45,10 +45,10 @@ export class RecordedOutput implements Output {
 }
 
 /** An in-memory store. A call on the key "stuck" hangs until it is aborted, and a call on the key "broken" fails. */
-export class FakeStore implements Store {
+export class FakeStore {
   readonly values = new Map<string, string>();
 
-  async get(...[key, options]: Parameters<Store["get"]>): Promise<ReadResult> {
+  async get(key: string, options?: CallOptions): Promise<ReadResult> {
     await this.#injectFault(key, options);
     const value = this.values.get(key);
     return { value: value ?? "", version: value === undefined ? 0 : 1 };
@@ -79,15 +79,15 @@ export class FakeStore implements Store {
  * A fake members client whose cluster has a leader and an unreachable voter. The client records the requested changes
  * in order.
  */
-export class FakeMembers implements MemberCalls {
+export class FakeMembers {
   readonly asked: string[] = [];
   /** The options of each call. */
   readonly options: MemberCallOptions[] = [];
 
   /** Implements `ShellContext.members`. */
-  open(options: MemberCallOptions): MemberCalls {
+  open(options: MemberCallOptions): MembersClient {
     this.options.push(options);
-    return this;
+    return this as unknown as MembersClient;
   }
 
   list(): Promise<MemberList> {
@@ -194,7 +194,17 @@ export const someReports: readonly ServerReport[] = [
   { kind: "down", address: "127.0.0.1:7002", reason: "connection refused" },
 ];
 
-/** Creates a shell context that uses a {@link FakeStore}. */
+/** Returns a Clerk whose `get`, `put` and `append` use `store`. It connects lazily, so these need no server. */
+function clerkOf(store: FakeStore): Clerk {
+  return Object.assign(new Clerk(["127.0.0.1:1"]), {
+    // Tests replace `store.get` later.
+    getWithVersion: (key: string, options?: CallOptions) => store.get(key, options),
+    put: store.put.bind(store),
+    append: store.append.bind(store),
+  });
+}
+
+/** Creates a shell context that uses `clerk`, or else a {@link FakeStore}. */
 export function fakeContext(
   options: {
     readonly isTerminal?: boolean;
@@ -207,9 +217,7 @@ export function fakeContext(
   const members = new FakeMembers();
   const store = new FakeStore();
   const context: ShellContext = {
-    store,
-    // The default Clerk connects lazily; tests that need a Clerk pass their own.
-    clerk: options.clerk ?? new Clerk(["127.0.0.1:1"]),
+    clerk: options.clerk ?? clerkOf(store),
     isSharded: options.clerk instanceof ShardClerk,
     stdinIsFree: false,
     members: (calls) => members.open(calls),

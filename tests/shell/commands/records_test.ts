@@ -10,8 +10,7 @@ Deno.test("get, put and watch work on records, and an edit is indexed", async ()
   await using clerk = server.clerk();
   const run = async (line: string): Promise<string[]> => {
     const { context, output } = fakeContext({ clerk });
-    const store = { ...context.store, get: clerk.getWithVersion.bind(clerk), put: clerk.put.bind(clerk) };
-    await new LineRunner({ ...context, store }).run(line);
+    await new LineRunner(context).run(line);
     return [...output.results, ...output.raws].map((text) => String(text).trim());
   };
   const users = collection(clerk, "app/users", { indexes: { byTeam: ["team"] } });
