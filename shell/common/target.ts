@@ -105,6 +105,15 @@ export const targetOptions: readonly Option[] = [
   timeoutOption,
 ];
 
+/** Describes a flag that lists the servers of a sharded store's controller. */
+export const controllersText = "Addresses of the controller's servers: HOST:PORT,HOST:PORT,…";
+
+/** The `--servers` option of the `shards` commands. */
+export const controllerOption: Option = [
+  "--servers <addresses:string>",
+  `${controllersText}; ${localShards} by default`,
+];
+
 /** The `--data` option of the commands that can open a store themselves; see `cli/open_target.ts`. */
 export const dataOption: Option = [
   "--data <directory:file>",

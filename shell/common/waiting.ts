@@ -5,9 +5,9 @@
  *
  * @module
  */
-import type { ClientWaiting } from "../../kv/internal.ts";
+import type { ClientWaiting, GroupWait } from "../../kv/internal.ts";
 import type { Output } from "./output.ts";
-import { clip, findLeader, palette, type ReachableServer, type ServerReport } from "./render.ts";
+import { clip, findLeader, palette, type ReachableServer, type ServerReport, waitingText } from "./render.ts";
 
 /** The reason why a call is waiting. */
 interface WaitCause {
@@ -85,6 +85,14 @@ export function describeReason({ reason, server, detail }: ClientWaiting): strin
     case "unavailable":
       return `Waiting: ${server} cannot serve the call now${more}`;
   }
+}
+
+/** Describes the wait for shards that are moving. */
+export function describeTransfers(waits: readonly GroupWait[]): WaitCause {
+  // A terminal shows every progress update, but a file or a pipe gets a new line only when `kind` changes. `kind`
+  // omits the byte counts, because they change with every update.
+  const kind = waits.map((wait) => `${wait.group} ${wait.for} ${wait.reason}`).join();
+  return { kind, text: waitingText(waits).replaceAll("\n", "; ") };
 }
 
 /** The notice about a waiting call. */
