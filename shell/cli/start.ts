@@ -13,7 +13,8 @@ import { runBatch } from "../repl/line_runner.ts";
 import { LocalCluster } from "../process/local_cluster.ts";
 import type { Output } from "../common/output.ts";
 import { palette } from "../common/render.ts";
-import { Announcer, History, historyFile, type ReplEvents, runRepl } from "../repl/repl.ts";
+import { History, historyFile } from "../repl/history.ts";
+import { type Announcer, type ReplEvents, runRepl } from "../repl/repl.ts";
 import { onTermination, Termination } from "../process/signals.ts";
 import { withShell } from "../common/session.ts";
 import {
@@ -37,7 +38,7 @@ export const startCommand: Command<Output> = {
   ],
   async run(output, flags) {
     const dataDir = flags.directory("data");
-    const announcer = new Announcer((text) => output.note(text));
+    const announcer: Announcer = { announce: (text) => output.note(text) };
     // `readIdentity()` refuses an access token if it would be sent to another machine without TLS. All nodes run on
     // this machine, so there are no server addresses to check, and the list is empty.
     const { tls, token } = readIdentity(flags, []);
@@ -115,7 +116,7 @@ export async function runShell(target: ClusterTarget, events: ReplEvents | null 
     if (events !== null) return await runRepl(context, history, events);
     // The prompt must close before the process exits, to restore the terminal mode.
     using termination = new Termination();
-    const announcer = new Announcer((text) => target.output.note(text));
+    const announcer: Announcer = { announce: (text) => target.output.note(text) };
     return await runRepl(context, history, { leave: termination.signal, announcer }) || termination.exitCode;
   });
 }

@@ -12,26 +12,20 @@ import { choosePorts } from "../process/local_cluster.ts";
  * proxy holds the bytes back until the link is restored.
  */
 export class LinkProxy implements Disposable {
-  readonly #listener: Deno.TcpListener;
+  readonly #listener = Deno.listen({ hostname: "127.0.0.1", port: 0 });
   readonly #connections = new Set<Deno.Conn>();
   /** Resolves when the link is not cut. */
   #open: Promise<void> = Promise.resolve();
   #reopen: (() => void) | null = null;
 
-  private constructor(listener: Deno.TcpListener) {
-    this.#listener = listener;
+  /** Starts a proxy on a free port, which forwards to `targetPort`. */
+  constructor(targetPort: number) {
+    void this.#accept(targetPort);
   }
 
   /** The address to dial. */
   get address(): string {
     return `127.0.0.1:${this.#listener.addr.port}`;
-  }
-
-  /** Starts a proxy on a free port. `target` is called for each connection, and returns the port to forward to. */
-  static listen(target: () => number): LinkProxy {
-    const proxy = new LinkProxy(Deno.listen({ hostname: "127.0.0.1", port: 0 }));
-    void proxy.#accept(target);
-    return proxy;
   }
 
   /** Cuts the link in both directions. Does nothing if the link is already cut. */
@@ -55,9 +49,9 @@ export class LinkProxy implements Disposable {
     this.restore();
   }
 
-  async #accept(target: () => number): Promise<void> {
+  async #accept(targetPort: number): Promise<void> {
     try {
-      for await (const near of this.#listener) void this.#serve(near, target());
+      for await (const near of this.#listener) void this.#serve(near, targetPort);
     } catch {
       // The listener was closed.
     }
@@ -136,7 +130,7 @@ export class DemoCluster implements AsyncDisposable {
     for (const id of ids) {
       const peers: Record<string, string> = { [id]: `127.0.0.1:${portOf(id)}` };
       for (const other of ids.filter((other) => other !== id)) {
-        const link = LinkProxy.listen(() => portOf(other));
+        const link = new LinkProxy(portOf(other));
         links.set(`${id}>${other}`, link);
         peers[other] = link.address;
       }

@@ -17,30 +17,13 @@ import { counted, cut, palette } from "../common/render.ts";
 import type { ShellContext } from "../common/session.ts";
 import { onOneLine } from "./tokenize.ts";
 
-export { complete } from "./completion.ts";
-export { History, historyFile, HistorySearch, maxHistoryLines } from "./history.ts";
-
 /**
  * Shows asynchronous messages, such as a notice that a node has exited. Once the prompt is open, a message appears
  * above the line being typed and leaves that line intact.
  */
-export class Announcer {
-  #show: (text: string) => void;
-
-  /** Messages are passed to `show` until {@link redirect} sets another function. */
-  constructor(show: (text: string) => void) {
-    this.#show = show;
-  }
-
-  /** Shows a message. */
-  announce(text: string): void {
-    this.#show(text);
-  }
-
-  /** Replaces the function that shows messages. */
-  redirect(show: (text: string) => void): void {
-    this.#show = show;
-  }
+export interface Announcer {
+  /** Shows a message. The prompt replaces this function when it opens. */
+  announce: (text: string) => void;
 }
 
 /** Events from outside the prompt. */
@@ -52,7 +35,7 @@ export interface ReplEvents {
 }
 
 /** Runs the prompt until the user exits. */
-export function runRepl(context: ShellContext, history: History, events: ReplEvents | null): Promise<number> {
+export function runRepl(context: ShellContext, history: History, events: ReplEvents): Promise<number> {
   return new Promise((resolve) => new Repl(context, history, () => resolve(exitOk)).start(events));
 }
 
@@ -90,9 +73,9 @@ class Repl {
     });
   }
 
-  start(events: ReplEvents | null): void {
-    events?.leave.addEventListener("abort", () => this.#editor.close(), { once: true });
-    events?.announcer.redirect((text) => this.#announce(text));
+  start(events: ReplEvents): void {
+    events.leave.addEventListener("abort", () => this.#editor.close(), { once: true });
+    events.announcer.announce = (text) => this.#announce(text);
     this.#editor.setPrompt(prompt);
     this.#editor.draw();
   }

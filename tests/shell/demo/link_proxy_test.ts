@@ -34,7 +34,7 @@ async function bounce(connection: Deno.Conn, byte: number): Promise<number | nul
 
 Deno.test("a link holds bytes back while it is cut, and delivers them when it is restored", async () => {
   const server = echo();
-  const link = LinkProxy.listen(() => server.port);
+  const link = new LinkProxy(server.port);
   const connection = await Deno.connect({ hostname: "127.0.0.1", port: Number(link.address.split(":")[1]) });
   assertEquals(await bounce(connection, 1), 1);
   link.cut();
@@ -54,7 +54,7 @@ Deno.test("a link holds bytes back while it is cut, and delivers them when it is
 
 Deno.test("a connection made while the link is cut works once the link is restored", async () => {
   const server = echo();
-  const link = LinkProxy.listen(() => server.port);
+  const link = new LinkProxy(server.port);
   link.cut();
   const connection = await Deno.connect({ hostname: "127.0.0.1", port: Number(link.address.split(":")[1]) });
   const first = bounce(connection, 1);
@@ -67,7 +67,7 @@ Deno.test("a connection made while the link is cut works once the link is restor
 
 Deno.test("disposing of a link closes its connections", async () => {
   const server = echo();
-  const link = LinkProxy.listen(() => server.port);
+  const link = new LinkProxy(server.port);
   const connection = await Deno.connect({ hostname: "127.0.0.1", port: Number(link.address.split(":")[1]) });
   assertEquals(await bounce(connection, 1), 1);
   link[Symbol.dispose]();

@@ -1,5 +1,5 @@
 import { assertEquals } from "@std/assert";
-import { History, historyFile, HistorySearch, maxHistoryLines } from "../../../shell/repl/repl.ts";
+import { History, historyFile, HistorySearch, maxHistoryLines } from "../../../shell/repl/history.ts";
 
 async function inDirectory(body: (directory: string) => void): Promise<void> {
   const directory = await Deno.makeTempDir();
