@@ -12,7 +12,7 @@ import type { RangeEntry, WatchEvent, WatchOptions } from "../../mod.ts";
 import type { WatchTarget } from "../../kv/internal.ts";
 import { UsageError } from "../common/failure.ts";
 import type { Flags } from "../common/command.ts";
-import { palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";
+import { counted, palette, renderField, renderForTerminal, renderPair, renderValue } from "../common/render.ts";
 import { requireRunningNode, type ShellCommand, type ShellContext } from "../common/session.ts";
 
 /** The `watch` command. */
@@ -123,7 +123,7 @@ function textForTerminal(context: ShellContext): (event: WatchEvent) => string[]
         return [`${colors.faint(`${event.index}`)} ${colors.strong(line(event.key))} ${cause}`];
       }
       case "snapshot": {
-        const count = `${event.entries.length} ${event.entries.length === 1 ? "key" : "keys"}`;
+        const count = counted(event.entries.length, "key");
         return [colors.faint(`${event.index} ${count}:`), ...event.entries.map((one) => `  ${entry(one)}`)];
       }
     }

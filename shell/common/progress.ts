@@ -1,5 +1,5 @@
 /**
- * The progress line of `export` and `import`, which is shown if standard error is a terminal.
+ * The progress line of `export`, `import` and `snapshot save`, which is shown if standard error is a terminal.
  *
  * @module
  */

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { eachLine } from "../../raft/internal.ts";
+import { eachLine, messageOf } from "../../raft/internal.ts";
 import { CommandFailed } from "../common/failure.ts";
 import { type PipedProcess, spawnDeno, type Variables } from "./piped_process.ts";
 
@@ -169,7 +169,8 @@ function openLog(path: string): LogFile {
   try {
     return new LogFile(Deno.openSync(path, { create: true, append: true, mode: 0o600 }));
   } catch (error) {
-    const reason = error instanceof Error ? error.message : String(error);
-    throw new CommandFailed(`Cannot write the log ${path}: ${reason}; choose a directory that can be written to`);
+    throw new CommandFailed(
+      `Cannot write the log ${path}: ${messageOf(error)}; choose a directory that can be written to`,
+    );
   }
 }

@@ -1,6 +1,6 @@
 /** Watches as server-sent events. */
 import { assert, assertEquals } from "@std/assert";
-import { stalledMs } from "../../../kv/http/watch.ts";
+import { stalledMs } from "../../../kv/http/stream.ts";
 import type { Simulation } from "../../../raft/testing/mod.ts";
 import { type ApiClient, eventsOf, type ServerEvent, withApi, withShardedApi } from "./client.ts";
 import { slow } from "../../support/slow.ts";
