@@ -108,7 +108,7 @@ interface GuardOptions {
 }
 
 /** Options of {@link Guard.start}. */
-interface StartOptions {
+export interface StartOptions {
   /** Variables that are added to the program's environment. */
   readonly env: Readonly<Record<string, string>>;
   /** Whether the program may read standard input. */

@@ -20,15 +20,11 @@
  * @module
  */
 import process from "node:process";
-import { Guard, missingError } from "./guard.ts";
+import { Guard, missingError, type StartOptions } from "./guard.ts";
 import { listen } from "./signals.ts";
 
 /** Options for running a program. */
-export interface RunOptions {
-  /** Variables that are added to the program's environment. */
-  readonly env: Readonly<Record<string, string>>;
-  /** Whether the program may read standard input. */
-  readonly stdinIsFree: boolean;
+export interface RunOptions extends StartOptions {
   /** The program gets SIGTERM when one of these abort signals fires. */
   readonly signals: readonly AbortSignal[];
   /** Limits how long the program may run; no limit by default. */

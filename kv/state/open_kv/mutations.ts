@@ -12,7 +12,7 @@ export type MutationProblem = string;
 
 /** Returns the key's value after a mutation, null if it is deleted, or the reason why the mutation is rejected. */
 export function mutate(mutation: Mutation, before: KvValue | null): KvValue | null | MutationProblem {
-  const { type, value, sumMin, sumMax, sumClamp } = mutation;
+  const { type, value } = mutation;
   if (type === mutationTypes.delete) return null;
   if (value === null || !isValid(value)) return replicatedMessages.invalidMutation;
   switch (type) {
@@ -23,7 +23,7 @@ export function mutate(mutation: Mutation, before: KvValue | null): KvValue | nu
       if (value.encoding === encodings.le64) {
         return calculate("sum", value, before, (a, b) => BigInt.asUintN(64, a + b));
       }
-      return sum(value, before, { min: sumMin, max: sumMax, isClamped: sumClamp });
+      return sum(value, before, mutation);
     case mutationTypes.min:
       return calculate("min", value, before, (a, b) => a < b ? a : b);
     case mutationTypes.max:
@@ -53,18 +53,15 @@ function calculate(
   return u64Value(result(u64Of(before), u64Of(operand)));
 }
 
-/** Limits of a sum, as numbers serialized by V8; empty for no limit. */
-interface SumLimits {
-  readonly min: Uint8Array;
-  readonly max: Uint8Array;
-  readonly isClamped: boolean;
-}
-
 /** Adds a number or bigint that V8 has serialized. */
-function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: SumLimits): KvValue | MutationProblem {
+function sum(
+  operand: KvValue,
+  before: KvValue | null,
+  { sumMin, sumMax, sumClamp }: Mutation,
+): KvValue | MutationProblem {
   const added = operand.encoding === encodings.v8 ? decodeV8Number(operand.data) : null;
-  const lowerLimit = min.length === 0 ? undefined : decodeV8Number(min);
-  const upperLimit = max.length === 0 ? undefined : decodeV8Number(max);
+  const lowerLimit = sumMin.length === 0 ? undefined : decodeV8Number(sumMin);
+  const upperLimit = sumMax.length === 0 ? undefined : decodeV8Number(sumMax);
   if (added === null || lowerLimit === null || upperLimit === null) {
     return replicatedMessages.invalidSumParameters;
   }
@@ -74,7 +71,7 @@ function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: 
   if (before === null) return v8Value(added);
   if (before.encoding === encodings.le64) {
     const isU64 = typeof added === "bigint" && BigInt.asUintN(64, added) === added;
-    if (isU64 && lowerLimit === undefined && upperLimit === undefined && !isClamped) {
+    if (isU64 && lowerLimit === undefined && upperLimit === undefined && !sumClamp) {
       return u64Value(BigInt.asUintN(64, u64Of(before) + added));
     }
     return replicatedMessages.sumTypes("KvU64", nameOf(added));
@@ -86,8 +83,8 @@ function sum(operand: KvValue, before: KvValue | null, { min, max, isClamped }: 
   const total = (old as number) + (added as number);
   const isBelow = lowerLimit !== undefined && total < lowerLimit;
   const isAbove = upperLimit !== undefined && total > upperLimit;
-  if (isBelow) return isClamped ? v8Value(lowerLimit) : replicatedMessages.sumOutOfRange;
-  if (isAbove) return isClamped ? v8Value(upperLimit) : replicatedMessages.sumOutOfRange;
+  if (isBelow) return sumClamp ? v8Value(lowerLimit) : replicatedMessages.sumOutOfRange;
+  if (isAbove) return sumClamp ? v8Value(upperLimit) : replicatedMessages.sumOutOfRange;
   return v8Value(total);
 }
 
