@@ -6,6 +6,8 @@
  */
 import type { ClusterOrigin } from "../common/encoding/origin_codec.ts";
 import type { HelloReply } from "./hello.ts";
+import type { Network } from "../common/ports/network.ts";
+import type { Clock } from "../common/ports/clock.ts";
 
 /** A server's cluster, as reported in the handshake. */
 export interface ServerCluster {
@@ -26,6 +28,16 @@ export interface CheckedDial {
    */
   readonly cluster: ClusterCheck | null;
   /** Aborts the dial, which then rejects. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What every dial of a client needs. */
+export interface DialContext {
+  readonly network: Network;
+  readonly clock: Clock;
+  /** The cluster's name; any name is accepted if omitted. */
+  readonly clusterName?: string;
+  /** Aborts the dials and their requests. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -14,7 +14,7 @@ import { CborError } from "../common/encoding/cbor.ts";
 import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
 import type { Socket } from "../common/ports/network.ts";
 import { asReleasing } from "../common/ports/releasing_socket.ts";
-import { copyOfFrame, describeFrameProblem, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
+import { copyOfFrame, FrameAssembler, frameHeaderBytes, isPing, pingFrame } from "./frame.ts";
 import { isReusable, lendCopy, maxReusedBytes } from "./frame_buffers.ts";
 import type { WireLimits } from "./limits.ts";
 
@@ -238,10 +238,10 @@ export class Connection {
     this.#receivedBytes += bytes.length;
     if (this.#unframed !== null) return this.#unframed.data(bytes);
     const problem = this.#assembler.push(bytes);
-    if (problem?.kind === "frameTooLong") {
-      this.#handler.oversized?.(Uint8Array.of(24, 16, 8, 0).map((shift) => problem.lengthBytes >>> shift));
-    }
-    if (problem !== null) this.close(`it sent ${describeFrameProblem(problem)}`);
+    if (problem === null) return;
+    const header = Uint8Array.of(24, 16, 8, 0).map((shift) => problem.lengthBytes >>> shift);
+    if (problem.lengthBytes > 0) this.#handler.oversized?.(header);
+    this.close(`it sent ${problem.description}`);
   }
 
   #receive(item: Uint8Array, isOwn: boolean): void {

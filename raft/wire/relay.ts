@@ -21,7 +21,7 @@ import { type Clock, SharedTimer, type Timer } from "../common/ports/clock.ts";
 import type { Network } from "../common/ports/network.ts";
 import { type Connection, diallerTerms } from "./connection.ts";
 import { dial } from "./dial.ts";
-import { describeFrameProblem, FrameAssembler, frameOf, isPing, pingFrame } from "./frame.ts";
+import { FrameAssembler, frameOf, isPing, pingFrame } from "./frame.ts";
 import type { Hello } from "./hello.ts";
 import type { AcceptedConnection } from "./listener.ts";
 import { encodeRelayedReply, relayedHello } from "./relay_hello.ts";
@@ -135,7 +135,7 @@ export class Relay {
     });
     return (bytes) => {
       const problem = frames.push(bytes);
-      if (problem !== null) connection.close(`it sent ${describeFrameProblem(problem)}`);
+      if (problem !== null) connection.close(`it sent ${problem.description}`);
     };
   }
 

@@ -97,9 +97,8 @@ export async function staySilent(
   const ended = new AbortController();
   const signal = anyOf(ended.signal, stop);
   const probe = async (address: string): Promise<void> => {
-    const node = await cluster.dial(address, longTimeoutFactor(cluster), signal);
-    if (!(node instanceof NodeClient)) return;
-    using _node = node;
+    using node = await cluster.connect(address, longTimeoutFactor(cluster), signal);
+    if (node === null) return;
     signal.throwIfAborted();
     signal.addEventListener("abort", () => node[Symbol.dispose]());
     await node.about();

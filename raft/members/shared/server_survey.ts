@@ -4,9 +4,7 @@
  *
  * @module
  */
-import type { Clock } from "../../common/ports/clock.ts";
-import type { Network } from "../../common/ports/network.ts";
-import { replacedMessage } from "../../wire/cluster_check.ts";
+import { type DialContext, replacedMessage } from "../../wire/cluster_check.ts";
 import { type Identify, identifyByHello } from "../../wire/cluster_survey.ts";
 import type { HelloReply } from "../../wire/hello.ts";
 import { roundTripTimeoutMs } from "../../wire/limits.ts";
@@ -45,12 +43,7 @@ export interface Failure {
 }
 
 /** The options of a {@link ServerSurvey}. */
-interface SurveyOptions {
-  readonly network: Network;
-  readonly clock: Clock;
-  /** The cluster's name; any name is accepted if omitted. */
-  readonly clusterName?: string | undefined;
-  readonly signal?: AbortSignal | undefined;
+interface SurveyOptions extends DialContext {
   /** Decides which servers count. */
   readonly intended: IntendedCluster;
 }

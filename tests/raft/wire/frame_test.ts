@@ -98,9 +98,12 @@ slow.test("frame: random frames that are split into random chunks arrive unchang
 
 Deno.test("frame: a length of 0 or above the limit is rejected", () => {
   const limit = 100;
-  const tooLong = (lengthBytes: number): FrameProblem => ({ kind: "frameTooLong", lengthBytes, limitBytes: limit });
+  const tooLong = (lengthBytes: number): FrameProblem => ({
+    description: `a frame of ${lengthBytes} bytes: ${limit} is the limit`,
+    lengthBytes,
+  });
   const cases: [length: number, problem: FrameProblem | null][] = [
-    [0, { kind: "emptyFrame" }],
+    [0, { description: "a frame of length 0", lengthBytes: 0 }],
     [1, null],
     [limit, null],
     [limit + 1, tooLong(limit + 1)],
@@ -120,7 +123,10 @@ Deno.test("frame: a length of 0 or above the limit is rejected", () => {
 
 Deno.test("frame: nothing is delivered after an invalid length", () => {
   const { assembler, items } = collect(10);
-  assertEquals(assembler.push(Uint8Array.fromHex("00000001aa0000000000000001bb")), { kind: "emptyFrame" });
+  assertEquals(assembler.push(Uint8Array.fromHex("00000001aa0000000000000001bb")), {
+    description: "a frame of length 0",
+    lengthBytes: 0,
+  });
   assembler.push(Uint8Array.fromHex("00000001cc"));
   assertEquals(items, ["aa"]);
 });

@@ -233,7 +233,7 @@ Deno.test("listener: every reply has the current cluster id, and only clients re
 
 Deno.test("listener: a member connection is closed if the node has no handler for it", async () => {
   const { greet } = await listenScripted();
-  assertEquals(greet({ role: "member" }).socket.closeReason, "this node does not serve membership requests");
+  assertEquals(greet({ role: "member" }).socket.closeReason, "this server serves no member connections");
 });
 
 Deno.test("listener: a client or peer that announces an older version is refused with the reason and the next step", async () => {

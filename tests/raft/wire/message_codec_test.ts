@@ -3,12 +3,12 @@ import { assert, assertEquals, assertStrictEquals, assertThrows } from "@std/ass
 import { crc32 } from "node:zlib";
 import { CborError, type CborValue } from "../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../raft/testing/seeded_random.ts";
-import { joined } from "../../../raft/wire/frame.ts";
+import { frameHeaderBytes, joined } from "../../../raft/wire/frame.ts";
 import {
   decodeMessage,
-  encodeMessage,
   encodeMessageChunks,
   encodeMessageFrame,
+  type WireMessage,
   withOwnBytes,
 } from "../../../raft/wire/message_codec.ts";
 import { mutate } from "../common/encoding/random_values.ts";
@@ -16,6 +16,8 @@ import { itemOf, withChecksum } from "./checked_item.ts";
 import { sampleMessages } from "./sample_messages.ts";
 import { scaled } from "../../support/scaled.ts";
 import { slow } from "../../support/slow.ts";
+
+const encodeMessage = (message: WireMessage): Uint8Array => encodeMessageFrame(message).slice(frameHeaderBytes);
 
 function refuse(fields: readonly CborValue[], because: string): void {
   assertThrows(() => decodeMessage(itemOf(fields)), CborError, because);

@@ -3,35 +3,22 @@
  *
  * @module
  */
-import type { SubmitOutcome } from "../../../node/pending/errors.ts";
 import { defineThresholds } from "../../../common/hooks/thresholds.ts";
-import { ServiceProtocol, type SessionCommand, type SessionResult } from "../protocol.ts";
-import type { Refusal } from "../../../wire/reply.ts";
-import type { ServedMachine } from "../served_machine.ts";
+import { ServiceProtocol, type SessionCommand } from "../protocol.ts";
+import type { Served } from "./requests.ts";
+import type { ClientCommand, Outcome } from "./request_queue.ts";
 
 const thresholds = defineThresholds("batchEntries", {
   /** Maximum cost of an entry with several commands; see `Preflight.costOf`. It stands for a few milliseconds. */
   cost: { normal: 1_000, tiny: 1 },
 });
 
-/** A request with commands for the machine. */
-export type Batch<Command> = Extract<SessionCommand<Command>, { readonly kind: "batch" | "plain" }>;
-type Outcome<Result> = SubmitOutcome<SessionResult<Result> | Refusal>;
-
 /**
  * Submits a command, in several entries if it is a costly batch. A node applies an entry without interruption, but lets
  * heartbeats and other clients in between two entries.
  */
 export function submitInParts<Command, Result, Query, Answer>(
-  served: {
-    readonly machine: Pick<ServedMachine<Command, Result, Query, Answer>, "protocol" | "preflight">;
-    submit(
-      command: SessionCommand<Command>,
-      entry: Uint8Array,
-      callback: (outcome: Outcome<Result>) => void,
-      timeoutMs?: number,
-    ): void;
-  },
+  served: Pick<Served<Command, Result, Query, Answer>, "machine" | "submit">,
   command: SessionCommand<Command>,
   entry: Uint8Array,
   callback: (outcome: Outcome<Result>) => void,
@@ -49,7 +36,7 @@ export function submitInParts<Command, Result, Query, Answer>(
       ...command,
       ...command.kind === "batch" && { firstSerial: command.firstSerial + start },
       commands: command.commands.slice(start, starts[at + 1]),
-    } as Batch<Command>;
+    } as ClientCommand<Command>;
     served.submit(part, codec.encode(part), (outcome) => {
       outcomes[at] = outcome;
       inFlight--;
@@ -88,6 +75,6 @@ function merged<Result>(outcomes: readonly Outcome<Result>[]): Outcome<Result> {
 }
 
 /** Whether a request has commands for the machine. */
-export function isBatch<Command>(command: SessionCommand<Command>): command is Batch<Command> {
+export function isBatch<Command>(command: SessionCommand<Command>): command is ClientCommand<Command> {
   return command.kind === "batch" || command.kind === "plain";
 }

@@ -90,20 +90,16 @@ export class EntryBuilder<Command, Result> {
     const { position, command, callback } = request;
     if (request.deadlineMs < this.#startedMs) return callback({ kind: "notDone", reason: "overloaded", leader: null });
     if (!this.isFull && !this.#hasCapacityFor(request)) this.isFull = true;
-    if (this.isFull || this.#isBlocked) return this.#defer(request);
+    if (this.isFull || this.#isBlocked) return void this.deferred.push(request);
     if (this.#mayRunElsewhere(request)) {
       this.#isBlocked = true;
-      return this.#defer(request);
+      return void this.deferred.push(request);
     }
     // A client that has lost its connection resends commands that may still be in flight. The resent request waits for
     // their outcome, so that they do not run twice.
-    if (this.#context.requests.overlapsInFlight(position)) return this.#defer(request);
+    if (this.#context.requests.overlapsInFlight(position)) return void this.deferred.push(request);
     if (command.commands.length === 0) return callback({ kind: "done", result: { kind: "results", results: [] } });
     this.#add(request);
-  }
-
-  #defer(request: Request<Command, Result>): void {
-    this.deferred.push(request);
   }
 
   #hasCapacityFor({ command, runs }: Request<Command, Result>): boolean {
@@ -141,7 +137,7 @@ export class EntryBuilder<Command, Result> {
     if (rest !== null || request.runs >= isolateAfterRuns) this.isFull = true;
     // If the request was split, its remaining commands must run before any other request of this client. The reply omits
     // the results of the remaining commands, and the client requests those results later.
-    if (rest !== null && position.session > 0) this.#defer(rest);
+    if (rest !== null && position.session > 0) this.deferred.push(rest);
     this.#commandCount += command.commands.length;
     this.batches.push({ ...ran.position, results });
     this.requests.push(ran);

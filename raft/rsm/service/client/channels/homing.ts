@@ -171,7 +171,7 @@ export class Homing {
   }
 
   async #open(address: string, need: "current" | "reachable", signal: AbortSignal, onOpened: OnOpened): Promise<void> {
-    const attempt = { firstIp: this.#returns, signal, onReached(): void {}, onClosed(): void {} };
+    const attempt = { firstIp: this.#returns, signal, onClosed(): void {} };
     const client = await this.#connector.open(address, attempt).catch(() => null);
     if (client === null) return;
     const close = (): void => client.close("the probe has ended");

@@ -52,9 +52,8 @@ Deno.test("ServerList: an outdated member list from a former member does not rep
 
 Deno.test("ServerList: a client sticks to the cluster that has answered, and moves only to a successor of that cluster", () => {
   const members = new KnownMembers(["a", "b", "c"]);
-  const servers = new ServerList(members, 0);
   const isUsed = (address: string, cluster: string, ...former: string[]) =>
-    servers.isInCluster(address, { clusterId: cluster, origin: { isBegun: true, formerIds: former } });
+    members.stillAdmits(address, { clusterId: cluster, origin: { isBegun: true, formerIds: former } });
   assertEquals([isUsed("a", "old"), isUsed("c", "new", "old")], [true, true], "no cluster has answered yet");
   members.confirm("old");
   assertEquals([isUsed("a", "old"), isUsed("b", "other"), isUsed("d", "new", "old")], [true, false, true]);
@@ -68,18 +67,17 @@ Deno.test("ServerList: a client sticks to the cluster that has answered, and mov
 
 Deno.test("ServerList: a client that follows replacements does so only if all given servers belong to one", () => {
   const members = new KnownMembers(["a", "b"], { followsReplacement: true });
-  const servers = new ServerList(members, 0);
   members.confirm("one");
-  assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("a", { clusterId: "two" })], [
+  assertEquals([members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("a", { clusterId: "two" })], [
     false,
     false,
   ]);
   assertEquals(
-    [servers.isInCluster("a", { clusterId: "one" }), servers.isInCluster("b", { clusterId: "two" })],
+    [members.stillAdmits("a", { clusterId: "one" }), members.stillAdmits("b", { clusterId: "two" })],
     [true, false],
     "server a is back in the first cluster",
   );
-  assertEquals([servers.isInCluster("a", { clusterId: "two" }), servers.isInCluster("c", { clusterId: "two" })], [
+  assertEquals([members.stillAdmits("a", { clusterId: "two" }), members.stillAdmits("c", { clusterId: "two" })], [
     true,
     false,
   ]);
