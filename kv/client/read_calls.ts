@@ -61,7 +61,7 @@ export abstract class ReadCalls {
    *
    * @internal
    */
-  readonly lifetime: Lifetime = new Lifetime();
+  protected readonly lifetime: Lifetime = new Lifetime();
 
   /** @internal */
   constructor(order: CallOrder = new CallOrder()) {

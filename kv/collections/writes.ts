@@ -82,7 +82,7 @@ export async function writeAlone(call: Call, handle: Handle, write: Write): Prom
   const { kind, id, ttlMs } = write;
   const key = handle.records + id;
   // No request is in flight in a wait for the turn or the schema, or in a pause.
-  const endWork = clerk.lifetime.beginWork();
+  const endWork = clerk["lifetime"].beginWork();
   let hasTurn = false;
   try {
     const waiting = takeTurn(call, key);

@@ -73,7 +73,7 @@ export class Caller extends Budget {
 
   /** Ends its watches, and each later one as soon as it has started. Other requests still work. */
   endStreams(): void {
-    this.clerk.lifetime.intake.end();
+    this.clerk["lifetime"].intake.end();
   }
 }
 

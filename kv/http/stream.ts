@@ -95,7 +95,7 @@ export class EventBody {
   start(): void {
     if (this.#startedMs !== null) return;
     const { clerk, stop } = this.#source;
-    const { intake, server } = clerk.lifetime;
+    const { intake, server } = clerk["lifetime"];
     this.#startedMs = clerk.clock.monotonicMs();
     if (intake.hasEnded || server?.isGone) stop.abort();
     if (stop.signal.aborted) return this.#end();

@@ -12,7 +12,7 @@
  */
 import { checks } from "../checks.ts";
 import { ClerkError, isReplaced } from "../errors.ts";
-import { closedError, type Lifetime, whenGone } from "../lifetime.ts";
+import { closedError, type Lifetime, lifetimeOf, whenGone } from "../lifetime.ts";
 import type { CallOptions, InternalCallOptions } from "../options.ts";
 import type { RenewalRounds } from "./renewal_rounds.ts";
 import type { Clock, Timer } from "../../../raft/common/ports/clock.ts";
@@ -215,7 +215,6 @@ export abstract class RenewedLease implements AsyncDisposable {
 /** The part of a Clerk that a lease uses. */
 interface LeaseClerk {
   readonly clock: Clock;
-  readonly lifetime: Lifetime;
   keepLeaseAlive(lease: number, options?: CallOptions): Promise<void>;
   revokeLease(lease: number, options?: CallOptions): Promise<number>;
 }
@@ -244,7 +243,7 @@ export class HeldLease extends RenewedLease {
   ) {
     super({
       clock: clerk.clock,
-      lifetime: clerk.lifetime,
+      lifetime: lifetimeOf(clerk),
       rounds,
       durationMs: ttlMs,
       sentAtMs,
