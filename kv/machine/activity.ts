@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ReadableState } from "../operations/queries.ts";
+import type { ReadableState } from "../operations/query.ts";
 
 const counts = ["watches", "locks", "lockWaiters", "leases", "ttlKeys", "overdueItems"] as const;
 

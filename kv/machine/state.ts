@@ -13,7 +13,7 @@ import type { ClusterSettings } from "../state/memory.ts";
 import { Store, type StoreOptions } from "../state/store.ts";
 import { WatchHistory } from "../state/watches.ts";
 import { keysAt } from "../operations/lifetime.ts";
-import type { ReadableState } from "../operations/queries.ts";
+import type { ReadableState } from "../operations/query.ts";
 import { ttlsCountDowntimeSince } from "../version.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 

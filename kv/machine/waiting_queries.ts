@@ -6,7 +6,8 @@
  */
 import { maxWaitingGrants, maxWaitingWatches } from "../limits.ts";
 import { answerShape, type KvAnswer } from "../operations/answers.ts";
-import { answerOf, type KvQuery, type ReadableState } from "../operations/queries.ts";
+import { answerOf, type KvQuery } from "../operations/queries.ts";
+import type { ReadableState } from "../operations/query.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
 import { byteCost, type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";

@@ -6,7 +6,8 @@
 import { WatchRegistry } from "./watch_registry.ts";
 import { WatchHistory } from "../state/watches.ts";
 import type { KvAnswer } from "../operations/answers.ts";
-import { isWatchQuery, type KvQuery } from "../operations/queries.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import { isWatchQuery } from "../operations/watch_queries.ts";
 import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
 
 /** Holds watches until they have changes to report. */

@@ -6,7 +6,7 @@
  */
 import { maxDeletedKeys, maxRecordEntries, maxSmallTransactionOperations } from "../limits.ts";
 import type { Operation } from "../operations/mod.ts";
-import type { ReadableState } from "../operations/queries.ts";
+import type { ReadableState } from "../operations/query.ts";
 import { isEmptyRange } from "../operations/records.ts";
 import { itemCountOf } from "../operations/transaction.ts";
 import type { Value } from "../values.ts";

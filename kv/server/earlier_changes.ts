@@ -6,7 +6,8 @@
  */
 import { answerShape } from "../operations/answers.ts";
 import type { Operation } from "../operations/mod.ts";
-import { isWatchQuery, type KvQuery } from "../operations/queries.ts";
+import type { KvQuery } from "../operations/queries.ts";
+import { isWatchQuery } from "../operations/watch_queries.ts";
 import type { WatchHistory, WatchPosition } from "../state/watches.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import { itemReply } from "../../raft/rsm/service/replies.ts";

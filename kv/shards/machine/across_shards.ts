@@ -21,10 +21,10 @@ import {
   type KvQuery,
   pageOf,
   type PageQuery,
-  type ReadableState,
   type SpanningQuery,
   valuesOf,
 } from "../../operations/queries.ts";
+import type { ReadableState } from "../../operations/query.ts";
 import type { BorrowedEntry } from "../../state/entry.ts";
 import { firstWhere } from "../../state/change_index.ts";
 import { type GroupId, maxShardCount, type ShardConfiguration, shardIn } from "../config.ts";
