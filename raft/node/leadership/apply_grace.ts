@@ -19,17 +19,21 @@ const bytesPerMs = 1024;
 /** The time that is left for the latest large entries. It counts ticks, so this node's own stalls use none of it. */
 export class ApplyGrace {
   readonly #tickMs: number;
+  readonly #awaitsPeers: () => boolean;
   #ticksLeft = 0;
 
-  constructor(tickMs: number) {
+  constructor(tickMs: number, awaitsPeers: () => boolean) {
     this.#tickMs = tickMs;
+    this.#awaitsPeers = awaitsPeers;
   }
 
   /** Records entries that were appended, which the leader applies next, or committed, which the followers apply next. */
   expect(entries: readonly Entry[]): void {
     for (const entry of entries) {
       const bytes = entryBytes(entry);
-      if (bytes >= minBytes) this.#ticksLeft = Math.max(this.#ticksLeft, bytes / bytesPerMs / this.#tickMs);
+      // An entry cannot explain a silence that began before it. It would keep a leader without a quorum in office.
+      if (bytes < minBytes || this.#awaitsPeers()) continue;
+      this.#ticksLeft = Math.max(this.#ticksLeft, bytes / bytesPerMs / this.#tickMs);
     }
   }
 

@@ -58,3 +58,20 @@ Deno.test("apply grace: it delays no failover after a crash, and others only whi
   };
   assert(times.crash < 700 && times.power < 1_700 && times.later < 700, JSON.stringify(times));
 });
+
+Deno.test("apply grace: more large entries give no more time to a leader that hears nobody", async () => {
+  const ledMs = await afterPut(large, async (cluster, simulation, leader) => {
+    const clerk = cluster.client("writer");
+    await clerk.put("key", "small");
+    // The followers still get its heartbeats, so only the leader can end the outage.
+    for (const id of cluster.ids) if (id !== leader) simulation.network.block(id, leader);
+    const startMs = simulation.nowMs;
+    const putLarge = (key: string) => void clerk.put(key, "v".repeat(large)).catch(() => {});
+    putLarge("first");
+    await simulation.sleep(800);
+    putLarge("second");
+    await cluster.until("the leader steps down", () => cluster.leader() !== leader);
+    return simulation.nowMs - startMs;
+  });
+  assert(ledMs < 1_500, `${ledMs} ms`);
+});
