@@ -196,6 +196,25 @@ testBoth("a job commits a swap of unique values, in one attempt", async (users, 
   assertEquals([emailsOf(await users.list()), world.runs.length, world.errors], [["b", "a"], 1, []]);
 });
 
+test("a job's swap runs again if another swap has overtaken it", async (users, world) => {
+  await users.insertMany(["a", "b", "c"].map((id) => ({ id, email: id })));
+  await world.add("j");
+  const swap = async (records, ids) => {
+    const [one, other] = await records.getMany(ids);
+    await records.update(one.id, (old) => ({ ...old, email: other.email }));
+    await records.update(other.id, (old) => ({ ...old, email: one.email }));
+  };
+  const clerk = world.clerkOn("w1");
+  const [swapped, overtaken] = [Promise.withResolvers(), Promise.withResolvers()];
+  const body = () => swap(usersOf(clerk), ["a", "b"]).then(swapped.resolve).then(() => overtaken.promise);
+  world.work((job) => transact(clerk, body, { job }));
+  await swapped.promise;
+  await transact(world.clerk, () => swap(users, ["b", "c"]));
+  overtaken.resolve();
+  await world.drained();
+  assertEquals([emailsOf(await users.list()), world.runs.length, world.errors], [["c", "a", "b"], 1, []]);
+});
+
 test("a handler may also catch the failure to build an index that its transaction needs", async (users, world) => {
   for (const id of ["a", "b"]) await world.clerk.putJson(`${name}/${id}`, { email: "a" });
   await world.add("j");
