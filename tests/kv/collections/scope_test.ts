@@ -237,3 +237,12 @@ test("a record that a page has returned is not read again, and neither is a new 
   });
   assertEquals(requests, ["records", "transaction"]);
 });
+
+test("a committed transaction keeps no records, because a timer may still refer to it", async (users, { clerk }) => {
+  const sizeOf = (tx) => [tx.toCommit().then.length, tx.hasWritten(`${name}/a`)];
+  const { tx, before } = await transact(clerk, async (tx) => {
+    await users.insert(member("a"));
+    return { tx, before: sizeOf(tx) };
+  });
+  assertEquals([before, sizeOf(tx)], [[1, true], [0, false]]);
+});
