@@ -22,7 +22,6 @@ import {
   assertThrows,
 } from "@std/assert";
 import { unicodeWidth } from "@std/cli/unicode-width";
-import { decodeBase64 } from "@std/encoding/base64";
 import { decodeHex, encodeHex } from "@std/encoding/hex";
 import { stub } from "@std/testing/mock";
 
@@ -122,17 +121,13 @@ Deno.test("@std/assert: assertRejects fails where it should", async () => {
   await assertRejects(ofOtherClass, AssertionError, 'to be instance of "Odd", but was "Error"');
 });
 
-Deno.test("@std/encoding: encodes and decodes hex, and decodes base64", () => {
+Deno.test("@std/encoding: encodes and decodes hex", () => {
   const bytes = new Uint8Array([0, 1, 127, 128, 255]);
   assertEquals(encodeHex(bytes), "00017f80ff");
   assertEquals(decodeHex("00017F80ff"), bytes);
   assertEquals(encodeHex("é"), "c3a9");
-  assertEquals(decodeBase64("AAF/gP8="), bytes);
-  for (const text of ["QQ", "QQ=", "QQ=="]) assertEquals(decodeBase64(text), Uint8Array.of(65));
   assertThrows(() => decodeHex("0g"), TypeError);
   assertThrows(() => decodeHex("012"), RangeError);
-  assertThrows(() => decodeBase64("QUJDQ"), RangeError);
-  assertThrows(() => decodeBase64("QU\nJ"), TypeError);
 });
 
 Deno.test("@std/cli: unicodeWidth returns the width of a string in terminal columns", () => {

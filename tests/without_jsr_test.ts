@@ -242,7 +242,7 @@ const version = {
     "/mod.ts": { size: 10, checksum: "sha256-2e29cd9a98755c46896f7a2d56524db2d6d96b248e36db46de14c30bf47c8d05" },
   },
   exports: Object.fromEntries(
-    [".", "./help", "./completions", "./unicode-width", "./base64", "./hex"].map((path) => [path, "./mod.ts"]),
+    [".", "./help", "./completions", "./unicode-width", "./hex"].map((path) => [path, "./mod.ts"]),
   ),
 };
 
@@ -283,7 +283,7 @@ Deno.test("config.ts: prints nothing if JSR is unreachable but the packages are 
   const registry = `http://127.0.0.1:${server.addr.port}`;
   const names = ["", "/help", "/completions"].map((path) => `import "jsr:@cliffy/command@1.2.1${path}";`);
   names.push('import "jsr:@std/cli@^1.0.0/unicode-width";');
-  names.push(...["base64", "hex"].map((path) => `import "jsr:@std/encoding@^1.0.0/${path}";`));
+  names.push('import "jsr:@std/encoding@^1.0.0/hex";');
   const args = ["run", "-q", "--no-config", "--no-lock", `data:text/javascript,${names.join("")}`];
   const env = { JSR_URL: registry, DENO_DIR: cacheDir };
   const { success } = await new Deno.Command(Deno.execPath(), { args, env, stderr: "inherit" }).output();
