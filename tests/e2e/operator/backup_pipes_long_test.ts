@@ -64,7 +64,10 @@ for (const isSharded of [false, true]) {
       const keys = `printf 'key,value\\ncolor,blue\\n' | gzip`;
       const importing = `${snapshot.replace("snapshot", "import")} --servers ${old}`;
       await expect(`${keys} | ${importing}`, 0, /1 key imported\n$/);
-      await expect(`${keys} | head -c -1 | ${importing}`, 1, /values may be wrong/);
+      // A short stream is refused before any write. A long one is partly written before its checksum arrives.
+      await expect(`${keys} | head -c -1 | ${importing}`, 1, /^balsa: .* damaged gzip file .*\n$/);
+      const manyKeys = `printf 'k%s,%05000d\\n' {1..600} | gzip`;
+      await expect(`${manyKeys} | head -c -1 | ${importing}`, 1, /keys imported\n.*values may be wrong/s);
 
       const target = isSharded
         ? `--servers ${restored} --group 1=${group}`
