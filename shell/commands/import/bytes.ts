@@ -23,10 +23,9 @@ const binaryFormats: readonly (readonly [start: RegExp, what: string])[] = [
  * `onCompressed` is called before the first bytes of a compressed file.
  */
 export async function* textBytes(
-  stream: ReadableStream<Uint8Array> | AsyncGenerator<Uint8Array>,
+  blocks: AsyncGenerator<Uint8Array>,
   onCompressed: () => void = () => {},
 ): AsyncGenerator<Uint8Array> {
-  const blocks = stream[Symbol.asyncIterator]();
   const first = await blocks.next();
   if (first.done) return;
   refuseBinary(first.value, "Cannot import this file");

@@ -57,13 +57,14 @@ async function importKeys(context: ShellContext, flags: Flags, words: readonly s
     throw new UsageError("Cannot import from standard input here: give a file");
   }
   using input = await Input.open(options.path);
+  const isFile = input.extent !== null;
   const repeats = flags.isSet("lastWins") ? null : new Repeats();
   const writes = new Writes(context, repeats === null);
-  const reading = new Reading(options, input.isFile ? null : repeats);
+  const reading = new Reading(options, isFile ? null : repeats);
   let isCompressed = false;
   let isRead = false;
   try {
-    if (input.isFile) {
+    if (isFile) {
       await check(context, input, new Reading(options, repeats));
       for (const part of repeats?.furtherPasses() ?? []) await check(context, input, new Reading(options, part));
     }
@@ -83,7 +84,7 @@ async function importKeys(context: ShellContext, flags: Flags, words: readonly s
       if (writes.expiring > 0) output.note(`Keys that expire: ${writes.expiring}`);
     }
     // A stream cannot be read twice, so its checksum is verified only after its values have been written.
-    if (isCompressed && !input.isFile && !isRead && writes.done > 0) {
+    if (isCompressed && !isFile && !isRead && writes.done > 0) {
       output.note(
         "The imported keys and values may be wrong, because the compressed input could not be verified. " +
           "Import an intact copy; a file is verified before anything is written",
@@ -130,17 +131,14 @@ function readOptions(flags: Flags, path: string | undefined): ReadOptions {
 
 /** A file or standard input. */
 class Input implements Disposable {
-  /** Whether it can be read again. */
-  readonly isFile: boolean;
   readonly #file: Deno.FsFile | null;
-  /** Where a regular file starts and ends; null for anything else. */
-  readonly #extent: { readonly start: number; readonly size: number } | null;
+  /** Where a regular file starts and ends; null for anything else, which cannot be read again. */
+  readonly extent: { readonly start: number; readonly size: number } | null;
   #readBytes = 0;
 
   private constructor(file: Deno.FsFile | null, extent: { start: number; size: number } | null) {
-    this.isFile = extent !== null;
     this.#file = file;
-    this.#extent = extent;
+    this.extent = extent;
   }
 
   static async open(path: string | undefined): Promise<Input> {
@@ -161,13 +159,13 @@ class Input implements Disposable {
 
   /** How much of it the current pass has read, from 0 to 1; null if its size is unknown. */
   get share(): number | null {
-    return this.#extent && this.#readBytes / Math.max(1, this.#extent.size);
+    return this.extent && this.#readBytes / Math.max(1, this.extent.size);
   }
 
   /** Yields its bytes, those of a regular file from the start. */
   async *blocks(): AsyncGenerator<Uint8Array> {
     if (this.#file === null) return yield* Deno.stdin.readable;
-    if (this.#extent !== null) await this.#file.seek(this.#extent.start, Deno.SeekMode.Start);
+    if (this.extent !== null) await this.#file.seek(this.extent.start, Deno.SeekMode.Start);
     this.#readBytes = 0;
     while (true) {
       const block = new Uint8Array(64 * 1024);

@@ -85,9 +85,8 @@ const foreignForms: readonly ForeignForm[] = [
 ];
 
 /** Returns whether an object is a whole response of etcd. A response without keys has no `kvs`. */
-function isEtcdResponse(members: Members): boolean {
-  const { header } = members;
-  return typeof header === "object" && header !== null && ("kvs" in members || "revision" in header);
+function isEtcdResponse({ header, kvs }: Members): boolean {
+  return typeof header === "object" && header !== null && (kvs !== undefined || "revision" in header);
 }
 
 /** Decodes base64 to a string if it is valid UTF-8, otherwise to bytes. Returns null if `text` is not base64. */
@@ -127,8 +126,7 @@ export class JsonReader implements ImportReader {
   }
 
   get remarks(): readonly string[] {
-    const counted = [...this.#lost].map(([what, count]) => `${what}: ${count}`);
-    return [...this.#remarks, ...counted];
+    return this.#remarks.concat(Array.from(this.#lost, ([what, count]) => `${what}: ${count}`));
   }
 
   read(text: string, line: number): void {

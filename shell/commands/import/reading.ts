@@ -110,7 +110,10 @@ function readerFor(head: readonly string[], options: ReadOptions, onEntry: OnEnt
     }
     const layout = findLayout(head, options, isSorted);
     const isPlain = layout.separator === "\t" && layout.names === null && layout.value === 1 && !layout.isPadded;
-    if (isSorted && !(isPlain && layout.linesBefore === 0)) {
+    // Capitals sort first, so a header such as "Name<TAB>Value" above further rows is in order anyway.
+    const hasCaptions = layout.names !== null && head.length > 1 &&
+      /^"?\p{Lu}[\p{L} ]*"?\t"?\p{Lu}/u.test(head[0] ?? "");
+    if (isSorted && !hasCaptions && !(isPlain && layout.linesBefore === 0)) {
       const part = layout.names === null ? "padding or another separator" : "a header";
       throw lineError(1, `it may be data, or begin a table with ${part}; for a table, give --format csv`);
     }

@@ -24,11 +24,13 @@ export class Totals {
   add(key: string, value: string): "last" | "anywhere" | null {
     const amount = /^-?\d+(?:\.\d+)?$/.test(value) ? Number(value) : amountOf(value);
     const isSum = this.#addends > 0 && Math.abs(amount - this.#sum) <= Math.abs(amount) * 1e-12;
-    const hasLabel = label.test(key.trim());
+    const hasLabel = this.#addends > 0 && label.test(key.trim());
     // With a capital, a total may also be rounded, a formula, or that of another column.
-    const isCaption = hasLabel && this.#addends > 0 && !/^\s*\p{Ll}/u.test(key);
-    // Without a label, a sum as simple as 1 + 2 = 3 is a coincidence.
-    const isTotal = isSum && (hasLabel || this.#addends > (/[1-9].*[1-9]/.test(value) ? 1 : 2));
+    const isCaption = hasLabel && !/^\s*\p{Ll}/u.test(key);
+    // Without a label, 1 + 2 = 3 is a coincidence. So is 10 + 15 = 25, unless the key may be a caption in any language.
+    const digits = isSum ? value.replace(/[^1-9]/g, "").length : 0;
+    const standsOut = isSum && (digits > 2 || !/^\s*\p{Ll}|\d/u.test(key) || /total|sum|\ball\b/i.test(key));
+    const isTotal = (isSum && hasLabel) || (standsOut && this.#addends > (digits > 1 ? 1 : 2));
     if (isTotal && isCaption) return "anywhere";
     if (amount) {
       this.#sum += amount;

@@ -49,6 +49,9 @@ const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<stri
   ["key\t\tvalue\ncolor\tblue\nsize\t\t\t5"],
   ["color\tblue\t\r\nsize\t5\t\r\n"],
   ["Key\tValue\r\ncolor\tblue\r\nsize\t5\r\n"],
+  ["Name\tValue\ncolor\tblue\nsize\t5\n"],
+  ['"Name"\t"Value"\n"color"\t"blue"\n"size"\t"5"\n'],
+  ["KEY\tVALUE\tNOTES\ncolor\tblue\tnew\nsize\t5\t\n"],
   ['"color"\t"blue"\n"size"\t"5"\n"color"\t"blue"'],
   ["```csv\nkey,value\ncolor,blue\nsize,5\n```"],
   ["| Key   | Value |\n|-------|------:|\n| color | blue  |\n| size  |     5 |"],
@@ -71,6 +74,9 @@ const ordinary: readonly (readonly [text: string, meaning?: Readonly<Record<stri
   ["a,0\nb,0\nc,0\nd,0", { a: "0", b: "0", c: "0", d: "0" }],
   ["a,1\nb,2\ntotal,3\nz,9", { a: "1", b: "2", total: "3", z: "9" }],
   ["a,1\nb,2\ntotal,7", { a: "1", b: "2", total: "7" }],
+  ["key,value\nmin,10\nmax,15\ntimeout,25", { min: "10", max: "15", timeout: "25" }],
+  ["A1,500\nA2,700\nA3,1200", { A1: "500", A2: "700", A3: "1200" }],
+  ["key,value\nstate,new\ntotal,", { state: "new", total: "" }],
   // A value that looks like a header.
   ["columns,id|name|value\nsize,5", { columns: "id|name|value", size: "5" }],
   ['a,"x\n\nkey,value\nb,2\n"\nc,3', { a: "x\n\nkey,value\nb,2\n", c: "3" }],
@@ -132,6 +138,7 @@ const ambiguous: readonly (readonly [text: string, problem: string, ...settled: 
     [{ format: "scan" }, ["name", "value"]],
     [{ format: "csv" }, ["size", "5"]],
   ],
+  ["KEY\tVALUE", "it may be data, or begin a table", [{ format: "scan" }, ["KEY", "VALUE"]]],
   ['"a"\t"x"', "its quotes may be", [{ format: "scan" }, ['"a"', '"x"']], [{ format: "csv" }, ["a", "x"]]],
   ["ab,1\nc ,2", "the spaces beside the separators", [{ choices: { spaces: "keep" } }, ["ab", "1"]]],
   ["a\t;2", 'could be tab or ";"', [{ separator: ";" }, ["a\t", "2"]]],
@@ -166,6 +173,10 @@ Deno.test("import: refuses a row that may be a total, and flags settle it", asyn
     "a,0.33\nb,0.33\nSumme:,0.67",
     "a,1\nb,2\nTOTAL,=SUM(B1:B2)",
     "a,1\nb,2\nTotal,3\nc,4",
+    "a,1\nb,2\ntotal,",
+    "a,12\nb,13\nRazem,25",
+    "a,12\nb,13\ntotal 2026,25",
+    "a,120\nb,13\nrazem,133",
   ];
   for (const text of tables) {
     await assertRejects(() => read(text), CommandFailed, "line 3: ", text);
