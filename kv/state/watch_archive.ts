@@ -17,7 +17,7 @@
  * @module
  */
 import { isBefore, type PlacedChange, type WatchPosition } from "./change_block.ts";
-import { firstWhere, ChangeIndex, overlaps, type WatchSelection } from "./change_index.ts";
+import { ChangeIndex, firstWhere, overlaps, type WatchSelection } from "./change_index.ts";
 import { countWork } from "../../raft/common/hooks/work.ts";
 
 /**
