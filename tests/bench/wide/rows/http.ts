@@ -106,8 +106,8 @@ export const http: Group = {
   watch200: ["etcd; one write to all streams", async (cleanup) => {
     const { watch, put } = await requests();
     const fanOut = async (side: 0 | 1, encode: (mark: string) => string) => {
-      // A node serves at most 1,024 streams.
-      const untilShown = await openStreams(watch[side], Math.min(sized(200), 1_000), cleanup);
+      // A node serves one caller at most 256 streams.
+      const untilShown = await openStreams(watch[side], Math.min(sized(200), 256), cleanup);
       return (at: number) => Promise.all([send(put("w", keyOf(at, "m"))[side]), untilShown(encode(keyOf(at, "m")))]);
     };
     return calls(await fanOut(0, String), await fanOut(1, btoa));
