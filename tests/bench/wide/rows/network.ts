@@ -4,7 +4,7 @@
  * @module
  */
 import {
-  type KeyvAdapter,
+  type KeyvStore,
   keyvStore,
   rateLimitStore,
   sessionStore,
@@ -104,7 +104,7 @@ type Sessions = Record<"get" | "set" | "touch", (id: string, session?: unknown) 
 
 /** Fills and empties a cache whose entries have a TTL. */
 function cacheOf(clerk: Clerk, redis: Connection) {
-  const keyv = keyvStore(clerk) as KeyvAdapter & KeyvBatches;
+  const keyv = keyvStore(clerk) as KeyvStore & KeyvBatches;
   const keys = times(keyCount(), (at) => keyOf(at, "k"));
   const ttl = 600_000;
   return {
