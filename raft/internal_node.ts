@@ -20,7 +20,6 @@ export {
   BackupError,
   backupIn,
   type BackupInfo,
-  clusterIdOfBackup,
   type HeldBackup,
   holdBackup,
   layerOf,

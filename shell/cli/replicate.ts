@@ -15,7 +15,6 @@ import {
   type Replicated,
   type ReplicatedCommand,
 } from "../../mod.ts";
-import { clusterIdOfBackup } from "../../raft/internal_node.ts";
 import { openInput } from "./backup_pipes.ts";
 import { programIn } from "../../raft/rsm/replicate/stored_program.ts";
 import { type Command, type Flags, jsonOption } from "../common/command.ts";
@@ -95,9 +94,8 @@ const statusTimeoutMs = 10_000;
 const chunkLength = 64 * 1024;
 
 async function printState(output: Output, flags: Flags, [word = ""]: readonly string[]): Promise<void> {
-  const isBackupFile = !flags.has("backup") && await clusterIdOfBackup(word).catch(() => null) !== null;
-  const file = isBackupFile ? word : flags.text("backup");
-  const steps = readPath(isBackupFile ? "" : word);
+  const file = flags.text("backup");
+  const steps = readPath(word);
   const state = file !== null
     ? await stateOfBackup(file)
     : await withProgram(output, flags, "read the state", (program) => program.read((state) => state));

@@ -27,7 +27,7 @@ import { withSequenceGap } from "../service/session_snapshot.ts";
 import { realDisk } from "./disk.ts";
 import { OptionsCheck, tlsKind } from "../../common/arguments.ts";
 
-export { backupIn, clusterIdOfBackup, type HeldBackup, holdBackup, openBackup, syncNameOf } from "../../backup/file.ts";
+export { backupIn, type HeldBackup, holdBackup, openBackup, syncNameOf } from "../../backup/file.ts";
 export { type Backup, BackupError, type BackupInfo, layerOf, type SavedState };
 
 /** Maximum number of attempts to save a backup. A new attempt is made when a connection breaks. */

@@ -185,7 +185,7 @@ Deno.test("a backup of a program passes verification, and balsa state prints it 
   assertEquals(code, 0);
   assertMatch(verified, /is intact: .* a program of version 2, 2 timers, 0 effects, 1 idempotency key$/);
   assertEquals(await host.balsa("state orders.2.item --backup DIR/saved"), [0, '"ink"', ""]);
-  assertEquals(JSON.parse((await host.balsa("state DIR/saved"))[1]).stock, 0);
+  assertEquals(JSON.parse((await host.balsa("state --backup DIR/saved"))[1]).stock, 0);
   await host.assertFails("snapshot export DIR/saved", 1, "runs a program");
   await host.assertFails("state", 1, "no server answers");
 });
