@@ -49,7 +49,11 @@ export function whyNotReady(node: ManagedNode | null, serviceProblem: string | n
   if (applyingMs >= stalledMs) return `the state machine hangs: a call has not settled after ${seconds(applyingMs)}`;
   if (leader === null) return "the node knows no leader: a majority of the members must run and reach each other";
   if (isDiskFull) return "the disk is full: the node accepts no writes until space is freed";
-  if (!node.hasCaughtUp) return `the node is catching up: it has applied ${lastApplied} of ${commitIndex} entries`;
+  if (!node.hasCaughtUp) {
+    // The commit index lags too, until the node has the leader's entries and one of the leader's term is committed.
+    const rest = lastApplied < commitIndex ? `of ${commitIndex} entries` : "entries, and waits for newer commits";
+    return `the node is catching up: it has applied ${lastApplied} ${rest}`;
+  }
   const lacksVote = status.hasVote === false && !isNonVoter(status.configuration, status.id);
   if (lacksVote) return "the node has no vote: it is being added or removed; see: balsa member list";
   if (lagMs < stalledMs) return serviceProblem;

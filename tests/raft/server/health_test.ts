@@ -14,6 +14,7 @@ Deno.test("health: a member is ready when it knows a leader and has caught up", 
   assertStringIncludes(whyNotReady(null) ?? "", "opening its data directory");
   assertStringIncludes(whyNotReady(node({ leader: null })) ?? "", "no leader");
   assertStringIncludes(whyNotReady(node({}, false)) ?? "", "applied 7 of 9 entries");
+  assertStringIncludes(whyNotReady(node({ commitIndex: 7 }, false)) ?? "", "7 entries, and waits for newer commits");
   assertEquals(whyNotReady(node({ waiting: "n4 waits", leader: null })), "n4 waits");
   assertStringIncludes(whyNotReady(node({ state: "diverged" })) ?? "", "diverged");
 });
