@@ -46,25 +46,21 @@ export async function introductionsOf(
   return await Promise.all(servers.map(async (address): Promise<Introduction> => {
     // The operator has given these addresses, and their answers determine the id.
     const destination = { address, clusterName: clusterNameOf(group), clusterId: "" };
+    const unanswered = (reason: string, isOther = false): Introduction => ({ address, status: null, reason, isOther });
     let version: number, origin: ServerCluster["origin"];
     try {
       ({ version, origin } = (await connections.open(destination)).server);
     } catch (error) {
       const reason = error instanceof Error ? error.message : String(error);
-      return { address, status: null, reason, isOther: error instanceof RpcConnectError && error.kind === "refused" };
+      return unanswered(reason, error instanceof RpcConnectError && error.kind === "refused");
     }
     const reply = await connections.ask(destination, groupStatusRequest, timeoutMs);
-    if (reply === null) return { address, status: null, reason: `${address} does not answer`, isOther: false };
+    if (reply === null) return unanswered(`${address} does not answer`);
     try {
       return { address, status: groupStatusFromReply(reply), reason: "", isOther: false, version, origin };
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      return {
-        address,
-        status: null,
-        reason: `${address} returned an invalid status: ${error.message}`,
-        isOther: false,
-      };
+      return unanswered(`${address} returned an invalid status: ${error.message}`);
     }
   }));
 }

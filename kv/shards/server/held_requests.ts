@@ -10,30 +10,42 @@ import { failWith, type Respond } from "../../../raft/wire/rpc_server.ts";
 /** How long requests are held, in milliseconds. A group may stay closed, and must then say so. */
 const maxHoldMs = 500;
 
-/** The requests that wait for a group to open, in order of arrival. */
+/**
+ * The requests that wait for a group to open, in order of arrival. Admission control bounds them, except for stale
+ * reads, which only the limits of each connection bound.
+ */
 export class HeldRequests {
   readonly #clock: Clock;
+  readonly #closedPeriod: () => number | null;
   readonly #held: { readonly handle: () => void; readonly respond: Respond }[] = [];
   /** Set while requests are held. */
   #timer: Timer | null = null;
+  /** The last period in which requests were held. */
+  #lastPeriod = 0;
 
-  constructor(clock: Clock) {
+  /**
+   * `closedPeriod` returns a positive number, such as a term, while requests should wait, and otherwise null. Requests
+   * are held at most once for each number.
+   */
+  constructor(clock: Clock, closedPeriod: () => number | null) {
     this.#clock = clock;
+    this.#closedPeriod = closedPeriod;
   }
 
-  get isEmpty(): boolean {
-    return this.#timer === null;
-  }
-
-  /** Holds a request. All are released when the first has waited for {@link maxHoldMs}. */
-  add(handle: () => void, respond: Respond): void {
-    this.#timer ??= this.#clock.after(maxHoldMs, () => this.release());
+  /** Runs a request now, or when the wait is over. All are released when the first has waited for {@link maxHoldMs}. */
+  run(handle: () => void, respond: Respond): void {
+    if (this.#timer === null) {
+      const period = this.#closedPeriod();
+      if (period === null || period === this.#lastPeriod) return handle();
+      this.#lastPeriod = period;
+      this.#timer = this.#clock.after(maxHoldMs, () => this.release());
+    }
     this.#held.push({ handle, respond });
   }
 
-  /** Like {@link release}, for a caller that may be applying an entry. */
-  releaseSoon(): void {
-    queueMicrotask(() => this.release());
+  /** Call this when the group's state or leader has changed. The caller may be applying an entry. */
+  wake(): void {
+    if (this.#timer !== null && this.#closedPeriod() !== this.#lastPeriod) queueMicrotask(() => this.release());
   }
 
   /** Runs all held requests. */
