@@ -1,6 +1,6 @@
 /**
- * Holds the long polls that wait for a lock, or for a key of `Deno.openKv`. A lock's waiter is identified by its
- * *ticket*, the number that it got when it joined the lock's queue.
+ * Holds the long polls that wait for changes, for a lock, or for a key of `Deno.openKv`. A lock's waiter is identified by
+ * its *ticket*, the number that it got when it joined the lock's queue.
  *
  * @module
  */
@@ -8,22 +8,24 @@ import { maxWaitingGrants, maxWaitingWatches } from "../limits.ts";
 import { answerShape, type KvAnswer } from "../operations/answers.ts";
 import { answerOf, type KvQuery } from "../operations/queries.ts";
 import type { ReadableState } from "../operations/query.ts";
+import { isWatchQuery } from "../operations/watch_queries.ts";
+import type { WatchRegistry } from "./watch_registry.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 import type { Waiter, Waiting } from "../../raft/rsm/service/served_machine.ts";
 import { byteCost, type LongPoll, LongPolls } from "../../raft/rsm/service/server/long_polls.ts";
 
-/** Holds `lockGrant` and `connectWatch` queries, and delegates all other queries to `others`. */
+/** Holds `lockGrant` and `connectWatch` queries, and passes watches to their registry. */
 export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
   readonly #state: ReadableState;
   readonly #grants: KeyedPolls<number>;
   readonly #tableWatches: KeyedPolls<string>;
-  readonly #others: Waiting<KvQuery, KvAnswer>;
+  readonly #watches: WatchRegistry;
 
-  constructor(state: ReadableState, clock: Clock, others: Waiting<KvQuery, KvAnswer>) {
+  constructor(state: ReadableState, clock: Clock, watches: WatchRegistry) {
     this.#state = state;
     this.#grants = new KeyedPolls(clock, () => maxWaitingGrants);
     this.#tableWatches = new KeyedPolls(clock, () => maxWaitingWatches);
-    this.#others = others;
+    this.#watches = watches;
     this.restored();
   }
 
@@ -40,20 +42,30 @@ export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
    * grant. But it would report an older value of the table as a change, so those are left to {@link wait}.
    */
   check(query: KvQuery): KvAnswer | null {
-    if (query.kind !== "lockGrant") return this.#others.check(query);
+    // Index 0 requests the current position and never waits.
+    if (isWatchQuery(query) && query.index !== 0) {
+      const found = this.#state.history.read(query, query, query.maxBytes);
+      return found.kind === "compacted" || found.changes.length > 0 ? found : null;
+    }
+    if (query.kind !== "lockGrant") return null;
     const answer = answerOf(this.#state, query);
     return "token" in answer && answer.token !== 0 ? answer : null;
   }
 
   /** See {@link Waiting}. */
   wait(query: KvQuery, waiter: Waiter<KvAnswer>): boolean {
+    if (isWatchQuery(query)) {
+      // The caller has already checked that there is no matching change so far.
+      const from = { index: Math.max(query.index, this.#state.history.index + 1), offset: 0 };
+      return this.#watches.wait({ ...waiter, selection: query, from, maxBytes: query.maxBytes });
+    }
     const answer = (isClosing: boolean): number => {
       const found = isClosing ? null : answerOf(this.#state, query);
       waiter.answer(found);
       return 1 + byteCost * ((found && answerShape.bytesOf?.(found)) ?? 0);
     };
     if (query.kind === "lockGrant") return this.#grants.holdFor([query.ticket], { ...waiter, answer });
-    if (query.kind !== "connectWatch") return this.#others.wait(query, waiter);
+    if (query.kind !== "connectWatch") return false;
     if (this.#state.table.holdsAll(query.unless)) {
       return this.#tableWatches.holdFor(query.unless.map(({ key }) => key), { ...waiter, answer });
     }
@@ -65,7 +77,7 @@ export class WaitingQueries implements Waiting<KvQuery, KvAnswer> {
   close(): void {
     this.#grants.close();
     this.#tableWatches.close();
-    this.#others.close();
+    this.#watches.close();
   }
 }
 

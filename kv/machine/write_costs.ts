@@ -37,8 +37,8 @@ export class WriteCosts {
         return this.#declaration();
       case "rename":
         // The source may be large, and the target a record.
-        return this.#costOfKey(operation.key) +
-          this.#costOfKey(operation.to, this.#state.store.read(operation.key).value);
+        return this.#costOfWrite({ key: operation.key }) +
+          this.#costOfWrite({ key: operation.to, value: this.#state.store.read(operation.key).value });
       case "transaction":
       case "txn": {
         const { comparisons, then, else: otherwise } = operation;
@@ -54,11 +54,7 @@ export class WriteCosts {
     }
   }
 
-  #costOfWrite({ key, value }: { readonly key: string; readonly value?: Value | Utf8Text }): number {
-    return this.#costOfKey(key, value);
-  }
-
-  #costOfKey(key: string, value: Value | Utf8Text = ""): number {
+  #costOfWrite({ key, value = "" }: { readonly key: string; readonly value?: Value | Utf8Text }): number {
     const { store, clusterTimeMs } = this.#state;
     if (store.collections.declaredBy(key) !== null) return this.#declaration();
     const owner = store.collections.ownerOf(key);
