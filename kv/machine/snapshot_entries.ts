@@ -13,7 +13,7 @@ import {
   magic,
   ttlsFrame,
 } from "./snapshot.ts";
-import { type OpenKvEntry, OpenKvEntryReader } from "../state/open_kv/snapshot_entries.ts";
+import { type OpenKvEntry, openKvEntryReader } from "../state/open_kv/snapshot_entries.ts";
 import { remainingMsOf } from "../values.ts";
 import type { SnapshotEntry } from "../operations/answers.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
@@ -40,9 +40,9 @@ export async function* entryBatchesIn(
 ): AsyncGenerator<SnapshotEntry[]> {
   const decoder = new EntryDecoder(hasTtls, nowMs);
   const openKvEntries: OpenKvEntry[] = [];
-  let table: OpenKvEntryReader | null = null;
+  let table: FrameReader | null = null;
   const frames = new FrameReader((item) => decoder.frame(item), (rest) => {
-    table ??= new OpenKvEntryReader((entry) => openKvEntries.push(entry));
+    table ??= openKvEntryReader((entry) => openKvEntries.push(entry));
     table.push(rest);
   });
   for await (const chunk of chunks) {

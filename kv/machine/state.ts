@@ -17,20 +17,11 @@ import type { ReadableState } from "../operations/query.ts";
 import { ttlsCountDowntimeSince } from "../version.ts";
 import type { Clock } from "../../raft/common/ports/clock.ts";
 
-/** The settings of the tables, and the clock; see {@link State.clock}. */
-export type StateOptions = StoreOptions & LockTableOptions & LeaseTableOptions & {
-  readonly clock?: Clock;
-  readonly cluster: ClusterSettings;
-};
+/** The settings of the tables. */
+export type TableOptions = StoreOptions & LockTableOptions & LeaseTableOptions;
 
-/** The state that operations and queries work on. */
-export class State implements ReadableState {
-  readonly history: WatchHistory;
-  /**
-   * Undefined if the state does not belong to a running node, for example when a backup is inspected. {@link nowMs} is
-   * then the cluster time of the last command.
-   */
-  clock: Clock | undefined;
+/** The part of the state that a snapshot holds, and that a restore replaces. */
+export class StoredState {
   store: Store;
   locks: LockTable;
   leases: LeaseTable;
@@ -38,10 +29,26 @@ export class State implements ReadableState {
   table = new ConnectTable();
   idempotency = new IdempotencyTable();
   clusterTimeMs = 0;
-  /** How far the times of a shard are ahead of its group's, and so of {@link clock}; see `HostedShard`. Otherwise 0. */
+  /** How far the times of a shard are ahead of its group's, and so of its clock; see `HostedShard`. Otherwise 0. */
   offsetMs = 0;
   /** Whether the state is a frozen shard that only a group at cluster version 11 or later may take. */
   isMarked = false;
+
+  constructor(options: TableOptions) {
+    this.store = new Store(options);
+    this.locks = new LockTable(options);
+    this.leases = new LeaseTable(options);
+  }
+}
+
+/** The state that operations and queries work on. */
+export class State extends StoredState implements ReadableState {
+  readonly history: WatchHistory;
+  /**
+   * Undefined if the state does not belong to a running node, for example when a backup is inspected. {@link nowMs} is
+   * then the cluster time of the last command.
+   */
+  clock: Clock | undefined;
   /**
    * When this replica applied the last command, in monotonic milliseconds. Updated only while there are locks, leases
    * or keys with a TTL.
@@ -49,13 +56,11 @@ export class State implements ReadableState {
   #appliedAtMs = 0;
   readonly cluster: ClusterSettings;
 
-  constructor(history: WatchHistory, options: StateOptions) {
+  constructor(history: WatchHistory, options: TableOptions & { readonly clock?: Clock; readonly cluster: ClusterSettings }) {
+    super(options);
     this.history = history;
     this.cluster = options.cluster;
     this.clock = options.clock;
-    this.store = new Store(options);
-    this.locks = new LockTable(options);
-    this.leases = new LeaseTable(options);
   }
 
   /** The cluster version under which commands run. */

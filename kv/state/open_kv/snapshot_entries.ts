@@ -29,30 +29,15 @@ export interface OpenKvEntry {
   readonly expiresAtMs: number;
 }
 
-/** Streams the entries of a table snapshot, without building a table. */
-export class OpenKvEntryReader {
-  readonly #frames: FrameReader;
-
-  /** Calls `onEntry` for each entry. */
-  constructor(onEntry: (entry: OpenKvEntry) => void) {
-    const names = Object.fromEntries(Object.entries(encodings).map(([name, number]) => [number, name]));
-    this.#frames = new FrameReader((item) => {
-      if (!Array.isArray(item)) return; // The last frame.
-      for (const [key, { data, encoding, expiresAtMs }] of entriesOf(item)) {
-        onEntry({ key, data: data.slice(), encoding: names[encoding] as keyof typeof encodings, expiresAtMs });
-      }
-    });
-  }
-
-  /** Whether the end of the snapshot has been reached. */
-  get hasEnded(): boolean {
-    return this.#frames.hasEnded;
-  }
-
-  /** Reads the next bytes. */
-  push(bytes: Uint8Array): void {
-    this.#frames.push(bytes);
-  }
+/** Returns a reader that streams the entries of a table snapshot to `onEntry`, without building a table. */
+export function openKvEntryReader(onEntry: (entry: OpenKvEntry) => void): FrameReader {
+  const names = Object.fromEntries(Object.entries(encodings).map(([name, number]) => [number, name]));
+  return new FrameReader((item) => {
+    if (!Array.isArray(item)) return; // The last frame.
+    for (const [key, { data, encoding, expiresAtMs }] of entriesOf(item)) {
+      onEntry({ key, data: data.slice(), encoding: names[encoding] as keyof typeof encodings, expiresAtMs });
+    }
+  });
 }
 
 /** Yields the entries of a frame. Their values are valid as long as the frame. */
