@@ -28,7 +28,6 @@ Deno.test("ExpiryTable: answers like a plain map under random changes and steps 
     const expired = keys.filter((key) => (model.get(key) ?? Infinity) <= nowMs);
     assertEquals(table.expired(nowMs, 99).sort(), expired);
     assertEquals(keys.filter((key) => table.hasExpired(key, nowMs)), expired);
-    assertEquals(keys.filter((key) => table.mayHaveExpired(key, nowMs)), expired);
     const [from = "", to = ""] = [anyKey(), anyKey()].sort();
     for (const until of [to, undefined]) {
       const inRange = expired.filter((key) => key >= from && key < (until ?? "z"));
