@@ -6,7 +6,7 @@
 import { type BorrowedEntry, valueForReply, valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix, type Value } from "../values.ts";
-import type { RangeEntry } from "./answers.ts";
+import type { RangeAnswer, RangeEntry } from "./answers.ts";
 import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
 
 /** A selection of keys, ordered by their UTF-16 code units. */
@@ -42,11 +42,7 @@ export interface OrderedKeys {
   readonly entries: Omit<ReadableKeys["entries"], "count">;
 }
 
-interface StorePage {
-  readonly entries: readonly RangeEntry[];
-  /** The cursor for the next page; null on the last page. */
-  readonly cursor: string | null;
-}
+type StorePage = Pick<RangeAnswer, "entries" | "cursor">;
 
 /**
  * Returns the inclusive lower and exclusive upper bound of a selection. The upper bound is undefined if there is none.

@@ -11,13 +11,13 @@ import { endsWithId, joined } from "../state/collections/index_keys.ts";
 import type { Collection, Index } from "../state/collections/mod.ts";
 import { valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
-import type { WatchHistory } from "../state/watches.ts";
 import { endOfPrefix } from "../values.ts";
 import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
 import { keysAt } from "./lifetime.ts";
 import { type KvState, prefix } from "./operation.ts";
 import { entryOverheadBytes, type PageSelection } from "./pages.ts";
+import type { ReadableState } from "./query.ts";
 import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
 import type { Fields } from "../../raft/common/encoding/shape.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
@@ -83,7 +83,6 @@ export function queryFields(io: Fields, it: RecordsQuery): RecordsQuery {
   };
 }
 
-type ReadableState = KvState & { readonly live: ReadableKeys; readonly history: WatchHistory };
 
 /** The keys that a {@link RecordRange} selects. */
 interface Source {

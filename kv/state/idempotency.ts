@@ -7,6 +7,7 @@
 import { idempotencyOverheadBytes, snapshotThresholds } from "../limits.ts";
 import type { CborValue } from "../../raft/common/encoding/cbor.ts";
 import { counterFrom, ShapeError } from "../../raft/common/encoding/fields.ts";
+import { decodeLatin1 } from "../../raft/common/encoding/latin1.ts";
 import {
   fingerprintBytes,
   forgetExpired,
@@ -97,8 +98,10 @@ export class IdempotencyTable {
     if (!(key instanceof Uint8Array) || !isRecord) {
       throw new ShapeError("an idempotency key of the snapshot is malformed");
     }
-    if (this.recall(latin1(key), "").kind !== "new") throw new ShapeError("an idempotency key occurs twice");
-    this.remember(latin1(key), latin1(record), counterFrom(untilMs, 1, "the expiry time of an idempotency key"));
+    const id = decodeLatin1(key, 0, key.length);
+    if (this.recall(id, "").kind !== "new") throw new ShapeError("an idempotency key occurs twice");
+    const expiryMs = counterFrom(untilMs, 1, "the expiry time of an idempotency key");
+    this.remember(id, decodeLatin1(record, 0, record.length), expiryMs);
   }
 }
 
@@ -118,6 +121,3 @@ function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<CborV
   if (fields.length > 0) yield fields;
 }
 
-function latin1({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString("latin1");
-}

@@ -7,6 +7,7 @@
  *
  * @module
  */
+import { firstWhere } from "./change_index.ts";
 import type { ExpiredRun, ExpiryTable } from "./expiries.ts";
 import type { BorrowedEntry } from "./entry.ts";
 import type { Store } from "./store.ts";
@@ -86,13 +87,6 @@ function lastAdjacentOffset({ entries }: Store, run: ExpiredRun, step: 1 | -1): 
     countWork();
     return entries.keyAt(rank + step * offset) === run.keyAt(offset);
   };
-  let adjacent = 0;
-  let apart = run.length - 1;
-  if (isAdjacent(apart)) return apart;
-  while (apart - adjacent > 1) {
-    const middle = (adjacent + apart) >>> 1;
-    if (isAdjacent(middle)) adjacent = middle;
-    else apart = middle;
-  }
-  return adjacent;
+  const last = run.length - 1;
+  return isAdjacent(last) ? last : firstWhere(last - 1, (offset) => !isAdjacent(offset + 1));
 }

@@ -95,7 +95,8 @@ type Definitions<Item extends { readonly kind: string }> = {
   readonly [Kind in Item["kind"]]: Omit<Definition<Extract<Item, { readonly kind: Kind }>>, "kind">;
 };
 
-function listOf<Item extends { readonly kind: string }>(table: Definitions<Item>): Definition<Item>[] {
+/** Turns a table by kind, which must have every kind, into a list. */
+export function listOf<Item extends { readonly kind: string }>(table: Definitions<Item>): Definition<Item>[] {
   return Object.entries(table).map(([kind, rest]) => ({ kind, ...rest as Omit<Definition<Item>, "kind"> }));
 }
 

@@ -24,6 +24,7 @@ import { type Catalog, indexesSuffix, metaSuffix, nameOfCatalog, parseCatalog, t
 import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
 import { NestedCounts } from "./nested_counts.ts";
 import { Work } from "./work.ts";
+import type { ClusterSettings } from "../memory.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
 import { collectionsSince } from "../../version.ts";
 import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
@@ -51,11 +52,6 @@ export interface Collection {
   readonly building: Index | undefined;
 }
 
-/** The part of `ClusterSettings` that decides which catalogs declare a collection. */
-interface Cluster {
-  clusterVersion(): number;
-  readonly group?: { isInOneShard(prefix: string): boolean };
-}
 
 const slash = 0x2f;
 const atSign = 0x40;
@@ -69,7 +65,7 @@ const markOf = (text: string, length: number): number =>
 /** The table of a store's collections. */
 export class Collections {
   /** Undefined for a store outside a machine, which has no collections. */
-  cluster: Cluster | undefined;
+  cluster: ClusterSettings | undefined;
   /** The work of the current command. */
   readonly work: Work = new Work();
   readonly nested: NestedCounts;

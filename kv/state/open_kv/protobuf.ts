@@ -5,8 +5,8 @@
  *
  * @module
  */
-import { Buffer } from "node:buffer";
 import { ShapeError } from "../../../raft/common/encoding/fields.ts";
+import { decodeLatin1 } from "../../../raft/common/encoding/latin1.ts";
 
 /** A field of a message. */
 export interface Field<Value> {
@@ -63,14 +63,11 @@ export function binary(number: number): Field<string> {
   return {
     number,
     initial: () => "",
-    take: (_before, content) => typeof content === "number" ? wrongType(number) : binaryOf(content),
+    take: (_before, content) => typeof content === "number" ? wrongType(number) : decodeLatin1(content, 0, content.length),
     write: (writer, value) => value === "" ? undefined : writer.binary(number, value),
   };
 }
 
-function binaryOf(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
-}
 
 /** A message, or null. */
 export function one<Item extends object>(number: number, message: Message<Item>): Field<Item | null> {
