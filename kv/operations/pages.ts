@@ -7,7 +7,9 @@ import { type BorrowedEntry, valueForReply, valueOf } from "../state/entry.ts";
 import type { ReadableKeys } from "../state/live_keys.ts";
 import { endOfPrefix, type Value } from "../values.ts";
 import type { RangeAnswer, RangeEntry } from "./answers.ts";
-import { utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import { cursor, from, to } from "./operation.ts";
+import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
+import type { Fields } from "../../raft/common/encoding/shape.ts";
 
 /** A selection of keys, ordered by their UTF-16 code units. */
 export interface KeySelection {
@@ -29,6 +31,26 @@ export interface PageSelection extends KeySelection {
   readonly reverse: boolean;
   /** Whether to omit the values. */
   readonly keysOnly: boolean;
+}
+
+/** Reads a page of a range, as a query or in a transaction. The whole page shows the store at one point in time. */
+export interface RangeQuery extends PageSelection {
+  /** The kind of query. */
+  readonly kind: "range";
+}
+
+/** Visits the fields of a {@link RangeQuery}. */
+export function pageFields(io: Fields, it: PageSelection, prefix: TextLimits, limit: IntegerLimits): RangeQuery {
+  return {
+    kind: "range",
+    prefix: io.text(it.prefix, prefix),
+    from: io.text(it.from, from),
+    to: io.textOrNull(it.to, to),
+    cursor: io.textOrNull(it.cursor, cursor),
+    limit: io.integer(it.limit, limit),
+    reverse: io.boolean(it.reverse, "reverse"),
+    keysOnly: io.boolean(it.keysOnly, "keysOnly"),
+  };
 }
 
 /** Selects a page of the keys and folders directly under a prefix. */

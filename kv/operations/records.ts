@@ -15,7 +15,7 @@ import { endOfPrefix } from "../values.ts";
 import type { KvAnswer, RangeEntry } from "./answers.ts";
 import { recordsKey } from "./collections.ts";
 import { keysAt } from "./lifetime.ts";
-import { type KvState, prefix } from "./operation.ts";
+import { cursor, from, type KvState, to } from "./operation.ts";
 import { entryOverheadBytes, type PageSelection } from "./pages.ts";
 import type { ReadableState } from "./query.ts";
 import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
@@ -53,9 +53,6 @@ export interface RecordsQuery extends RecordRange {
 }
 
 const spec: TextLimits = { name: "the index", min: 0, max: maxSpecBytes };
-const from = { ...prefix, name: "from" };
-const to = { ...prefix, name: "to" };
-const cursor = { ...prefix, name: "the cursor" };
 const limit: IntegerLimits = { name: "limit", min: 0, max: maxPageKeys };
 
 /** Visits the fields of a {@link RecordRange}. */

@@ -19,41 +19,18 @@ import {
   type PutWithLease,
   putWithLease,
 } from "./keys.ts";
-import { type Decoded, key, type OperationDefinition, prefix } from "./operation.ts";
-import { entryOverheadBytes, type PageSelection, readPage } from "./pages.ts";
-import {
-  type Expire,
-  expire,
-  type IncrementWithTtl,
-  incrementWithTtl,
-  type Persist,
-  persist,
-  type PutKeepingTtl,
-  putKeepingTtl,
-} from "./separate_ttl.ts";
+import { key, type OperationDefinition, prefix } from "./operation.ts";
+import { entryOverheadBytes, pageFields, type RangeQuery, readPage } from "./pages.ts";
+import { expire, incrementWithTtl, persist, putKeepingTtl } from "./separate_ttl.ts";
 import { type PutWithTtl, putWithTtl } from "./ttl.ts";
 import type { Value } from "../values.ts";
 import { type IntegerLimits, type TextLimits, utf8Bytes } from "../../raft/common/encoding/fields.ts";
-import type { Definition } from "../../raft/common/encoding/shape.ts";
+import type { Definition, ItemOf } from "../../raft/common/encoding/shape.ts";
 
 /** An unconditional write to one key, as used in transactions. */
 export type KeyWrite = Put | Append | Delete | Increment | PutWithLease | PutWithTtl;
 
-/** A step that writes. */
-export type WriteStep =
-  | Decoded<Put>
-  | Append
-  | Delete
-  | Increment
-  | Decoded<PutWithLease>
-  | Decoded<PutWithTtl>
-  | Expire
-  | Persist
-  | IncrementWithTtl
-  | Decoded<PutKeepingTtl>;
-
-/** The definitions of all {@link WriteStep}s. */
-export const writeSteps: readonly OperationDefinition<WriteStep>[] = [
+const writes = {
   put,
   append,
   deleteKey,
@@ -64,7 +41,13 @@ export const writeSteps: readonly OperationDefinition<WriteStep>[] = [
   persist,
   incrementWithTtl,
   putKeepingTtl,
-];
+};
+
+/** A step that writes. */
+export type WriteStep = ItemOf<typeof writes>;
+
+/** The definitions of all {@link WriteStep}s. */
+export const writeSteps: readonly OperationDefinition<WriteStep>[] = Object.values(writes);
 
 /** Reads a key. */
 interface GetStep {
@@ -72,13 +55,9 @@ interface GetStep {
   readonly key: string;
 }
 
-/** Reads a page of a range. */
-interface RangeStep extends PageSelection {
-  readonly kind: "range";
-}
 
 /** A step that reads. It sees the writes of the steps before it. */
-export type ReadStep = GetStep | RangeStep;
+export type ReadStep = GetStep | RangeQuery;
 
 /** A step of a transaction. */
 export type Step = WriteStep | ReadStep;
@@ -88,9 +67,6 @@ export type Step = WriteStep | ReadStep;
  * checks that it has a tag.
  */
 const rangePrefix: TextLimits = { ...prefix, isKey: true };
-const from = { ...prefix, name: "from" };
-const to = { ...prefix, name: "to" };
-const cursor = { ...prefix, name: "the cursor" };
 const limit: IntegerLimits = { name: "limit", min: 1, max: maxResultEntries };
 
 const get: Definition<GetStep> = {
@@ -98,19 +74,10 @@ const get: Definition<GetStep> = {
   code: 40,
   fields: (io, it) => ({ kind: "get", key: io.text(it.key, key) }),
 };
-const range: Definition<RangeStep> = {
+const range: Definition<RangeQuery> = {
   kind: "range",
   code: 41,
-  fields: (io, it) => ({
-    kind: "range",
-    prefix: io.text(it.prefix, rangePrefix),
-    from: io.text(it.from, from),
-    to: io.textOrNull(it.to, to),
-    cursor: io.textOrNull(it.cursor, cursor),
-    limit: io.integer(it.limit, limit),
-    reverse: io.boolean(it.reverse, "reverse"),
-    keysOnly: io.boolean(it.keysOnly, "keysOnly"),
-  }),
+  fields: (io, it) => pageFields(io, it, rangePrefix, limit),
 };
 
 /** The definitions of all {@link ReadStep}s. */

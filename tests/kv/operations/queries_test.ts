@@ -1,7 +1,7 @@
 import { assert, assertEquals } from "@std/assert";
 import { maxPageBytes, maxSizedKeys } from "../../../kv/limits.ts";
 import { mergedSizes, type PrefixSize, type RangeAnswer } from "../../../kv/operations/answers.ts";
-import type { RangeQuery } from "../../../kv/operations/queries.ts";
+import type { RangeQuery } from "../../../kv/operations/pages.ts";
 import { KvMachine } from "../../../kv/machine/machine.ts";
 import { endOfPrefix, type Value } from "../../../kv/values.ts";
 import { setThresholds } from "../../support/thresholds.ts";
