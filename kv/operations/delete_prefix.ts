@@ -6,7 +6,7 @@
 import { maxDeletedKeys } from "../limits.ts";
 import { catalogSuffix, indexesSuffix, metaSuffix, progressSuffix } from "../state/collections/catalog.ts";
 import { writeReserved } from "../state/indexing/entries.ts";
-import type { Collections } from "../state/collections/mod.ts";
+import { type Collections, isRecordOf } from "../state/collections/mod.ts";
 import { refused } from "../state/collections/refusals.ts";
 import { endOfPrefix } from "../values.ts";
 import { deleteWithEntries, hasExpiredKeys, hasRunOut, lifetimeOf, permanent, setLifetime } from "./lifetime.ts";
@@ -90,7 +90,7 @@ function nextKeys({ store }: KvState, prefix: string, limit: number): { plain: s
   for (const [key] of store.entries.range(prefix, endOfPrefix(prefix))) {
     if (plain.length === limit) break;
     const owner = store.collections.ownerOf(key);
-    if (owner !== undefined && key.startsWith(owner.records)) return { plain, owned: key };
+    if (owner !== undefined && isRecordOf(owner, key)) return { plain, owned: key };
     if (owner !== undefined && coversRecords) return { plain, owned: owner.name + catalogSuffix };
     plain.push(key);
   }

@@ -20,6 +20,7 @@ import {
 import { declare } from "../state/indexing/declare.ts";
 import { EntryChanges, type RecordChange, settle } from "../state/indexing/entries.ts";
 import { type Definition, specOf } from "../state/collections/index_keys.ts";
+import { isRecordOf } from "../state/collections/mod.ts";
 import { refused } from "../state/collections/refusals.ts";
 import type { NumericOutcome, OperationFailure, Savepoint, UndoRecord } from "../state/store.ts";
 import type { Value } from "../values.ts";
@@ -138,7 +139,7 @@ export class Writes {
   /** Notes that a key is about to be written, and returns null. Returns an outcome if the write must not run. */
   #prepare({ kind }: Write, key: string, position: number): NumericOutcome | null {
     const owner = this.#state.store.collections.ownerOf(key);
-    if (owner !== undefined && !key.startsWith(owner.records)) {
+    if (owner !== undefined && !isRecordOf(owner, key)) {
       const isIgnored = key.startsWith(indexesSuffix, owner.name.length) &&
         this.#isCompared(owner.name + catalogSuffix);
       return isIgnored ? 1 : refused("reserved", position);

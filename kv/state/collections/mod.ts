@@ -53,6 +53,9 @@ export interface Collection {
 }
 
 
+/** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
+export const isRecordOf = (owner: Collection, key: string): boolean => key.startsWith(owner.records);
+
 const slash = 0x2f;
 const atSign = 0x40;
 
@@ -102,7 +105,7 @@ export class Collections {
     return [...this.#byName.keys()].filter((name) => this.allows(name));
   }
 
-  /** Returns the collection of a record, which begins with its `records`, or of a reserved key. Every write asks. */
+  /** Returns the collection of a record or of a reserved key. Every write asks. */
   ownerOf(key: string): Collection | undefined {
     const lengths = this.#lengths;
     for (let at = 0; at < lengths.length; at++) {
