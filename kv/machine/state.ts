@@ -56,7 +56,10 @@ export class State extends StoredState implements ReadableState {
   #appliedAtMs = 0;
   readonly cluster: ClusterSettings;
 
-  constructor(history: WatchHistory, options: TableOptions & { readonly clock?: Clock; readonly cluster: ClusterSettings }) {
+  constructor(
+    history: WatchHistory,
+    options: TableOptions & { readonly clock?: Clock; readonly cluster: ClusterSettings },
+  ) {
     super(options);
     this.history = history;
     this.cluster = options.cluster;

@@ -80,7 +80,6 @@ export function queryFields(io: Fields, it: RecordsQuery): RecordsQuery {
   };
 }
 
-
 /** The keys that a {@link RecordRange} selects. */
 interface Source {
   /** `NAME/`. */

@@ -55,7 +55,6 @@ interface GetStep {
   readonly key: string;
 }
 
-
 /** A step that reads. It sees the writes of the steps before it. */
 export type ReadStep = GetStep | RangeQuery;
 

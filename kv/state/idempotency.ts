@@ -120,4 +120,3 @@ function* framesOf(records: ReturnType<Records["view"]>): IterableIterator<CborV
   }
   if (fields.length > 0) yield fields;
 }
-

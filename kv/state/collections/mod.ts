@@ -52,7 +52,6 @@ export interface Collection {
   readonly building: Index | undefined;
 }
 
-
 /** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
 export const isRecordOf = (owner: Collection, key: string): boolean => key.startsWith(owner.records);
 

@@ -63,11 +63,11 @@ export function binary(number: number): Field<string> {
   return {
     number,
     initial: () => "",
-    take: (_before, content) => typeof content === "number" ? wrongType(number) : decodeLatin1(content, 0, content.length),
+    take: (_before, content) =>
+      typeof content === "number" ? wrongType(number) : decodeLatin1(content, 0, content.length),
     write: (writer, value) => value === "" ? undefined : writer.binary(number, value),
   };
 }
-
 
 /** A message, or null. */
 export function one<Item extends object>(number: number, message: Message<Item>): Field<Item | null> {
