@@ -24,7 +24,6 @@ import { type Catalog, indexesSuffix, metaSuffix, nameOfCatalog, parseCatalog, t
 import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
 import { NestedCounts } from "./nested_counts.ts";
 import { Work } from "./work.ts";
-import type { ClusterSettings } from "../memory.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
 import { collectionsSince } from "../../version.ts";
 import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
@@ -52,6 +51,12 @@ export interface Collection {
   readonly building: Index | undefined;
 }
 
+/** The part of `ClusterSettings` that decides which catalogs declare a collection. */
+interface Cluster {
+  clusterVersion(): number;
+  readonly group?: { isInOneShard(prefix: string): boolean };
+}
+
 /** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
 export const isRecordOf = (owner: Collection, key: string): boolean => key.startsWith(owner.records);
 
@@ -67,7 +72,7 @@ const markOf = (text: string, length: number): number =>
 /** The table of a store's collections. */
 export class Collections {
   /** Undefined for a store outside a machine, which has no collections. */
-  cluster: ClusterSettings | undefined;
+  cluster: Cluster | undefined;
   /** The work of the current command. */
   readonly work: Work = new Work();
   readonly nested: NestedCounts;
