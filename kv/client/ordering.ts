@@ -41,7 +41,8 @@ export function orderingOf(order: CallOrder, shard: number): Ordering<Operation 
       return { kind: "txn", comparisons: [], then, else: [], hasFallback: false };
     },
     isSmall: (answer) => (answer as ReadResult).value.length <= maxProxiedLength,
-    answerAfter: (command, outcome) => answerAfter(command as Operation, outcome as Outcome),
+    answerAfter: (host, outcome) =>
+      host.kind === "get" ? copyOf(outcome as ReadResult) : answerAfter(host as Operation, outcome as Outcome),
   };
 }
 
@@ -53,9 +54,12 @@ function answerAfter(command: Operation, outcome: Outcome): ReadResult | null {
       : null;
   }
   const [read] = outcome.kind === "results" ? outcome.results : [];
-  if (read?.kind !== "get") return null;
-  // Several gets may ride on one proxy, and each caller owns its bytes.
-  return { value: copyOfValue(read.value), version: read.version };
+  return read?.kind === "get" ? copyOf(read) : null;
+}
+
+/** Several gets may ride on one host, and each caller owns its bytes. */
+function copyOf({ value, version }: ReadResult): ReadResult {
+  return { value: copyOfValue(value), version };
 }
 
 function isPlainPut(item: Operation | KvQuery): item is Extract<Operation, { kind: "put" | "putWithTtl" }> {

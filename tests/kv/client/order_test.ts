@@ -173,6 +173,34 @@ for (const [kind, withStore] of Object.entries(stores)) {
       }
     }));
 
+  Deno.test(`${kind}: a burst on one key that exceeds a batch needs no further round trip`, () =>
+    withStore(1, async ({ simulation, newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("key", Uint8Array.of(7));
+      const requestsOf = async <Result>(count: number, call: (at: number) => Promise<Result>) => {
+        const endsMs = new Set<number>();
+        const calls = Array.from({ length: count }, (_, at) => call(at).finally(() => endsMs.add(simulation.nowMs)));
+        return { results: await Promise.all(calls), trips: endsMs.size };
+      };
+      const gets = await requestsOf(1_000, () => clerk.getBytes("key"));
+      assertEquals([gets.trips, new Set(gets.results.map(({ buffer }) => buffer)).size > 700], [1, true]);
+      assertEquals(new Set(gets.results.map(String)), new Set(["7"]));
+      const puts = await requestsOf(30, (at) => clerk.put("key", `${at}`.padEnd(8_000)));
+      assertEquals([puts.trips, puts.results], [1, puts.results.toSorted((a, b) => a - b)]);
+    }));
+
+  Deno.test(`${kind}: gets that ride on an aborted get are answered, and a later put does not pass them`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("key", "old");
+      const aborts = Array.from({ length: 300 }, () => new AbortController());
+      const gets = aborts.map(({ signal }) => clerk.get("key", { signal }).catch(({ code }) => code));
+      const put = clerk.put("key", "new");
+      for (const abort of aborts.slice(0, 256)) abort.abort();
+      assertEquals(await Promise.all(gets), [...Array(256).fill("aborted"), ...Array(44).fill("old")]);
+      await put;
+    }));
+
   Deno.test(`${kind}: an update's function can read its own key, and sees a write between two updates`, () =>
     withStore(1, async ({ newClerk }) => {
       await using clerk = newClerk();

@@ -1,4 +1,5 @@
 import { assert } from "@std/assert";
+import { reserveFactor } from "../../../../raft/rsm/service/client/calls/calls.ts";
 import { clientLimits, maxCallBytes } from "../../../../raft/rsm/service/client/contracts/options.ts";
 import { maxBatch } from "../../../../raft/rsm/service/protocol.ts";
 import { replyThresholds } from "../../../../raft/rsm/service/replies.ts";
@@ -9,7 +10,7 @@ import { wireLimits } from "../../../../raft/wire/limits.ts";
 Deno.test("service limits: the limits are consistent with each other", () => {
   const { callsPerBatch, bytesPerBatch, maxInFlightCalls } = clientLimits;
   assert(callsPerBatch <= maxBatch);
-  const largestBatch = bytesPerBatch + maxCallBytes + 1024;
+  const largestBatch = reserveFactor * bytesPerBatch + maxCallBytes + 1024;
   assert(largestBatch < wireLimits.maxClientFrameBytes, "the largest batch fits in a client's frame and in the log");
   assert(maxOutstanding >= maxInFlightCalls + 2 * callsPerBatch, "the session limit does not throttle a client");
   assert(maxInFlightCalls <= wireLimits.maxInflightRequests, "a server does not stop reading from a client");

@@ -128,6 +128,9 @@ export const lanes = ["writes", "reads"] as const;
 /** One of the {@link lanes}. */
 export type Lane = typeof lanes[number];
 
+/** With its reserve, a batch has this multiple of its usual size. A request must hold that, and the largest call. */
+export const reserveFactor = 3.9;
+
 /** Calls that are sent together. Its methods name the events that change it. */
 export class Batch implements Linked<Batch> {
   /** Neighbours in the linked list. */
@@ -220,6 +223,11 @@ export class Batch implements Linked<Batch> {
   /** Whether another call fits. */
   get hasSpace(): boolean {
     return this.#weight < clientLimits.callsPerBatch && this.writer.length < clientLimits.bytesPerBatch;
+  }
+
+  /** Whether a call fits that would otherwise wait a round trip for its key. */
+  get hasReserve(): boolean {
+    return this.#weight < clientLimits.callsPerBatch && this.writer.length < reserveFactor * clientLimits.bytesPerBatch;
   }
 
   /** Whether the batch is a part of a {@link split}, and must wait for another part with a call on the same key. */
