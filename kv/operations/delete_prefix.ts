@@ -4,9 +4,9 @@
  * @module
  */
 import { maxDeletedKeys } from "../limits.ts";
-import { catalogSuffix, indexesSuffix, metaSuffix, progressSuffix } from "../state/collections/catalog.ts";
+import { catalogSuffix, indexesSuffix, isRecordOf, metaSuffix, progressSuffix } from "../state/collections/catalog.ts";
 import { writeReserved } from "../state/indexing/entries.ts";
-import { type Collections, isRecordOf } from "../state/collections/mod.ts";
+import type { Collections } from "../state/collections/mod.ts";
 import { refused } from "../state/collections/refusals.ts";
 import { endOfPrefix } from "../values.ts";
 import { deleteWithEntries, hasExpiredKeys, hasRunOut, lifetimeOf, permanent, setLifetime } from "./lifetime.ts";

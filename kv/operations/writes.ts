@@ -14,13 +14,13 @@ import {
   type Catalog,
   catalogSuffix,
   indexesSuffix,
+  isRecordOf,
   parseCatalog,
   progressSuffix,
 } from "../state/collections/catalog.ts";
 import { declare } from "../state/indexing/declare.ts";
 import { EntryChanges, type RecordChange, settle } from "../state/indexing/entries.ts";
 import { type Definition, specOf } from "../state/collections/index_keys.ts";
-import { isRecordOf } from "../state/collections/mod.ts";
 import { refused } from "../state/collections/refusals.ts";
 import type { NumericOutcome, OperationFailure, Savepoint, UndoRecord } from "../state/store.ts";
 import type { Value } from "../values.ts";

@@ -147,3 +147,6 @@ function failureOf(value: unknown): BuildFailure | null {
   const code = failureCodes.find((code) => code === value.code);
   return code !== undefined && isId(id) ? { code, id, ...isId(holder) && { holder } } : null;
 }
+
+/** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
+export const isRecordOf = (owner: { readonly records: string }, key: string): boolean => key.startsWith(owner.records);

@@ -57,9 +57,6 @@ interface Cluster {
   readonly group?: { isInOneShard(prefix: string): boolean };
 }
 
-/** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
-export const isRecordOf = (owner: Collection, key: string): boolean => key.startsWith(owner.records);
-
 const slash = 0x2f;
 const atSign = 0x40;
 
