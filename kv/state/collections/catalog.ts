@@ -148,5 +148,5 @@ function failureOf(value: unknown): BuildFailure | null {
   return code !== undefined && isId(id) ? { code, id, ...isId(holder) && { holder } } : null;
 }
 
-/** Whether a key that `owner` owns is one of its records, and not a reserved key; see {@link Collections.ownerOf}. */
+/** Whether a key that `owner` owns is one of its records, and not a reserved key. */
 export const isRecordOf = (owner: { readonly records: string }, key: string): boolean => key.startsWith(owner.records);
