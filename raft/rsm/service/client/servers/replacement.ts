@@ -25,7 +25,8 @@ export class Replacement {
   /** Records a failed dial. Returns the message for the calls if the cluster was replaced; otherwise null. */
   failed(address: string, error: unknown): string | null {
     const server = error instanceof RpcConnectError ? error.foreignServer : undefined;
-    if (server?.clusterId) this.#foreign.set(address, server);
+    // The nodes from before a recovery may run again. They only wait, so they have replaced nothing.
+    if (server?.clusterId && !this.#members.descendsFrom(server)) this.#foreign.set(address, server);
     else this.#foreign.delete(address);
     const { given, all, clusterId, isFinal } = this.#members;
     const taken = given.filter((one) => this.#foreign.has(one));
