@@ -37,7 +37,7 @@ export class ImportLimits {
       return this.#isJson && (block[at - 1] ?? this.#lastByte) !== backslash;
     });
     this.#runBytes = end === -1 ? this.#runBytes + block.length : block.length - end - 1;
-    this.#lastByte = block.at(-1) ?? this.#lastByte;
+    this.#lastByte = block[block.length - 1] ?? this.#lastByte;
     if (this.#runBytes <= maxRunBytes) return;
     throw lineError(
       line,
