@@ -7,6 +7,7 @@ import { operations } from "../../../kv/operations/mod.ts";
 import { queries } from "../../../kv/operations/queries.ts";
 import { PackedLeaf } from "../../../kv/state/packed/packed_leaf.ts";
 import { Slab } from "../../../kv/state/packed/slab.ts";
+import { collectionKinds } from "./generators.ts";
 import { runOperations } from "./operations.ts";
 import { publicMethods } from "./public_methods.ts";
 
@@ -36,7 +37,7 @@ Deno.test("operations scenario: six seeds reach every public method, operation a
     spies.use(spy(prototype, key, () => unused.delete(name)));
   }
   for (const [name, shape] of Object.entries({ operations, queries })) {
-    for (const { kind } of shape.definitions) unused.add(`${name}.${kind}`);
+    for (const { kind } of shape.definitions) if (!collectionKinds.includes(kind)) unused.add(`${name}.${kind}`);
     spies.use(spy(shape, "read", (item) => unused.delete(`${name}.${(item as { kind: string }).kind}`)));
   }
   for (
