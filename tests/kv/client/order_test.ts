@@ -1,6 +1,7 @@
 /** Calls that nobody awaits give the results that they would give one after the other, on a Clerk and a ShardClerk. */
 import { assert, assertEquals } from "@std/assert";
 import type { Clerk, ShardClerk } from "../../../kv/mod.ts";
+import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
@@ -199,6 +200,29 @@ for (const [kind, withStore] of Object.entries(stores)) {
       for (const abort of aborts.slice(0, 256)) abort.abort();
       assertEquals(await Promise.all(gets), [...Array(256).fill("aborted"), ...Array(44).fill("old")]);
       await put;
+    }));
+
+  Deno.test(`${kind}: aborting a burst of gets on one key takes work in proportion to its size`, () =>
+    withStore(1, async ({ newClerk }) => {
+      await using clerk = newClerk();
+      await clerk.put("key", "old");
+      const abort = new AbortController();
+      const get = () => clerk.get("key", { signal: abort.signal }).catch(({ code }) => code);
+      const gets = Array.from({ length: 8_000 }, get);
+      const last = clerk.get("key");
+      const { wait } = CallOrder.prototype;
+      let waits = 0;
+      CallOrder.prototype.wait = function (place, blocker) {
+        waits++;
+        wait.call(this, place, blocker);
+      };
+      try {
+        abort.abort();
+      } finally {
+        CallOrder.prototype.wait = wait;
+      }
+      assertEquals([new Set(await Promise.all(gets)), await last], [new Set(["aborted"]), "old"]);
+      assert(waits < 8 * gets.length, `${waits} waits`);
     }));
 
   Deno.test(`${kind}: an update's function can read its own key, and sees a write between two updates`, () =>
