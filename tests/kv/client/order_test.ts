@@ -186,8 +186,10 @@ for (const [kind, withStore] of Object.entries(stores)) {
       const gets = await requestsOf(1_000, () => clerk.getBytes("key"));
       assertEquals([gets.trips, new Set(gets.results.map(({ buffer }) => buffer)).size > 700], [1, true]);
       assertEquals(new Set(gets.results.map(String)), new Set(["7"]));
-      const puts = await requestsOf(30, (at) => clerk.put("key", `${at}`.padEnd(8_000)));
-      assertEquals([puts.trips, puts.results], [1, puts.results.toSorted((a, b) => a - b)]);
+      const parts = Array.from({ length: 30 }, (_, at) => `${at}`.padEnd(8_000));
+      await clerk.put("key", "");
+      const appends = await requestsOf(parts.length, (at) => clerk.append("key", parts[at] as string));
+      assertEquals([appends.trips, await clerk.get("key")], [1, parts.join("")]);
     }));
 
   Deno.test(`${kind}: gets that ride on an aborted get are answered, and a later put does not pass them`, () =>
