@@ -7,7 +7,7 @@
  *
  * @module
  */
-import { KvServer, MemoryPlatform, type Platform, realPlatform } from "../../../mod.ts";
+import { Clerk, KvServer, MemoryPlatform, type Platform, realPlatform } from "../../../mod.ts";
 import { memoryCases } from "../scenarios/memory.ts";
 import type { MemoryBench, MemoryCase } from "./memory_case.ts";
 import { reachableBytes } from "./reachable_bytes.ts";
@@ -52,6 +52,18 @@ function platformInMemory({ isDiskSmall = false }: MemoryCase): Platform {
 }
 
 /**
+ * The encoders share buffers that grow to the largest message, once in a process. Whether a test's large read needs
+ * them depends on timing, because an embedded node may answer within the call.
+ */
+async function growEncoders(): Promise<void> {
+  const platform = new MemoryPlatform();
+  await using server = await KvServer.start({ listen: "127.0.0.1:0", dataDir: "/data", platform });
+  await using clerk = new Clerk([server.address], { network: platform.network });
+  await clerk.put("k", "x".repeat(1_000_000));
+  await clerk.get("k");
+}
+
+/**
  * Runs a test once and reports the memory growth. If `isMeasured` is true, waits up to {@link settleMs} for the growth
  * to fall within the test's limit. The warm-up run passes false.
  */
@@ -87,6 +99,7 @@ if (import.meta.main) {
   const test = memoryCases.find((candidate) => `${candidate.suite}/${candidate.name}` === name);
   if (test === undefined) throw new Error(`Cannot run ${name}: there is no such memory test`);
   const where = network === "tcp" ? "tcp" : "memory";
+  await growEncoders();
   await runOnce(test, warmClients, where, false);
   console.log(JSON.stringify(await runOnce(test, Number(clients), where, true)));
 }
