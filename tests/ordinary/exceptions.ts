@@ -19,6 +19,52 @@ export function cellsWith(exception: Exception): Cell[] {
   return cells.filter((cell) => exception.cells.test(nameOf(cell)));
 }
 
+/** What the order of a Clerk's calls on one key costs, since 0.16.0. Each of these cells passes without the order. */
+const costsOfOrder: readonly Exception[] = [
+  {
+    cells: /^(?:pool|steady)\/(?:slow-disks|uneven-disks|distant|longer-route|narrow-peers|narrow-client|stall)\//,
+    checks: /^release p99 put$/,
+    factor: 1.65,
+    reason: "The puts go to four keys, and each waits for the request in flight on its key.",
+  },
+  {
+    cells: /^(?:pool|steady)\/stall\/(?:Shard)?Clerk\/1s$/,
+    checks: /^(?:release|twin) failed$/,
+    factor: 1.3,
+    reason: "That wait counts towards a put's timeout.",
+  },
+  {
+    cells: /^(?:import\/longer-route|large-values\/narrow-client)\/(?:Shard)?Clerk\//,
+    checks: /^release p99 put$/,
+    factor: 1.25,
+    reason: "A put waits until the large put before it, on the same key, is acknowledged.",
+  },
+  {
+    cells: /^import\/(?:slow-disks|uneven-disks)\/(?:Shard)?Clerk\//,
+    checks: /^release p99 (?:get|increment)$/,
+    factor: 4.8,
+    reason: "The import takes more rounds of fsyncs, and a call of the other client waits for one of them.",
+  },
+  {
+    cells: /^import\/(?:narrow-peers|reset)\/ShardClerk\//,
+    checks: /^twin (?:p99 increment|bytes)$/,
+    factor: 1.5,
+    reason: "A ShardClerk is within the limits of the releases here, but with the order a Clerk is about 20 % better.",
+  },
+  {
+    cells: /^mixed\/(?:distant|longer-route|preferred-leader)\/(?:Shard)?Clerk\//,
+    checks: /^release p99 get$/,
+    factor: 1.6,
+    reason: "A get waits for the gets in flight on its key, which adds a round trip.",
+  },
+  {
+    cells: /^large-results\/(?:slow-disks|uneven-disks|distant|longer-route|reset|preferred-leader)\/(?:Shard)?Clerk\//,
+    checks: /^release p99 take$/,
+    factor: 8,
+    reason: "The 60 transactions have one key. They take several requests, and each waits for the one before it.",
+  },
+];
+
 export const exceptions: readonly Exception[] = [
   {
     cells: /^jobs\//,
@@ -42,9 +88,9 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^import\/(?:slow-disks|uneven-disks)\//,
     checks: /^release p99 put$/,
-    factor: 1.8,
+    factor: 2.4,
     reason: "Since 0.3.0, a burst above the initial window of 1 MiB needs a second round of fsyncs. With a larger " +
-      "window, the same burst on a narrow link makes other clients' calls time out.",
+      "window, the same burst on a narrow link makes other clients' calls time out. The order adds a third round.",
   },
   {
     cells: /^leases\//,
@@ -109,13 +155,6 @@ export const exceptions: readonly Exception[] = [
       "0.4.0 does the same if it is stopped 2 ms later.",
   },
   {
-    cells: /^(?:steady\/longer-route|import\/narrow-client|leases\/(?:narrow-client|silent-leader))\/ShardClerk\//,
-    checks: /^twin (?:bytes|p99 (?:put|get))$/,
-    factor: 1.1,
-    reason: "A ShardClerk is no worse here than with 0.4.0, but a Clerk is up to 12 % better. Its calls share a " +
-      "batch, whereas each shard needs its own.",
-  },
-  {
     cells: /^import\/longer-route\/connect\//,
     checks: /^release p99 get$/,
     factor: 1.65,
@@ -160,4 +199,5 @@ export const exceptions: readonly Exception[] = [
     reason: "Heartbeats release the paced parts of the only upload, so it takes up to 301 ms, depending on when it " +
       "starts. 0.12.0 has the same range, and was recorded at 230 ms.",
   },
+  ...costsOfOrder,
 ];

@@ -38,6 +38,14 @@ const spreads: Readonly<Record<string, Metrics>> = {
   "capacity/4x/slow-processor": { unused: 13, unknown: 8 },
 };
 
+/** What the order of a Clerk's calls on one key costs, in percent of the capacity. These cells pass without it. */
+const costsOfOrder: Readonly<Record<string, Metrics>> = {
+  "capacity/2x/narrow-client": { unused: 7, unknown: 13 },
+  "capacity/4x/narrow-client": { unused: 6, unknown: 15 },
+  "capacity/4x/slow-disks": { unused: 5, unknown: 4 },
+  "capacity/4x/distant": { unused: 4, unknown: 4 },
+};
+
 /** Whether a release sets limits for these cells. */
 export function hasCapacityCells(release: string): boolean {
   return !releasesBefore("0.5.0").includes(release);
@@ -67,7 +75,8 @@ export class CapacityMatrix {
     const best = this.best(cell);
     const violations = await violationsOf(async (seed) => {
       const metrics = await this.#run(cell, seed);
-      return [...compare("release", metrics, best, spreads[cell]), ...compare("healthy", metrics, { failed: 0 })];
+      const margins = spreads[cell] ?? costsOfOrder[cell];
+      return [...compare("release", metrics, best, margins), ...compare("healthy", metrics, { failed: 0 })];
     });
     return violations.map(({ name, value, limit }) => `${name} ${value} > ${Math.floor(limit)}`);
   }
