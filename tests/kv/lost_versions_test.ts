@@ -9,7 +9,7 @@ import { recoverDataDirectory } from "../../raft/rsm/admin/disk.ts";
 import { Sessions } from "../../raft/rsm/service/server/sessions.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { dataDir, RecoveryHosts } from "../simulation/recoveries/machines.ts";
-import { importLastRelease } from "../support/last_release.ts";
+import { importOldestPeer } from "../support/oldest_peer.ts";
 import { slow } from "../support/slow.ts";
 import { inWorld, numberOf } from "./shards/in_world.ts";
 
@@ -60,7 +60,7 @@ async function loseWritesTwice({ connect, save, reload }: Store): Promise<void> 
 }
 
 async function inPlainStore(loss: "restore" | "recovery", isOld = false): Promise<void> {
-  const release = isOld ? await importLastRelease() : null;
+  const release = isOld ? await importOldestPeer() : null;
   using simulation = new Simulation({ seed: 1 });
   const machines = new RecoveryHosts(simulation, 1, { timing, maxRaftState: 1_000 });
   const { startServer } = machines;
@@ -103,8 +103,7 @@ async function inPlainStore(loss: "restore" | "recovery", isOld = false): Promis
 
 Deno.test("lost key versions: a restore repeats none", () => inPlainStore("restore"));
 slow.test("lost key versions: a recovery repeats none", () => inPlainStore("recovery"));
-slow.test("lost key versions: a restore of the last release's backup repeats none", () =>
-  inPlainStore("restore", true));
+slow.test("lost key versions: a restore of 0.15.0's backup repeats none", () => inPlainStore("restore", true));
 
 for (const loss of ["restore", "recovery"]) {
   slow.test(`lost key versions: a ${loss} of a sharded store repeats none`, () =>

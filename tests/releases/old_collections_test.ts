@@ -4,7 +4,7 @@ import { parseCatalog } from "../../kv/state/collections/catalog.ts";
 import { collectionsSince } from "../../kv/version.ts";
 import type { Clerk } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
-import { importBundle, importLastRelease, type ReleaseModule } from "../support/last_release.ts";
+import { importBundle, importOldestPeer, type ReleaseModule } from "../support/oldest_peer.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
 import { slow } from "../support/slow.ts";
 
@@ -71,7 +71,7 @@ class Scene {
 
 function test(name: string, size: number, run: (scene: Scene) => Promise<void>): void {
   slow.test(`collections of 0.15.0: ${name}`, async () => {
-    const release = await importLastRelease();
+    const release = await importOldestPeer();
     const old = await importBundle<Collections>("0.15.0", "collections.js.gz");
     using simulation = new Simulation({ seed: 1 });
     const cluster = new KvCluster(simulation, { size, upgradeAfterMs });

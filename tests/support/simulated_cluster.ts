@@ -6,7 +6,7 @@
 import { Clerk, type ClerkOptions, KvServer, type KvServerOptions } from "../../kv/mod.ts";
 import type { NodeOptions, Platform } from "../../raft/mod.ts";
 import type { KillOptions, Simulation } from "../../raft/testing/mod.ts";
-import type { ReleaseModule } from "./last_release.ts";
+import type { ReleaseModule } from "./oldest_peer.ts";
 import { until } from "./until.ts";
 
 /** The methods that a cluster needs from its servers. */

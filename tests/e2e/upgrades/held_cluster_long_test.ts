@@ -7,7 +7,7 @@ import { lockQueuesSince } from "../../../kv/version.ts";
 import { minWireVersion } from "../../../raft/core/version.ts";
 import { type Bundle, unpackBundle } from "../../releases/bundle.ts";
 import { needingHistory, sourcesOf } from "../../releases/history.ts";
-import { lastRelease } from "../../releases/releases.ts";
+import { oldestPeer } from "../../releases/releases.ts";
 import { InProcessCluster } from "../../support/in_process_cluster.ts";
 import type { ProcessCluster } from "../../support/process_cluster.ts";
 import { now, RollingUpgrade } from "./rolling_upgrade.ts";
@@ -16,11 +16,6 @@ import { now, RollingUpgrade } from "./rolling_upgrade.ts";
 const setup = "options.upgradeAfterMs = Infinity;";
 
 const stored = Array.from({ length: 500 }, (_, at) => [`old/${1_000 + at}`, `value ${at} é 漢字 😀`] as const);
-
-/** Returns the URL of 0.15.0's code. Processes start much faster from its bundle, which goes with the next release. */
-async function holdingRelease(directory: string): Promise<string> {
-  return lastRelease === "0.15.0" ? await unpackBundle(directory) : `${sourcesOf("0.15.0", directory)}/mod.ts`;
-}
 
 /** Runs the nodes' cluster with an old release, in this process, and stops it. */
 async function writeDirectories(release: string, nodes: ProcessCluster): Promise<void> {
@@ -44,7 +39,7 @@ for (const [release, clusterVersion] of [["0.1.0-early", 3], ["0.4.0", 9]] as co
     const { clerk, nodes } = cluster;
     const versions = async () => new Set((await cluster.statuses()).map((status) => status.clusterVersion));
     await writeDirectories(release, nodes);
-    const earlier = { release: await holdingRelease(nodes.directory), setup };
+    const earlier = { release: await unpackBundle(nodes.directory, oldestPeer), setup };
     const current = { release: now, setup };
     await cluster.startAll(earlier);
     await cluster.lead("n3");

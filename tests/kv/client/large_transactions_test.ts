@@ -7,7 +7,7 @@ import { ClerkError, step } from "../../../mod.ts";
 import { CallOrder } from "../../../raft/rsm/service/client/order/call_order.ts";
 import { Claim } from "../../../raft/rsm/service/client/order/claims.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../support/last_release.ts";
+import { importOldestPeer } from "../../support/oldest_peer.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { inQueueWorld, numbers } from "./queue/world.ts";
@@ -45,7 +45,7 @@ slow.test("the results of many large transactions evict no session of a small st
   }));
 
 slow.test("an older cluster refuses large transactions with the upgrade step, and serves the calls beside them", async () => {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 1, upgradeAfterMs: Infinity });
   await simulation.run(async () => {

@@ -3,7 +3,7 @@ import { assertEquals, assertMatch } from "@std/assert";
 import { transact } from "../../../kv/collections/mod.ts";
 import { Clerk } from "../../../mod.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../support/last_release.ts";
+import { importOldestPeer } from "../../support/oldest_peer.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, numbers } from "../client/queue/world.ts";
@@ -21,7 +21,7 @@ Deno.test("collections: shards without hash tags refuse each write and query", (
   }));
 
 slow.test("collections: below cluster version 11, each call fails at once with the upgrade step", async () => {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size: 3, upgradeAfterMs: 60_000 });
   await simulation.run(async () => {

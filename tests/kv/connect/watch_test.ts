@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { ConnectClient } from "../../../kv/connect/http.ts";
 import type { Check } from "../../../kv/state/open_kv/messages.ts";
 import { Simulation } from "../../../raft/testing/simulation.ts";
-import { importLastRelease } from "../../support/last_release.ts";
+import { importOldestPeer } from "../../support/oldest_peer.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
 import { bytesOf, mutation, write } from "./store.ts";
@@ -59,8 +59,8 @@ Deno.test("KV Connect: a watch at a follower that lags does not go back to an ol
   });
 });
 
-slow.test("KV Connect: a watch polls the servers of the last release", async () => {
-  const release = await importLastRelease();
+slow.test("KV Connect: a watch polls the servers of 0.15.0", async () => {
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 3 });
   await simulation.run(async () => {
     const cluster = new KvCluster(simulation, { release });

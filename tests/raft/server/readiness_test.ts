@@ -8,7 +8,7 @@ import { defaultTiming } from "../../../raft/node/contracts/timing.ts";
 import { Simulation } from "../../../raft/testing/mod.ts";
 import { KvCluster } from "../../support/simulated_cluster.ts";
 import { slow } from "../../support/slow.ts";
-import { importLastRelease } from "../../support/last_release.ts";
+import { importOldestPeer } from "../../support/oldest_peer.ts";
 
 async function inCluster(
   options: ConstructorParameters<typeof KvCluster>[1],
@@ -117,7 +117,7 @@ slow.test("readiness: a leader that cannot commit is not ready", () =>
   }));
 
 slow.test("readiness: a store above its quota is ready but degraded, and its warning ends with that", async () => {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   await inCluster({ size: 1, quotaBytes: 2 ** 20 }, async (cluster) => {
     await cluster.stop("n1");
     await cluster.start("n1", { release, version: countMemorySince - 1, dataDir: "/old" });

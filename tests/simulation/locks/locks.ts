@@ -3,7 +3,7 @@
  * programs give up waiting. One polls for the lock instead of joining its queue. No two programs may hold the lock at
  * once, and no waiter may be overtaken unless its lease has expired.
  *
- * With every fifth seed, the nodes begin with the last release, which holds the cluster at a version without lock
+ * With every fifth seed, the nodes begin with 0.15.0, which holds the cluster at a version without lock
  * queues. Each switches to today's code when it restarts, and the first such leader migrates the cluster.
  *
  * After the faults, the scenario checks that the lock passes promptly to the next waiter, and that it expires even if
@@ -18,7 +18,7 @@ import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
 import { Counters } from "../reports/counters.ts";
 import { RecoveryHosts } from "../recoveries/machines.ts";
-import { importLastRelease, type ReleaseModule } from "../../support/last_release.ts";
+import { importOldestPeer, type ReleaseModule } from "../../support/oldest_peer.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
 import { Violation, violationOf } from "../checks/violation.ts";
@@ -235,7 +235,7 @@ class Locks implements Scenario, Contest {
 
 /** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new Locks(seed, options, seed % 5 === 0 ? await importLastRelease() : null);
+  const scenario = new Locks(seed, options, seed % 5 === 0 ? await importOldestPeer() : null);
   const { simulation, counters } = scenario;
   using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
   using _checker = new GrantChecker(lockName, counters, (violation) => {

@@ -29,7 +29,7 @@ import type { ServiceOptions } from "../../../raft/rsm/service/server/serving_no
 import { type SeededRandom, Simulation } from "../../../raft/testing/mod.ts";
 import { type ServerKind, SimulatedCluster } from "../../support/simulated_cluster.ts";
 import { shrinkThresholds } from "../../support/thresholds.ts";
-import { importLastRelease, type ReleaseModule } from "../../support/last_release.ts";
+import { importOldestPeer, type ReleaseModule } from "../../support/oldest_peer.ts";
 import { Counters } from "../reports/counters.ts";
 import { runScenario, type Scenario } from "../scenario.ts";
 import type { RunOptions, SeedReport } from "../reports/seed_report.ts";
@@ -152,7 +152,7 @@ class DeploysScenario implements Scenario {
     this.#check(await client.read((state) => state, { timeoutMs: patientMs }) as State, misdeed);
   }
 
-  /** Runs the last release at a cluster version that does not record which fields were deleted, and deletes one. */
+  /** Runs 0.15.0 at a cluster version that does not record which fields were deleted, and deletes one. */
   async #writeOldDirectories(): Promise<void> {
     const cluster = this.#cluster;
     await Promise.all(cluster.ids.map((id) => this.#start(id, 0, { release: this.#release })));
@@ -441,7 +441,7 @@ class DeploysScenario implements Scenario {
 
 /** Runs the scenario of a seed. Failures of the system under test are returned, never thrown. */
 export async function runDeploys(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await importLastRelease() : null);
+  const scenario = new DeploysScenario(seed, options, seed % 4 === 0 ? await importOldestPeer() : null);
   const random = scenario.simulation.random.stream("thresholds");
   using _tiny = shrinkThresholds(random, random.pick([0, 0, 0.3, 0.7]));
   return await runScenario(seed, options, scenario);

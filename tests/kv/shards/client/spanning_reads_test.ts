@@ -10,7 +10,7 @@ import { SpanningReads } from "../../../../kv/shards/client/spanning_reads.ts";
 import { ShardGroupMachine } from "../../../../kv/shards/machine/machine.ts";
 import { maxCounter } from "../../../../raft/common/encoding/fields.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease, type ReleaseModule } from "../../../support/last_release.ts";
+import { importOldestPeer, type ReleaseModule } from "../../../support/oldest_peer.ts";
 import { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
 import { setThresholds } from "../../../support/thresholds.ts";
@@ -109,8 +109,8 @@ slow.test("shards: a read beyond a group's limits in bytes or searches is still 
     await assertRejects(() => clerk.getMany(new Array(5).fill(keys[0])), ClerkError, "exceed 4 MiB");
   }));
 
-slow.test("shards: a group of the last release is read shard by shard, and stale reads need no majority there", async () => {
-  const release = await importLastRelease();
+slow.test("shards: a group of 0.15.0 is read shard by shard, and stale reads need no majority there", async () => {
+  const release = await importOldestPeer();
   const releaseOf = (group: number) => group === 1 ? release : undefined;
   await inWorld({ groups: [1, 2], shardCount: 8, releaseOf }, async (world, simulation) => {
     const clerk = await filled(world, 1, 2);
@@ -123,8 +123,8 @@ slow.test("shards: a group of the last release is read shard by shard, and stale
   });
 });
 
-slow.test("shards: stale reads of a group fail over to a server of the last release that has no leader", async () => {
-  let release: ReleaseModule | undefined = await importLastRelease();
+slow.test("shards: stale reads of a group fail over to a server of 0.15.0 that has no leader", async () => {
+  let release: ReleaseModule | undefined = await importOldestPeer();
   await inWorld({ groups: [1], shardCount: 4, releaseOf: () => release }, async (world, simulation) => {
     const clerk = await filled(world, 1);
     const [old = "", ...upgraded] = world.namesOf(1);

@@ -1,11 +1,11 @@
-/** Tests moves between groups with different clocks and cluster versions, also with the last release. */
+/** Tests moves between groups with different clocks and cluster versions, also with 0.15.0. */
 import { assertAlmostEquals, assertEquals, assertStringIncludes } from "@std/assert";
 import { entriesOfShards } from "../../../../kv/shards/backup/file.ts";
 import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { MembersClient } from "../../../../mod.ts";
 import { currentVersion, minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
@@ -57,8 +57,8 @@ slow.test("shards: TTLs count the time since a backup, and locks do not", () =>
   }));
 
 for (const upgradeAfterMs of [undefined, Infinity]) {
-  slow.test(`shards: a move to the last release waits for its upgrade, with upgradeAfterMs ${upgradeAfterMs}`, async () => {
-    const release = await importLastRelease();
+  slow.test(`shards: a move to 0.15.0 waits for its upgrade, with upgradeAfterMs ${upgradeAfterMs}`, async () => {
+    const release = await importOldestPeer();
     let isUpgraded = false;
     const releaseOf = (group: number) => group === 2 && !isUpgraded ? release : undefined;
     await inWorld({ ...twoGroups, shardCount: 4, releaseOf, upgradeAfterMs }, async (world, simulation) => {

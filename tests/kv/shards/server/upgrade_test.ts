@@ -4,17 +4,17 @@ import { ClerkError } from "../../../../mod.ts";
 import { oldReceiverText } from "../../../../kv/shards/reports.ts";
 import { minWireVersion } from "../../../../raft/core/version.ts";
 import type { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import type { ShardedWorld } from "../../../support/sharded_world.ts";
 import { slow } from "../../../support/slow.ts";
 import { until } from "../../../support/until.ts";
 import { inWorld, numberOf } from "../in_world.ts";
 
-/** Runs `test` while the last release holds group 2 at cluster version 3. `upgrade` restarts it with this release. */
+/** Runs `test` while 0.15.0 holds group 2 at cluster version 3. `upgrade` restarts it with this release. */
 async function withOldGroup(
   test: (world: ShardedWorld, upgrade: () => void, simulation: Simulation) => Promise<void>,
 ): Promise<void> {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   let [version, isUpgraded] = [3, false];
   await inWorld({
     ...{ groups: [1, 2], servers: 1, shardCount: 1, upgradeAfterMs: Infinity, heapLimitOf: () => 1 },

@@ -5,7 +5,7 @@ import { CborWriter } from "../../../../raft/common/encoding/cbor_writer.ts";
 import { ObjectMachine } from "../../../../raft/rsm/replicate/object_machine.ts";
 import { PlainState } from "../../../../raft/rsm/replicate/state/state.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -26,7 +26,7 @@ async function afterDeletion(
   { version, size }: { readonly version: number; readonly size: number },
   test: (shops: Shops, events: readonly string[]) => Promise<void>,
 ): Promise<void> {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 1 });
   const events: string[] = [];
   const shops = new AppCluster(simulation, {

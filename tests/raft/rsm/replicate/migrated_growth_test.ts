@@ -2,7 +2,7 @@
 import { assertEquals } from "@std/assert";
 import { MembersClient } from "../../../../mod.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
 import { slow } from "../../../support/slow.ts";
 import { AppCluster } from "./app_cluster.ts";
 
@@ -10,7 +10,7 @@ const state = (): { count: number } => ({ count: 0 });
 const commands = { add: (counter: { count: number }) => ++counter.count };
 
 slow.test("migration: a leader that has compared its old state does not ask a new voter to confirm it", async () => {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 1 });
   const cluster = new AppCluster(simulation, { state, commands, size: 1, upgradeAfterMs: Infinity });
   await simulation.run(async () => {

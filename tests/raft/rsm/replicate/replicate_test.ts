@@ -7,7 +7,7 @@ import { StateError } from "../../../../raft/rsm/replicate/state/copy.ts";
 import { Simulation } from "../../../../raft/testing/mod.ts";
 import { AppCluster } from "./app_cluster.ts";
 import { slow } from "../../../support/slow.ts";
-import { importLastRelease } from "../../../support/last_release.ts";
+import { importOldestPeer } from "../../../support/oldest_peer.ts";
 
 interface Transfer {
   readonly from: string;
@@ -117,7 +117,7 @@ Deno.test("replicate: an aborted first read does not fail other calls", async ()
 });
 
 slow.test("replicate: replicas do not diverge if a command throws a different error message on each of them", async () => {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 2 });
   await simulation.run(async () => {
     const stops: unknown[] = [];

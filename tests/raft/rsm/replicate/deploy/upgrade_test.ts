@@ -8,9 +8,9 @@ import { currentVersion } from "../../../../../raft/core/version.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
 import { AppCluster } from "../app_cluster.ts";
 import { slow } from "../../../../support/slow.ts";
-import { importLastRelease } from "../../../../support/last_release.ts";
+import { importOldestPeer } from "../../../../support/oldest_peer.ts";
 
-const release = await importLastRelease();
+const release = await importOldestPeer();
 const ids = ["n1", "n2", "n3"];
 
 interface Shop {
@@ -202,7 +202,7 @@ slow.test("upgrade: a leader makes progress even if it is the only node that rep
   });
 });
 
-slow.test("upgrade: a follower lists its commands, so that the last release still calls them at version 3", async () => {
+slow.test("upgrade: a follower lists its commands, so that 0.15.0 still calls them at version 3", async () => {
   using simulation = new Simulation({ seed: 8 });
   await simulation.run(async () => {
     const shops = new Shops(simulation);

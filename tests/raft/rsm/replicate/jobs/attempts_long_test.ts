@@ -3,9 +3,9 @@ import { assert, assertEquals, assertMatch } from "@std/assert";
 import type { EffectContext, ReplicatedContext } from "../../../../../raft/rsm/replicate/program/program.ts";
 import { setThresholds } from "../../../../support/thresholds.ts";
 import { commands, type Diaries, type Diary, test } from "./diaries.ts";
-import { importLastRelease } from "../../../../support/last_release.ts";
+import { importOldestPeer } from "../../../../support/oldest_peer.ts";
 
-const release = await importLastRelease();
+const release = await importOldestPeer();
 
 /** Starts all nodes. `program` gets a function that kills its node, which is then restarted. */
 function supervise(

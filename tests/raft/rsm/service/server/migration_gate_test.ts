@@ -3,7 +3,7 @@ import { assert, assertEquals } from "@std/assert";
 import { MembersClient } from "../../../../../mod.ts";
 import { minWireVersion } from "../../../../../raft/core/version.ts";
 import { Simulation } from "../../../../../raft/testing/mod.ts";
-import { importLastRelease, type ReleaseModule } from "../../../../support/last_release.ts";
+import { importOldestPeer, type ReleaseModule } from "../../../../support/oldest_peer.ts";
 import { KvCluster } from "../../../../support/simulated_cluster.ts";
 import { slow } from "../../../../support/slow.ts";
 
@@ -15,7 +15,7 @@ async function withOldStore(
   size: number,
   test: (cluster: KvCluster, release: ReleaseModule) => Promise<void>,
 ): Promise<void> {
-  const release = await importLastRelease();
+  const release = await importOldestPeer();
   using simulation = new Simulation({ seed: 1 });
   const cluster = new KvCluster(simulation, { size, timing, upgradeAfterMs: Infinity });
   await simulation.run(async () => {
@@ -45,7 +45,7 @@ for (const ids of [["n1"], ["n1", "n2"]]) {
     }));
 }
 
-slow.test("migration: a follower of the last release redirects its clients, and migrates once it leads", () =>
+slow.test("migration: a follower of 0.15.0 redirects its clients, and migrates once it leads", () =>
   withOldStore(3, async (cluster, release) => {
     await Promise.all(["n1", "n2"].map((id) => cluster.start(id, { release })));
     await cluster.until("a leader", () => cluster.leader() !== null, 60_000);

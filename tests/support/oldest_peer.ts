@@ -1,6 +1,6 @@
 /**
- * Loads the code of the last release for the simulator, on Deno, Node and Bun. Unlike this code, 0.15.0 can still write
- * the data of cluster versions 3 to 9. The tests that need such data must keep its bundle when a later release is recorded.
+ * Loads the code of 0.15.0 for the simulator, on Deno, Node and Bun. It is the oldest release that runs beside this
+ * code, and unlike this code it can still write the data of cluster versions 3 to 9.
  *
  * @module
  */
@@ -9,7 +9,7 @@ import * as os from "node:os";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import type * as balsa from "../../mod.ts";
-import { type Archive, archiveOf, lastRelease } from "../releases/releases.ts";
+import { type Archive, archiveOf, oldestPeer } from "../releases/releases.ts";
 
 /** The exports of a release. */
 export type ReleaseModule = typeof balsa;
@@ -20,9 +20,9 @@ const recognizeRefusal = 'static[Symbol.hasInstance](error){return error?.name==
 
 let loading: Promise<ReleaseModule> | undefined;
 
-/** Loads the last release, once. Call it outside a simulation, because it does real I/O. */
-export function importLastRelease(): Promise<ReleaseModule> {
-  loading ??= importBundle(lastRelease, "bundle.js.gz");
+/** Loads 0.15.0, once. Call it outside a simulation, because it does real I/O. */
+export function importOldestPeer(): Promise<ReleaseModule> {
+  loading ??= importBundle(oldestPeer, "bundle.js.gz");
   return loading;
 }
 
