@@ -206,7 +206,7 @@ function storeWarnings(
     ]);
   }
   if (quotaBytes > memoryTolerance * fitBytes) {
-    const [quota, fit] = [quotaBytes, fitBytes].map((bytes) => `${Math.floor(bytes / 2 ** 20)} MiB`);
+    const [quota, fit] = [quotaBytes, fitBytes].map(sizeText);
     warnings.push([
       "memorySmall",
       `The store may grow to ${quota}, but only ${fit} fit in this node's memory, so this node would run out of memory. ` +
@@ -233,4 +233,9 @@ function hours(ms: number): string {
 
 function seconds(ms: number): string {
   return `${(ms / 1000).toFixed(1)} s`;
+}
+
+/** Words the size of a quota. */
+export function sizeText(bytes: number): string {
+  return `${Math.floor(10 * bytes / 2 ** 20) / 10} MiB`;
 }

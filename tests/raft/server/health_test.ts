@@ -59,3 +59,8 @@ Deno.test("health: each condition emits its warning, and a healthy node emits no
   const [[, message = ""] = []] = warningsOf({ ...healthy, clockOffsetMs: 86_400_000 });
   assertStringIncludes(message, "86400.0 s ahead of");
 });
+
+Deno.test("health: the warning about a small memory tells the two sizes apart", () => {
+  const store = { storeBytes: 0, quotaBytes: 5.5 * 2 ** 20, fitBytes: 5 * 2 ** 20 };
+  assertStringIncludes(warningsOf({ ...healthy, store }).join(), "may grow to 5.5 MiB, but only 5 MiB fit");
+});
