@@ -15,7 +15,7 @@ const longestCallMs = 5_000;
 
 /**
  * The program of a client process. Arguments: `NAME SERVERS HOLDER_FILE`. Each Clerk appends to its own key and
- * verifies that it reads back each append exactly once. Each Clerk also appends to a shared key. Two more Clerks take
+ * verifies that it reads back each append exactly once. Each Clerk also appends to shared keys. Two more Clerks take
  * turns at a lock. The holder creates HOLDER_FILE and removes it before releasing the lock, so a second holder would
  * find the file. The process prints the number of completed calls, and exits when its input closes. It
  * takes the lock only once the last server has the cluster version `locksSince`.
@@ -42,7 +42,8 @@ const run = async (key) => {
     expected = (isPut ? "" : expected) + serial + " ";
     const found = await timed(clerk.get(key));
     if (found !== expected) throw new Error(key + " is " + found + ", not " + expected);
-    await timed(clerk.append("shared", key + ";"));
+    // A watch history holds each value whole, so one ever longer value would displace the changes of other keys.
+    await timed(clerk.append("shared/" + Math.floor(serial / 20), key + ";"));
     counted++;
   }
   return [key, counted];
@@ -83,7 +84,7 @@ interface Progress {
   readonly turns: number;
   readonly longestMs: number;
   readonly problem?: string;
-  /** The number of appends to the shared key, by client. */
+  /** The number of appends to the shared keys, by client. */
   readonly counted?: Readonly<Record<string, number>>;
 }
 

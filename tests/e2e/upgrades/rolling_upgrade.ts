@@ -136,7 +136,8 @@ export class RollingUpgrade implements AsyncDisposable {
     if (this.#text !== null) console.log(await this.#text.finish());
     const outcomes = await Promise.all(this.#clients.map((client) => client.finish()));
     for (const { problem } of outcomes) assertEquals(problem, undefined);
-    const shared = (await this.clerk.get("shared")).split(";").slice(0, -1);
+    const values = await Array.fromAsync(this.clerk.scan({ prefix: "shared/" }), ({ value }) => value);
+    const shared = values.join("").split(";").slice(0, -1);
     const found: Record<string, number> = {};
     for (const key of shared) found[key] = (found[key] ?? 0) + 1;
     assertEquals(found, Object.assign({}, ...outcomes.map(({ counted }) => counted)));
