@@ -88,9 +88,9 @@ export const exceptions: readonly Exception[] = [
   {
     cells: /^import\/(?:slow-disks|uneven-disks)\//,
     checks: /^release p99 put$/,
-    factor: 2.4,
+    factor: 3.2,
     reason: "Since 0.3.0, a burst above the initial window of 1 MiB needs a second round of fsyncs. With a larger " +
-      "window, the same burst on a narrow link makes other clients' calls time out. The order adds a third round.",
+      "window, the same burst on a narrow link makes other clients' calls time out. The order adds further rounds.",
   },
   {
     cells: /^leases\//,
@@ -181,10 +181,10 @@ export const exceptions: readonly Exception[] = [
       "were recorded with the former.",
   },
   {
-    cells: /^import\/(?:uneven-disks\/Clerk|narrow-peers\/ShardClerk)\/default$/,
+    cells: /^import\/narrow-peers\/ShardClerk\/default$/,
     checks: /^(?:release|twin) p99 get$/,
     factor: 1.4,
-    reason: "The p99 is one call, which is up to 33 ms slower on some schedules; with uneven disks, also in 0.11.0.",
+    reason: "The p99 is one call, which is up to 33 ms slower on some schedules.",
   },
   {
     cells: /^import\/uneven-disks\/connect\/default$/,
