@@ -146,7 +146,7 @@ Deno.test("mistakes: a comma in an input file's name is accepted, but a comma in
   assertEquals(await directory.outputLines(), ["one\t1"]);
   const refused = await mapreduce("run", ...words, `${directory.path}/c,d`);
   assertEquals([refused.code, refused.stdout], [1, ""]);
-  assertStringIncludes(refused.stderr, `c,d.working: there is a comma in its name`);
+  assertStringIncludes(refused.stderr, "c,d.working/coordinators/c1: there is a comma in its name");
 });
 
 Deno.test("mistakes: a run reports when its job has no workers", async () => {
