@@ -154,3 +154,12 @@ testBoth("drop deletes all keys of a collection, and no others", async (users, {
   await users.insert({ email: "0", team: "red" });
   assertEquals(await users.count(red), 1);
 });
+
+test("insertMany declares again what was dropped meanwhile, and keeps its batch whole", async (users, { clerk }) => {
+  const sizes: number[] = [];
+  afterEach(clerk, "transaction", async ({ then = [] }, succeeded) => {
+    if (succeeded && then[0]?.kind === "put" && sizes.push(then.length) === 1) await users.drop();
+  });
+  await users.insertMany(members(30));
+  assertEquals(sizes, [1, 29]);
+});

@@ -114,7 +114,7 @@ function setUpFull() {
     clock.advanceNow(100);
     return "view" in await views.next(view, undefined);
   };
-  return { state, open, survives };
+  return { clock, state, open, survives };
 }
 
 Deno.test("views: if two do not fit together, only the one that keeps more ends", async () => {
@@ -151,4 +151,12 @@ Deno.test("views: a restore ends a view only if two states do not fit", async ()
     Object.assign(state, { stateBytes: 0, isRestoring: true });
     assertEquals(await survives(view), mebibytes === 4);
   }
+});
+
+Deno.test("views: the checks of memory stop when they end the last view", async () => {
+  const { clock, state, open, survives } = setUpFull();
+  const view = await open();
+  state.replacedBytes += 8 * mebibyte;
+  assertEquals(await survives(view), false);
+  assertEquals(clock.pendingTimers, 0);
 });

@@ -72,3 +72,14 @@ slow.test("connect does not lend the cluster's token to every local program", as
   assertStringIncludes(command.printed, "every user of this machine");
   assertEquals(await command.exit(), 2);
 });
+
+slow.test("connect needs no access token on loopback, if it has no credentials of its own", async () => {
+  await using stack = new AsyncDisposableStack();
+  const server = await startServer(stack);
+  const proxy = stack.use(new RunningCommand(["connect", ...flagsFor(server)]));
+  await proxy.until("the URL or a refusal", () => /http:\/\/|Cannot/.test(proxy.printed));
+  const [url] = /http:\/\/[\d.]+:\d+/.exec(proxy.printed) ?? [];
+  assert(url !== undefined, proxy.printed);
+  const request = { method: "POST", headers: { authorization: "Bearer any" }, body: '{"supportedVersions":[3]}' };
+  assertEquals((await (await fetch(url, request)).json()).version, 3);
+});

@@ -132,3 +132,9 @@ slow(test)("workers keep their shares on a slow disk", async (world, simulation)
   await world.drained();
   assertBetween(claims.length / 150, 1, 1.5);
 });
+
+test("of a burst of adds, one reads the last stamp, also in a queue's first burst", async (world) => {
+  const reads = world.calls("txn", ["app"]);
+  await world.add(...numbers(50));
+  assertEquals(reads.length, 1);
+});
