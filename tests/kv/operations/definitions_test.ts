@@ -24,14 +24,13 @@ import { slow } from "../../support/slow.ts";
 type Definition = typeof operationDefinitions[number];
 
 /** The highest operation code in any release. With each release, update this number and {@link releasedSince}. */
-const lastReleasedCode = 43;
+const lastReleasedCode = 39;
 
 /** Returns the cluster version of the released operation that has this code. */
 function releasedSince(code: number): number {
   if (code < 20) return 0;
   if (code === 20) return 6;
-  if (code < 29) return 7;
-  return code < 42 ? 8 : 11;
+  return code < 29 ? 7 : 8;
 }
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
