@@ -4,7 +4,7 @@
  * `const file = open(); using _file = file;`.
  */
 import { assert, assertEquals } from "@std/assert";
-import { stop, transform } from "npm:esbuild@0.25.12";
+import { stop, transform } from "npm:esbuild@0.28.2";
 import { readdirSync, readFileSync } from "node:fs";
 import { rootPath } from "../tools/targets.ts";
 

@@ -9,11 +9,6 @@
 
 export { Buffer, isAscii, isUtf8 } from "./browser_buffer.ts";
 
-// node:events
-
-/** A page does not limit the listeners of a signal. */
-export function setMaxListeners(): void {}
-
 // node:os
 
 /** A page cannot query the machine's memory. */

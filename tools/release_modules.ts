@@ -13,7 +13,7 @@
  * @module
  */
 import { basename } from "node:path";
-import { type Plugin, stop } from "npm:esbuild@0.25.12";
+import { type Plugin, stop } from "npm:esbuild@0.28.2";
 import { licenceComment } from "./licence.ts";
 import { readEntryPoints } from "./npm.ts";
 import { buildShipped, rootPath } from "./targets.ts";

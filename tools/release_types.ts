@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { rollup } from "npm:rollup@4.71.1";
 import { dts } from "npm:rollup-plugin-dts@6.5.1";
 // rollup-plugin-dts needs the compiler API, which TypeScript 7 does not have.
-import "npm:typescript@5.9.3";
+import "npm:typescript@6.0.3";
 import { declareTypes } from "./npm.ts";
 import { chunkPrefix, isInJsSet, type Module } from "./release_modules.ts";
 

@@ -4,7 +4,7 @@
  * @module
  */
 // @ts-types="./highlight.d.ts"
-import highlighter from "npm:highlight.js@11.13.0/lib/common";
+import highlighter from "npm:highlight.js@11.13.1/lib/common";
 
 const entities: Readonly<Record<string, string>> = { "&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;" };
 

@@ -4,8 +4,8 @@
  * @module
  */
 import Slugger from "npm:github-slugger@2.0.0";
-import { Marked, Renderer } from "npm:marked@16.4.2";
-import { parse } from "npm:node-html-parser@7.1.0";
+import { Marked, Renderer } from "npm:marked@18.4.6";
+import { parse } from "npm:node-html-parser@9.1.4";
 import { codeBlock } from "./site_code.ts";
 
 /** A link, with its label as plain text. */

@@ -3,8 +3,8 @@
  *
  * @module
  */
-import MiniSearch from "npm:minisearch@7.2.0";
-import { HTMLElement, parse } from "npm:node-html-parser@7.1.0";
+import MiniSearch from "npm:minisearch@7.3.1";
+import { HTMLElement, parse } from "npm:node-html-parser@9.1.4";
 import { indexOptions, indexVariable, type Passage } from "../web/search_index.ts";
 import type { Content } from "./site_markdown.ts";
 

@@ -4,7 +4,7 @@
  *
  * @module
  */
-import MiniSearch, { type SearchResult } from "npm:minisearch@7.2.0";
+import MiniSearch, { type SearchResult } from "npm:minisearch@7.3.1";
 import { html } from "./common/elements.ts";
 import { indexAddress, indexOptions, indexVariable, type Passage } from "./search_index.ts";
 

@@ -1,5 +1,5 @@
 /**
- * A node of any release, on Node 24 or later or on Bun. The arguments are the URL of the release's `mod.ts`, and the
+ * A node of any release, on Node 26 or later or on Bun. The arguments are the URL of the release's `mod.ts`, and the
  * node's settings as JSON. It exits when its standard input closes. Without settings, it only loads the release.
  *
  * @module

@@ -17,7 +17,7 @@ async function install(name: string): Promise<string> {
   return new TextDecoder().decode(stdout).trim();
 }
 
-for (const name of ["node@24.24.0", `bun@${oldest.bun}`]) {
+for (const name of [`node@${oldest.node}`, `bun@${oldest.bun}`]) {
   Deno.test(`bench: every load completes with nodes on ${name}`, async () => {
     const { rows } = await callsTable([await load(name, root, await install(name))], 0.1);
     assertEquals(rows.filter(([, version]) => version === name).length, 5);
@@ -25,8 +25,8 @@ for (const name of ["node@24.24.0", `bun@${oldest.bun}`]) {
 }
 
 Deno.test("bench: a Node that cannot load the sources is rejected", async () => {
-  const runtime = await install(`node@${oldest.node}`);
-  await assertRejects(() => load("this code", root, runtime), Error, "set RUNTIME to Node 24 or later");
+  const runtime = await install("node@22.10.0");
+  await assertRejects(() => load("this code", root, runtime), Error, "set RUNTIME to Node 26 or later");
 });
 
 async function quotaMebibytes(command: readonly string[]): Promise<number> {
@@ -35,7 +35,7 @@ async function quotaMebibytes(command: readonly string[]): Promise<number> {
 
 Deno.test("the same memory limit gives the same quota on Deno, Node and Bun", async () => {
   const inTwoGibibytes = ["sh", "-c", 'ulimit -d 2097152 && exec "$@"', "sh"];
-  for (const runtime of [onDeno, [await install("node@24.24.0")], [await install(`bun@${oldest.bun}`)]]) {
+  for (const runtime of [onDeno, [await install(`node@${oldest.node}`)], [await install(`bun@${oldest.bun}`)]]) {
     assertEquals(await quotaMebibytes([...inTwoGibibytes, ...runtime]), 554, runtime[0]);
   }
 });
@@ -43,5 +43,5 @@ Deno.test("the same memory limit gives the same quota on Deno, Node and Bun", as
 Deno.test("the same heap limit gives the same quota on Deno and Node", async () => {
   const flag = "--max-old-space-size=256";
   assertEquals(await quotaMebibytes([...onDeno, `--v8-flags=${flag}`]), 144);
-  assertEquals(await quotaMebibytes([await install("node@24.24.0"), flag]), 144);
+  assertEquals(await quotaMebibytes([await install(`node@${oldest.node}`), flag]), 144);
 });

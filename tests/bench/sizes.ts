@@ -105,7 +105,7 @@ The parts "mixes", "steady", "steady-single", "steady-bulk" and "steady-recovery
 and also run RELEASE if it is set. The "steady" parts take --value-bytes N, and --ttl-seconds N, which omits the peers.
 "steady-tables" grows the store and the table of Deno KV to --keys records, and "steady-map" a ReplicatedMap.
 The part "short-programs" runs each program --trials times, and two of them also on RUNTIME.
-The part "queue" fills a queue with five jobs for each of --keys. Its BullMQ needs Valkey, and Node 24 or later.
+The part "queue" fills a queue with five jobs for each of --keys. Its BullMQ needs Valkey, and Node 26 or later.
 The part "collections" stores up to ten records for each of --keys. KVDEX may name the URL of a local kvdex.
 The part "wide" takes --rows GROUP,GROUP.ROW… and --scale N, and runs its clients and embedded nodes on RUNTIME.
 With DENO_TOKIO_EVENT_INTERVAL=61, nodes poll their sockets as Deno does by default.`;

@@ -1,5 +1,5 @@
 /**
- * A web server whose requests each make one call to a store, for `sections/web.ts`. It runs on Deno or Node 24.
+ * A web server whose requests each make one call to a store, for `sections/web.ts`. It runs on Deno or Node.
  *
  * @module
  */

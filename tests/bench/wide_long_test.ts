@@ -34,7 +34,7 @@ Deno.test("bench: a wide row without its peer is skipped, and the next one runs"
   assertMatch(cells.get("repl.get") ?? "", multiple);
 });
 
-for (const name of ["node@24.24.0", "bun@1.5.0"]) {
+for (const name of ["node@26.15.1", "bun@1.5.0"]) {
   Deno.test(`bench: wide rows run on ${name}`, async () => {
     const args = ["--yes", "--prefer-offline", name, "-e", "console.log(process.execPath)"];
     const runtime = (await outputOf("npx", args, { cwd: tmpdir() })).trim();

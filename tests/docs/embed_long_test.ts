@@ -1,7 +1,7 @@
 /** Follows `docs/embed.md` in an empty project, with the edits, stops and damage that its prose describes. */
 import { assert, assertEquals, assertRejects, assertStringIncludes } from "@std/assert";
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { build, stop } from "npm:esbuild@0.25.12";
+import { build, stop } from "npm:esbuild@0.28.2";
 import { forNode, oldest } from "../../tools/targets.ts";
 import { freePorts } from "../support/free_ports.ts";
 import { runScript } from "../support/script.ts";

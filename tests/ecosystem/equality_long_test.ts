@@ -3,7 +3,7 @@ import { assertEquals, assertMatch, assertRejects } from "@std/assert";
 import { stub } from "@std/testing/mock";
 import { isDeepStrictEqual } from "node:util";
 import { dequal } from "npm:dequal@2.0.3";
-import fastDeepEqual from "npm:fast-deep-equal@3.1.3";
+import fastDeepEqual from "npm:fast-deep-equal@3.1.5";
 import { CommandError, MemoryPlatform, replicate, ReplicatedMap } from "../../mod.ts";
 
 const item = { sku: 1 };

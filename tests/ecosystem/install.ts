@@ -13,34 +13,34 @@ const versions = {
   "@fastify/cookie": "11.1.6",
   "@fastify/session": "11.2.2",
   "@keyv/test-suite": "2.1.2",
-  "@opentelemetry/api": "1.9.1",
-  "@sveltejs/adapter-node": "6.0.6",
-  "@sveltejs/kit": "3.7.0",
-  "@sveltejs/vite-plugin-svelte": "7.4.0",
+  "@opentelemetry/api": "1.10.0",
+  "@sveltejs/adapter-node": "6.0.7",
+  "@sveltejs/kit": "3.7.1",
+  "@sveltejs/vite-plugin-svelte": "7.5.0",
   "@types/express-session": "1.19.0",
-  "cacheable": "2.6.0",
+  "cacheable": "3.0.0",
   "express": "5.3.0",
   "express-rate-limit": "8.7.6",
   "express-session": "1.19.0",
   "fastify": "5.12.10",
-  "hono": "4.13.28",
+  "hono": "5.0.9",
   "jest": "30.5.2",
-  "jsdom": "29.1.1",
+  "jsdom": "31.3.0",
   "keyv": "5.6.0",
-  "keyv6": "npm:keyv@6.2.0",
+  "keyv6": "npm:keyv@6.3.0",
   "next": "16.5.3",
   "nitropack": "2.14.0",
-  "node-cron": "4.6.0",
+  "node-cron": "4.7.0",
   "pino": "10.4.0",
   "react": "19.3.1",
   "react-dom": "19.3.1",
-  "svelte": "5.65.0",
-  "typescript": "5.9.3",
+  "svelte": "5.66.0",
+  "typescript": "7.1.2",
   "unstorage": "1.17.6",
   "valibot": "1.6.0",
   "vite": "8.4.6",
-  "vitest": "4.1.12",
-  "zod": "4.7.2",
+  "vitest": "5.1.2",
+  "zod": "4.7.4",
 };
 
 export type Package = keyof typeof versions;
@@ -53,7 +53,7 @@ export async function install(cwd: string, packages: readonly Package[]): Promis
   // Keyv's suite depends on sqlite3, which it does not load, and whose script would compile it.
   await new Program(["npm", "install", "--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"], cwd)
     .succeeds();
-  const found = await new Program(["npx", "--yes", "--prefer-offline", "node@22.24.0", "-p", "process.execPath"], cwd)
+  const found = await new Program(["npx", "--yes", "--prefer-offline", "node@26.15.1", "-p", "process.execPath"], cwd)
     .succeeds();
   return /^\/.*/m.exec(found)?.[0] ?? "";
 }

@@ -4,7 +4,7 @@
  */
 import { assert, assertEquals, assertMatch } from "@std/assert";
 import { fileURLToPath } from "node:url";
-import { extract } from "npm:tar@8.2.2";
+import { extract } from "npm:tar@8.2.9";
 import { type NodeEvent, replicate, ReplicatedMap } from "../../mod.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { adoptDataDirectory } from "../../raft/mod.ts";

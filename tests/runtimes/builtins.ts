@@ -5,7 +5,7 @@
  *
  * @module
  */
-import compatibility from "npm:@mdn/browser-compat-data@8.1.9" with { type: "json" };
+import compatibility from "npm:@mdn/browser-compat-data@8.1.14" with { type: "json" };
 import ts from "npm:typescript@6.0.3";
 
 /** The oldest supported version of each runtime, keyed by MDN's name for the runtime. */
@@ -30,7 +30,7 @@ const never = "9999";
  * The package with Node's types. It is fetched separately, because importing it would replace Deno's own Node types in
  * all tests.
  */
-const nodeTypes = "@types/node@26.6.12";
+const nodeTypes = "@types/node@26.6.13";
 /**
  * The directory of Node's types. It is derived from TypeScript's path, because Deno's npm cache keeps all packages in
  * one directory, as `NAME/VERSION/`.

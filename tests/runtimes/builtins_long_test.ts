@@ -7,7 +7,6 @@ import { assertEquals } from "@std/assert";
 import { fileURLToPath } from "node:url";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { oldest } from "../../tools/targets.ts";
-import { withoutExceptions } from "../support/exceptions.ts";
 import { missingBuiltins, type Oldest } from "./builtins.ts";
 
 const root = fileURLToPath(new URL("../../", import.meta.url));
@@ -16,16 +15,6 @@ const modules = ["mod.ts", "raft/mod.ts", "kv/mod.ts", "raft/testing/mod.ts", "m
 const supported: Oldest = { deno: oldestDeno, nodejs: oldest.node, bun: oldest.bun };
 /** These files are not part of the library for Node and Bun. */
 const onlyOnDeno = /^(?:mapreduce\/|shell\/|kv\/http\/node\.ts$)/;
-
-/** Built-ins that are safe to use although MDN's data lists them as missing, each with the reason. */
-const exceptions: readonly (readonly [RegExp, string])[] = [
-  [
-    / Symbol\.(?:dispose|asyncDispose) /,
-    "Node 22 defines both symbols; it lacks the `using` syntax, but the build compiles that away",
-  ],
-  [/ DisposableStack/, "tools/runtime.ts provides a polyfill"],
-  [/ ErrorEvent\.error /, "only read in web pages, which have no `process`"],
-];
 
 const probe = `
   import { X509Certificate } from "node:crypto";
@@ -36,11 +25,14 @@ const probe = `
 `;
 
 Deno.test("the sources use no built-in that a supported runtime lacks", async () => {
-  const oldestFor = (path: string): Oldest =>
-    onlyOnDeno.test(path.slice(root.length)) ? { deno: oldestDeno } : supported;
+  const oldestFor = (path: string): Oldest => {
+    // The probe shows that the check finds what a runtime lacks.
+    if (path === "/probe.ts") return { nodejs: "22.10.0" };
+    return onlyOnDeno.test(path.slice(root.length)) ? { deno: oldestDeno } : supported;
+  };
   const paths = [...modules.map((path) => root + path), "/probe.ts"];
   const found = await missingBuiltins(paths, oldestFor, { "/probe.ts": probe });
-  assertEquals(withoutExceptions(found, exceptions.map(([pattern]) => pattern)), [
+  assertEquals(found, [
     "/probe.ts: RegExp.escape needs nodejs 24.0.0",
     "/probe.ts: Uint8Array.toHex needs nodejs 25.0.0",
     "/probe.ts: X509Certificate.signatureAlgorithm needs nodejs v24.9.0",

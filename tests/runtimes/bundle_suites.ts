@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { build } from "npm:esbuild@0.25.12";
+import { build } from "npm:esbuild@0.28.2";
 import { forNode } from "../../tools/targets.ts";
 
 /** Bundles files of this folder into `outdir`, with stand-ins for `Deno.test` and `@std/assert`. */

@@ -1,5 +1,5 @@
 /**
- * For Node and browsers, esbuild compiles `using` to code that keeps a block's error in a variable of the function, and
+ * For browsers, esbuild compiles `using` to code that keeps a block's error in a variable of the function, and
  * never resets it. If a loop catches that error and enters the block again, the block throws the old error although it
  * succeeded. Such a block must be a function of its own.
  */

@@ -10,7 +10,7 @@
  *
  * @module
  */
-import { build, type Plugin } from "npm:esbuild@0.25.12";
+import { build, type Plugin } from "npm:esbuild@0.28.2";
 import { Clerk, KvServer, replicate } from "../../mod.ts";
 import { oldestDeno } from "../../raft/server/open.ts";
 import { RealFileSystem } from "../../raft/common/platform/real_file_system.ts";
@@ -32,8 +32,6 @@ import { TestCertificates } from "../support/certificates.ts";
 interface Runtime {
   readonly name: string;
   readonly program: string;
-  /** Whether the runtime supports `await using`, which the README's programs need. */
-  readonly supportsUsing: boolean;
 }
 
 const work = await Deno.makeTempDir({ prefix: "balsa-runtimes-" });
@@ -44,8 +42,6 @@ const allVersions: readonly (readonly [kind: keyof typeof programs, version: str
   ["deno", oldestDeno],
   ["deno", Deno.version.deno],
   ["node", oldest.node],
-  ["node", "22"],
-  ["node", "24"],
   ["node", "latest"],
   ["bun", oldest.bun],
   ["bun", "latest"],
@@ -55,7 +51,6 @@ const versions = allVersions.filter((version) => only.test(version.join(" ")));
 const runtimes = versions.map(([kind, version]): Runtime & { readonly source: string } => ({
   name: `${kind} ${version}`,
   program: `${work}/${kind}-${version}`,
-  supportsUsing: kind !== "node" || !version.startsWith("22"),
   source: `npm:${kind}@${version}`,
 }));
 const certificates = await TestCertificates.make();
@@ -135,9 +130,9 @@ function normalize(text: string): string {
   return text.replace(/['",\s]/g, "");
 }
 
-async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<void> {
+async function tryRuntime({ name, program }: Runtime): Promise<void> {
   for (
-    const page of ["docs/install.md", ...(supportsUsing ? ["README.md", "docs/queues.md", "docs/modelling.md"] : [])]
+    const page of ["docs/install.md", "README.md", "docs/queues.md", "docs/modelling.md"]
   ) {
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
@@ -153,9 +148,9 @@ async function tryRuntime({ name, program, supportsUsing }: Runtime): Promise<vo
   record(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
   const queue = await run(program, "queue.js");
   record(name, queue.text === "done", `a queue with retries, a timeout and a restart: ${queue.text}`);
-  await tryLock({ name, program, supportsUsing });
-  await tryDirectoryOfDeno({ name, program, supportsUsing });
-  await tryUnclosedHandles({ name, program, supportsUsing });
+  await tryLock({ name, program });
+  await tryDirectoryOfDeno({ name, program });
+  await tryUnclosedHandles({ name, program });
   await killNodes(name, () => program);
 }
 
@@ -283,7 +278,6 @@ async function compareSeeds(count: number): Promise<void> {
   );
   for (const { name, program: runtime } of runtimes) {
     const { text } = await run(runtime, "compare.js");
-    // Node 22.10 also prints a warning when more than ten calls share an AbortSignal.
     compare(name, /^\[".*/m.exec(text)?.[0] ?? text, expected);
   }
   const isInstalled = (await new Deno.Command(chromium, { args: ["--version"] }).output().catch(() => null)) !== null;

@@ -6,7 +6,7 @@
  *
  * @module
  */
-import { build, type Plugin, stop } from "npm:esbuild@0.25.12";
+import { build, type Plugin, stop } from "npm:esbuild@0.28.2";
 import { basename, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 

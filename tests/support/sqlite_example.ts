@@ -3,7 +3,7 @@
  *
  * @module
  */
-import { build, stop } from "npm:esbuild@0.25.12";
+import { build, stop } from "npm:esbuild@0.28.2";
 import { rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -43,7 +43,7 @@ export class SqliteExample implements AsyncDisposable {
     const example = new SqliteExample();
     await example.#writePrograms();
     // Behind npx, the node would not get our signals.
-    const args = ["--yes", "--prefer-offline", "node@24", "--print", "process.execPath"];
+    const args = ["--yes", "--prefer-offline", "node@26", "--print", "process.execPath"];
     const { stdout } = await new Deno.Command("npx", { args, cwd: tmpdir(), stderr: "inherit" }).output();
     example.#commands.node[0] = new TextDecoder().decode(stdout).trim();
     return example;

@@ -198,7 +198,8 @@ export function bannedNames(sources: Source[], rules: Record<string, RegExp>): s
 
 /** Reports members of a `DisposableStack` that the polyfill in `tools/runtime.ts` lacks. */
 export function missingFromPolyfill(sources: Source[]): string[] {
-  const message = "Cannot call this on Node 22, where a DisposableStack has only use() and [Symbol.dispose]()";
+  const message =
+    "Cannot call this in a browser, where the polyfill of DisposableStack has only use() and [Symbol.dispose]()";
   return sources.filter(({ text }) => text.includes("DisposableStack")).flatMap((source) => {
     const code = codeOf(source.text);
     const stacks = [...code.matchAll(/(\w+)\??\s*(?::|=\s*new)\s+DisposableStack\b/g)].map(([, name]) => name);

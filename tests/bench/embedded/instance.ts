@@ -1,6 +1,6 @@
 /**
  * One instance of an app with an embedded node, whose options are the argument, as JSON. For each {@link InstanceLoad} on
- * its standard input, it prints an {@link InstanceResult}. Runs on Deno, Node 24 and Bun.
+ * its standard input, it prints an {@link InstanceResult}. Runs on Deno, Node and Bun.
  *
  * @module
  */

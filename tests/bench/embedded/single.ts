@@ -1,6 +1,6 @@
 /**
  * `single.ts SECONDS DIRECTORY`: one node in the caller's process, beside `node:sqlite` and Deno KV on local files. Prints
- * a {@link SingleResults} as JSON. Runs on Deno with `--unstable-kv`, on Node 24 and on Bun.
+ * a {@link SingleResults} as JSON. Runs on Deno with `--unstable-kv`, on Node and on Bun.
  *
  * @module
  */

@@ -63,7 +63,7 @@ export async function startBalsa(stack: AsyncDisposableStack, name: string, coun
 export async function startBullMq(stack: AsyncDisposableStack): Promise<QueueClient[]> {
   const typeScript = await outputOf("node", ["-p", "process.features.typescript"]).catch(() => "");
   if (!typeScript.startsWith("strip") || (await missingPackages(valkeyPackages)).length > 0) {
-    console.error(`Skipping BullMQ, which needs Node 24 or later, and Valkey; ${valkeyAdvice}`);
+    console.error(`Skipping BullMQ, which needs Node 26 or later, and Valkey; ${valkeyAdvice}`);
     return [];
   }
   const processes = stack.use(await PeerProcesses.create());

@@ -67,7 +67,7 @@ export async function load(name: string, directory: string, runtime?: string): P
     const { success, stderr } = await new Deno.Command(runtime, { args: [script, url] }).output();
     if (!success) {
       const found = new TextDecoder().decode(stderr);
-      throw new Error(`Cannot load ${name} on ${runtime}; set RUNTIME to Node 24 or later, or to Bun\n${found}`);
+      throw new Error(`Cannot load ${name} on ${runtime}; set RUNTIME to Node 26 or later, or to Bun\n${found}`);
     }
     const commandLine = (settings: object): string[] => [script, url, JSON.stringify(settings)];
     return { name, Clerk, options: { program: () => runtime, commandLine, env: {} } };

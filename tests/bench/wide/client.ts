@@ -1,5 +1,5 @@
 /**
- * `client.ts SETTINGS`: times rows of one group; see `host.ts`. Runs on Deno with `--unstable-kv`, on Node 24 and on Bun.
+ * `client.ts SETTINGS`: times rows of one group; see `host.ts`. Runs on Deno with `--unstable-kv`, on Node and on Bun.
  *
  * @module
  */

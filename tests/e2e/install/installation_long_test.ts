@@ -375,20 +375,20 @@ Deno.test("installation: the package that a clone builds works on Node and Bun",
   await checkPipes(test, folder);
 });
 
-/** Node 22 and 24 replace the launcher's process with Deno, which inherits the state of its pipes. */
+/** Node replaces the launcher's process with Deno, which inherits the state of its pipes. */
 async function checkPipes(test: Deno.TestContext, folder: Folder): Promise<void> {
   const listen = `127.0.0.1:${freePorts(1)[0]}`;
   const dataDir = `${folder.path}/data`;
   await using _server = await KvServer.start({ id: "n1", listen, peers: { n1: listen }, dataDir, onEvent() {} });
 
-  for (const version of ["22", "24"]) {
-    await test.step(`on Node ${version}, the command loses nothing in full or empty pipes`, async () => {
-      const entries = Array.from({ length: 500 }, (_, at) => ({ key: `k${100 + at}`, value: version.repeat(1000) }));
-      await folder.write("node/keys", entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
-      // Tiny blocks keep the pipe before `slowly` full, and the one after it empty.
-      await folder.write(
-        "node/pipes.sh",
-        `node=$(npx --yes --package=node@${version} -- node -p process.execPath)
+  const version = "26";
+  await test.step(`on Node ${version}, the command loses nothing in full or empty pipes`, async () => {
+    const entries = Array.from({ length: 500 }, (_, at) => ({ key: `k${100 + at}`, value: version.repeat(1000) }));
+    await folder.write("node/keys", entries.map((entry) => `${JSON.stringify(entry)}\n`).join(""));
+    // Tiny blocks keep the pipe before `slowly` full, and the one after it empty.
+    await folder.write(
+      "node/pipes.sh",
+      `node=$(npx --yes --package=node@${version} -- node -p process.execPath)
         export PATH="$(dirname "$node"):$PATH" ${ownCache}
         [[ $(node -p 'process.version + " " + typeof process.execve') == v${version}.*function ]]
         slowly() { dd bs=16 2>/dev/null; }
@@ -397,8 +397,7 @@ async function checkPipes(test: Deno.TestContext, folder: Folder): Promise<void>
         $balsa export | slowly | cmp - keys
         npx --no balsa snapshot save - | slowly | $balsa snapshot export - | slowly | cmp - keys
         slowly < keys | $balsa lock pipes -- cat | cmp - keys`,
-      );
-      await folder.do(`cd node && BALSA_SERVERS=${listen} bash -ex -o pipefail pipes.sh`);
-    });
-  }
+    );
+    await folder.do(`cd node && BALSA_SERVERS=${listen} bash -ex -o pipefail pipes.sh`);
+  });
 }

@@ -63,7 +63,7 @@ describe("adapters", () => {
   );
 
   test("Cacheable renames its one Keyv instance", async () => {
-    for (const secondary of [new Keyv({ store: keyvStore(clerk) }), keyvStore(clerk)]) {
+    for (const secondary of [new Keyv6({ store: keyvStore(clerk) }), keyvStore(clerk)]) {
       await new Cacheable({ secondary, namespace: "app" }).set("a", 1);
       expect(await clerk.deletePrefix("keyv/app/")).toBe(1);
     }

@@ -1,6 +1,5 @@
 /** How a sharded node limits the memory of watches. */
 import { assert, assertEquals, assertMatch, assertRejects } from "@std/assert";
-import { getMaxListeners } from "node:events";
 import { fromNow, type WatchSource } from "../../../kv/client/watches/watch.ts";
 import { partBytes, WatchMemory } from "../../../kv/machine/watch_memory.ts";
 import { watchCapacityFor } from "../../../kv/server/quota.ts";
@@ -107,7 +106,7 @@ for (const event of ["asks for one too many", "restarts"]) {
     }));
 }
 
-Deno.test("watch memory: the parts of a watch share one signal, without Node's limit on listeners", async () => {
+Deno.test("watch memory: the parts of a watch share one signal", async () => {
   const signals = new Set<AbortSignal>();
   const ask: WatchSource["ask"] = (_, waitMs, signal) => {
     if (waitMs === 0) return Promise.resolve({ kind: "changes", changes: [], index: 1, offset: 0, isAll: true });
@@ -118,7 +117,7 @@ Deno.test("watch memory: the parts of a watch share one signal, without Node's l
   const { signal } = new AbortController();
   await watch.ask(fromNow, 0, signal);
   await watch.ask({ index: 1, offset: 0 }, 1, signal);
-  assertEquals([...signals].map((shared) => getMaxListeners(shared)), [Infinity]);
+  assertEquals(signals.size, 1);
 });
 
 Deno.test("watch memory: an aborted watch creates one error, not one for each shard", async () => {

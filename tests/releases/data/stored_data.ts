@@ -4,7 +4,7 @@
  * @module
  */
 import { fileURLToPath } from "node:url";
-import { extract } from "npm:tar@8.2.2";
+import { extract } from "npm:tar@8.2.9";
 import { realPlatform } from "../../../mod.ts";
 import { adoptDataDirectory, type Listener, type Network, openBackup, restoreBackup } from "../../../raft/mod.ts";
 import { readMeta, writeMeta } from "../../../raft/storage/meta.ts";

@@ -4,7 +4,7 @@
  * @module
  */
 import { assert } from "@std/assert";
-import { build, type Plugin, stop } from "npm:esbuild@0.25.12";
+import { build, type Plugin, stop } from "npm:esbuild@0.28.2";
 import { dirname, join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { forNode, rootPath } from "../../../tools/targets.ts";

@@ -1,7 +1,7 @@
 /** Checks the codec against two independent implementations, `cborg` and `cbor2`, which are used nowhere else. */
 import { assert, assertEquals } from "@std/assert";
-import * as cbor2 from "npm:cbor2@^2.0.0";
-import * as cborg from "npm:cborg@^4.2.0";
+import * as cbor2 from "npm:cbor2@^2.4.2";
+import * as cborg from "npm:cborg@^7.0.1";
 import { CborError, type CborValue, decodeCbor, encodeCbor } from "../../../../raft/common/encoding/cbor.ts";
 import { SeededRandom } from "../../../../raft/testing/seeded_random.ts";
 import { randomValue } from "./random_values.ts";
