@@ -4,7 +4,8 @@
  * `const file = open(); using _file = file;`.
  */
 import { assert, assertEquals } from "@std/assert";
-import { stop, transform } from "npm:esbuild@0.28.2";
+// Later versions have no such fault, but users still minify with this one.
+import { stop, transform } from "npm:esbuild@0.25.12";
 import { readdirSync, readFileSync } from "node:fs";
 import { rootPath } from "../tools/targets.ts";
 

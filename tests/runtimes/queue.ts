@@ -21,7 +21,7 @@ const mails = 200;
   await using server = await KvServer.start(options);
   await using clerk = server.clerk();
   const queue = clerk.queue<string>("jobs");
-  // Node warns about a signal with more than ten listeners, so the worker has more slots than that.
+  // With more than ten slots, a warning about too many listeners on a signal would show in the output.
   const worker = queue.work(async ({ data, attempt, signal, complete }) => {
     if (attempt === 1) throw new Error("busy");
     if (data === "hang") await setTimeout(60_000, null, { signal });

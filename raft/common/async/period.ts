@@ -5,7 +5,7 @@
  */
 
 /**
- * It is no `AbortSignal`, because Node warns about a signal with many listeners.
+ * It is no `AbortSignal`, because Deno compares each new listener of a signal with all others.
  *
  * @internal
  */

@@ -1,6 +1,6 @@
 /**
  * Listens to a signal that many calls may share, such as an app's shutdown signal. The signal gets one listener for all
- * of them, because Deno compares each new listener with all others, and Node warns of a leak.
+ * of them, because Deno compares each new listener with all others.
  *
  * That listener must go as soon as no work is in flight: on an `AbortSignal.timeout`, it keeps a Deno process alive.
  *
