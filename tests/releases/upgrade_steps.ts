@@ -19,12 +19,7 @@ export interface UpgradeStep {
 }
 
 /** Applied in order. For example: `{ changelog: "Rename `wait` to `waitMs`", find: "wait:", replace: "waitMs:" }`. */
-export const upgradeSteps: readonly UpgradeStep[] = [{
-  changelog: "pass `requireTokens: false`",
-  files: "docs/http.md",
-  find: 'new HttpApi(["127.0.0.1:7001"])',
-  replace: 'new HttpApi(["127.0.0.1:7001"], { requireTokens: false })',
-}];
+export const upgradeSteps: readonly UpgradeStep[] = [];
 
 /** The names of the tests that run a passage which the last release's guides lack, by their file in `tests/`. */
 export const testsOfNewPassages: Readonly<Record<string, readonly RegExp[]>> = {};

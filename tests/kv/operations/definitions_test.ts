@@ -24,13 +24,14 @@ import { slow } from "../../support/slow.ts";
 type Definition = typeof operationDefinitions[number];
 
 /** The highest operation code in any release. With each release, update this number and {@link releasedSince}. */
-const lastReleasedCode = 39;
+const lastReleasedCode = 43;
 
 /** Returns the cluster version of the released operation that has this code. */
 function releasedSince(code: number): number {
   if (code < 20) return 0;
   if (code === 20) return 6;
-  return code < 29 ? 7 : 8;
+  if (code < 29) return 7;
+  return code < 42 ? 8 : 11;
 }
 
 const releasedVersion = Math.max(...releases.map(({ clusterVersion }) => clusterVersion));
