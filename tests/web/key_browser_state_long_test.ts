@@ -148,6 +148,22 @@ test("a double click answers no conflict, and a key that has expired says what i
   assertEquals([await page.evaluate("sent"), await clerk.get("a")], [3, "3"]);
 });
 
+test("a key that expires during a read is not taken for one without a TTL", async (world) => {
+  const { page, clerk } = world;
+  await clerk.put("a", "1", { ttlMs: hourMs });
+  await openKey(world, "a");
+  await type(page, "value", "mine");
+  world.proxy = async (request, forward) => {
+    const response = await forward(request);
+    if (response.status !== 304) return response;
+    await clerk.expire("a", 1);
+    await until("the key to expire", async () => (await clerk.getWithVersion("a")).version === 0);
+    return response;
+  };
+  await page.untilText("#result", /has changed since you opened it/);
+  assertMatch(await outcomeOf(page, "#save"), /has expired or was deleted/);
+});
+
 test("a save that is refused is not repeated without the TTL", async (world) => {
   const { page, clerk } = world;
   await clerk.put("a", "1", { ttlMs: hourMs });

@@ -144,13 +144,14 @@ export async function listKeys(prefix: string, cursor: string | null, signal: Ab
  * URL's path, where the browser would resolve any `..` in the key.
  */
 export async function readKey(key: string, signal: AbortSignal, known = missing): Promise<Stored> {
+  // The TTL is read first. Otherwise a key that expires between the two requests would seem to exist without one.
+  const { remainingMs } = await (await send("ttl/", { key }, { signal })).json();
+  const expiry = remainingMs === null ? undefined : new Date(Date.now() + remainingMs);
   const headers = known.version === 0 ? {} : { "if-none-match": `"${known.version}"` };
   const response = await send("kv/", { key }, { headers, signal }, 304, 404);
   if (response.status === 404) return missing;
   const value = response.ok ? await valueOf(response) : known.value;
-  const { remainingMs } = await (await send("ttl/", { key }, { signal })).json();
   signal.throwIfAborted();
-  const expiry = remainingMs === null ? undefined : new Date(Date.now() + remainingMs);
   // Each read yields a slightly different time, which must not make the displayed one flicker.
   const isSame = Math.abs(Number(expiry) - Number(known.expiry)) < 1_000;
   return { version: versionOf(response), value, expiry: isSame ? known.expiry : expiry };
