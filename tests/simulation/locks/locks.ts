@@ -11,6 +11,7 @@
  *
  * @module
  */
+import { KvMachine } from "../../../kv/machine/machine.ts";
 import { KvServer } from "../../../kv/mod.ts";
 import { keepVersionsSince, lockQueuesSince } from "../../../kv/version.ts";
 import { firstVersion, minWireVersion } from "../../../raft/core/version.ts";
@@ -235,10 +236,12 @@ class Locks implements Scenario, Contest {
 
 /** Runs the lock scenario for a seed. Failures of the system under test are reported, not thrown. */
 export async function runLocks(seed: number, options: RunOptions = {}): Promise<SeedReport> {
-  const scenario = new Locks(seed, options, seed % 5 === 0 ? await importOldestPeer() : null);
+  const release = seed % 5 === 0 ? await importOldestPeer() : null;
+  const scenario = new Locks(seed, options, release);
   const { simulation, counters } = scenario;
   using _tiny = shrinkThresholds(simulation.random.stream("thresholds"), seed % 3 === 0 ? 0.5 : 0);
-  using _checker = new GrantChecker(lockName, counters, (violation) => {
+  const machines = release === null ? [KvMachine] : [KvMachine, release.KvMachine];
+  using _checker = new GrantChecker(lockName, machines, counters, (violation) => {
     if (options.only?.has(violation.check) !== false) simulation.scheduler.fail(violation);
   });
   return await runScenario(seed, options, scenario);
