@@ -130,10 +130,9 @@ function normalize(text: string): string {
   return text.replace(/['",\s]/g, "");
 }
 
-async function tryRuntime({ name, program }: Runtime): Promise<void> {
-  for (
-    const page of ["docs/install.md", "README.md", "docs/queues.md", "docs/modelling.md"]
-  ) {
+async function tryRuntime(runtime: Runtime): Promise<void> {
+  const { name, program } = runtime;
+  for (const page of ["docs/install.md", "README.md", "docs/queues.md", "docs/modelling.md"]) {
     const programs = await programsOf(page);
     if (programs.length === 0) record(name, false, `${page} has no program that runs without Deno`);
     for (const { code, language, prints } of programs) {
@@ -148,9 +147,9 @@ async function tryRuntime({ name, program }: Runtime): Promise<void> {
   record(name, contracts.success, `contracts, state machines, tokens, TLS and HTTP: ${contracts.text}`);
   const queue = await run(program, "queue.js");
   record(name, queue.text === "done", `a queue with retries, a timeout and a restart: ${queue.text}`);
-  await tryLock({ name, program });
-  await tryDirectoryOfDeno({ name, program });
-  await tryUnclosedHandles({ name, program });
+  await tryLock(runtime);
+  await tryDirectoryOfDeno(runtime);
+  await tryUnclosedHandles(runtime);
   await killNodes(name, () => program);
 }
 

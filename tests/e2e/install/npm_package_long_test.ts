@@ -48,7 +48,7 @@ Deno.test("the npm package works on the newest Node", async (test) => {
     assertMatch(await inApp("node store.mjs"), /^blue-green$/m);
   });
 
-  await test.step("an older Node is told which version it needs", async () => {
+  await test.step("on an older Node, the error names the required version", async () => {
     await run("npm install --no-audit --no-fund --prefix older node@24", folder);
     const printed = await inApp(`! ../older/node_modules/node/bin/node -e 'import("@balsa/balsa")' 2>&1`);
     assertMatch(printed, /Balsa needs Node 26\.0\.0 or later, Bun or Deno; this is Node 24\./);
