@@ -128,7 +128,7 @@ function timerOf(source: Omit<typeof real, "now">, delayMs: number, callback: ()
     // A fake that has been uninstalled no longer knows the handle, or has given it to another timer. But a spy's
     // timer is real, and must not keep the process alive.
     cancel: () => source.setTimeout === setTimeout ? clearTimeout(handle) : handle?.unref?.(),
-    // Deno 2.7, browsers and some fakes return a number, and a stub may return nothing.
-    unref: () => typeof handle === "number" ? globalThis.Deno?.unrefTimer(handle) : handle?.unref?.(),
+    // Browsers and some fakes return a number, and a stub may return nothing.
+    unref: () => handle?.unref?.(),
   };
 }

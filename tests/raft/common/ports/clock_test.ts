@@ -50,7 +50,7 @@ Deno.test("a timer fires once, whether a fake setTimeout drops its callback or c
 });
 
 Deno.test("a timer of another setTimeout does not keep the process alive once it is unreferenced or cancelled", () => {
-  const [{ setTimeout }, { unrefTimer }] = [globalThis, Deno];
+  const { setTimeout } = globalThis;
   const released: unknown[] = [];
   const timerWith = (handle: unknown) => {
     Object.assign(globalThis, { setTimeout: () => handle });
@@ -58,11 +58,10 @@ Deno.test("a timer of another setTimeout does not keep the process alive once it
     Object.assign(globalThis, { setTimeout });
     return timer;
   };
-  const [ofOlderDeno, ofRemovedSpy] = [timerWith(7), timerWith({ unref: () => released.push("spy") })];
-  Object.assign(Deno, { unrefTimer: (id: number) => released.push(id) });
-  ofOlderDeno.unref?.();
-  Object.assign(Deno, { unrefTimer });
-  ofOlderDeno.cancel();
-  ofRemovedSpy.cancel();
-  assertEquals(released, [7, "spy"]);
+  const ofFake = timerWith(7);
+  ofFake.unref?.();
+  ofFake.cancel();
+  timerWith({ unref: () => released.push("unreferenced") }).unref?.();
+  timerWith({ unref: () => released.push("cancelled") }).cancel();
+  assertEquals(released, ["unreferenced", "cancelled"]);
 });
