@@ -65,17 +65,17 @@ const checks = clerk.queue<string>("app/checks");
 
 const visit = (url: string, savedAt: number) =>
   transact(clerk, async (tx) => {
-    const known = await bookmarks.getBy("url", ["ada", url]);
-    if (known !== null) return await bookmarks.update(known.id, (old) => ({ ...old, savedAt }));
-    if (await bookmarks.count({ index: "url", equals: ["ada"] }) >= 4) return null;
+    const known = await bookmarks.getBy("url", ["ada", url], { tx });
+    if (known !== null) return await bookmarks.update(known.id, (old) => ({ ...old, savedAt }), { tx });
+    if (await bookmarks.count({ index: "url", equals: ["ada"], tx }) >= 4) return null;
     tx.add(checks.prepare("ada"));
-    return await save(url, savedAt);
+    return await bookmarks.insert({ owner: "ada", url, tags: [], savedAt }, { tx });
   });
 await Promise.all([visit("b.example", 5), visit("d.example", 5), visit("e.example", 5)]);
 console.log(await bookmarks.count({ index: "url", equals: ["ada"] })); // 4
 
 const worker = checks.work((job) =>
-  transact(clerk, () => owners.update(job.data, (old) => ({ ...old, checked: old.checked + 1 })), { job })
+  transact(clerk, (tx) => owners.update(job.data, (old) => ({ ...old, checked: old.checked + 1 }), { tx }), { job })
 );
 await checks.drained();
 await worker.close();

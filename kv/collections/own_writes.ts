@@ -22,6 +22,12 @@ export function entriesIn(index: Index, id: string, json: Value | null): readonl
   return doc === null ? [] : entriesOf([index], id, doc)[0] ?? [];
 }
 
+/** A record's place in an index: the key of its entry, and its id. */
+export interface Position {
+  readonly at: string;
+  readonly id: string;
+}
+
 /** Entries of one index. Until the commit, several records may have the same unique one. */
 class Entries {
   readonly #index: Index;
@@ -38,7 +44,7 @@ class Entries {
     }
   }
 
-  within(range: Range): { readonly at: string; readonly id: string }[] {
+  within(range: Range): Position[] {
     // A transaction may look up thousands of unique values.
     const keys = range.to === `${range.from}\0` ? [range.from] : [...this.#ids.keys()];
     return keys.filter((at) => contains(range, at)).flatMap((at) =>

@@ -9,7 +9,7 @@
 import type { Attempt } from "./attempt.ts";
 import { ensureIndexes, loadState } from "./builder.ts";
 import { type Handle, type Index, indexOf } from "./handle.ts";
-import { entriesIn } from "./own_writes.ts";
+import { entriesIn, type Position } from "./own_writes.ts";
 import { find, type Found } from "./queries.ts";
 import { contains, type Range, rangeAt, upTo } from "./ranges.ts";
 import { taken } from "./requests.ts";
@@ -28,7 +28,21 @@ export function getInTx(tx: Attempt, handle: Handle, id: string): Promise<Value 
   }, true);
 }
 
-export function findInTx(tx: Attempt, handle: Handle, range: Range): Promise<Found> {
+/**
+ * Until the commit, several records may have one key of a unique index. A page that ends among them has the cursor
+ * `KEY/ID`, which sorts as they do. Such a key ends with "#", and no key contains "#/".
+ */
+const tiedCursorOf = ({ at, id }: Position): string => `${at}/${id}`;
+
+/** Returns the key among whose records a range begins, or null. */
+function tiedKeyOf({ index, from, to, reverse }: Range): string | null {
+  const start = (reverse ? to : from) ?? "";
+  return index.unique && start.includes("#/") ? start.slice(0, start.indexOf("#/") + 1) : null;
+}
+
+export function findInTx(tx: Attempt, handle: Handle, asked: Range): Promise<Found> {
+  const tiedKey = tiedKeyOf(asked);
+  const range = tiedKey === null || asked.reverse ? asked : { ...asked, from: tiedKey };
   const reading = find(tx.call, handle, range);
   reading.catch(() => {});
   return tx.inTurn(async () => {
@@ -45,24 +59,37 @@ export function findInTx(tx: Attempt, handle: Handle, range: Range): Promise<Fou
     const covered = upTo(range, found.cursor);
     tx.counted(handle, covered, found.entries.length);
     for (const entry of found.entries) tx.saw(entry.key, entry);
-    return withOwnWrites(tx, handle, covered, found);
+    if (tiedKey === null && tx.writesIn(handle).byId.size === 0) return found;
+    const rows = rowsOf(tx, handle, covered, found);
+    return pageOf(rows.filter((row) => row.at !== tiedKey || contains(asked, tiedCursorOf(row))), range, found.cursor);
   }, true);
 }
 
-function withOwnWrites(tx: Attempt, handle: Handle, covered: Range, found: Found): Found {
-  const { index, limit, reverse } = covered;
+type Row = Position & Found["entries"][number];
+
+/** Returns the records in a page's range, as the transaction has changed them. */
+function rowsOf(tx: Attempt, handle: Handle, covered: Range, found: Found): Row[] {
+  const { index } = covered;
   const writes = tx.writesIn(handle);
-  if (writes.byId.size === 0) return found;
-  const rows = writes.overlayOf(index).added.within(covered)
-    .map(({ at, id }) => ({ at, key: handle.records + id, value: writes.byId.get(id)?.next as Value, version: 0 }));
+  const rows = writes.overlayOf(index).added.within(covered).map(({ at, id }) => (
+    { at, id, key: handle.records + id, value: writes.byId.get(id)?.next as Value, version: 0 }
+  ));
   for (const entry of found.entries) {
     const id = handle.idOf(entry.key);
     const at = entriesIn(index, id, entry.value).find(({ key }) => contains(covered, key))?.key;
-    if (at !== undefined && !writes.byId.has(id)) rows.push({ ...entry, at });
+    if (at !== undefined && !writes.byId.has(id)) rows.push({ ...entry, at, id });
   }
-  rows.sort((one, other) => (one.at < other.at) === reverse ? 1 : -1);
-  const cursor = rows.length > limit ? rows[limit - 1]?.at as string : found.cursor;
-  return { entries: rows.slice(0, limit), cursor, count: 0 };
+  return rows;
+}
+
+/** `end` is the cursor that follows all rows. */
+function pageOf(rows: Row[], { limit, reverse }: Range, end: string | null): Found {
+  const precedes = (one: Row, other: Row): boolean => one.at === other.at ? one.id < other.id : one.at < other.at;
+  rows.sort((one, other) => precedes(one, other) === reverse ? 1 : -1);
+  const last = rows[limit - 1];
+  const next = rows[limit];
+  if (last === undefined || next === undefined) return { entries: rows, cursor: end, count: 0 };
+  return { entries: rows.slice(0, limit), cursor: last.at === next.at ? tiedCursorOf(last) : last.at, count: 0 };
 }
 
 /** A unique value of a record, and the store's record with that value, if any. */

@@ -40,20 +40,21 @@ async function main({ node, release }: InstanceOptions): Promise<void> {
   for (const one of [items, orders, lines, shipments]) await one.sync();
 
   await using _worker = jobs.work((job) =>
-    transact(clerk, async () => {
-      await shipments.insert({ order: job.data, lines: await lines.count({ index: "byOrder", equals: [job.data] }) });
+    transact(clerk, async (tx) => {
+      const count = await lines.count({ index: "byOrder", equals: [job.data], tx });
+      await shipments.insert({ order: job.data, lines: count }, { tx });
     }, { job }), { leaseMs: 5_000, attempts: 100, backoffMs: 0 });
 
   Deno.addSignalListener("SIGUSR2", async () => {
     const order = crypto.randomUUID();
     await transact(clerk, async (tx) => {
-      await orders.insert({ name: order });
+      await orders.insert({ name: order }, { tx });
       await Promise.all(
         itemsOf(server.id).flatMap((item, at) => {
           const quantity = 1 + at % 5;
           return [
-            lines.insert({ order, item, quantity }),
-            items.update(item, ({ stock }) => ({ stock: stock - quantity })),
+            lines.insert({ order, item, quantity }, { tx }),
+            items.update(item, ({ stock }) => ({ stock: stock - quantity }), { tx }),
           ];
         }),
       );

@@ -78,7 +78,7 @@ test("the handles of a Clerk, such as one for each request, share the failure of
   for (const _ of numbers(3)) assertEquals(await outcomeOf(usersOf(clerk).insert({ email: "a" })), "unbuildable");
   assertEquals(requests.filter((kind) => kind === "declareIndexes").length, 1);
   assertEquals(await outcomeOf(collection(clerk, "{q}/other", { unique: { email: ["email"] } }).insert({})), "ok");
-  await transact(clerk, () => usersOf(clerk).delete("twin"));
+  await transact(clerk, (tx) => usersOf(clerk).delete("twin", { tx }));
   await usersOf(clerk).sync();
 });
 
@@ -99,7 +99,7 @@ test("a lost answer in a build is not the caller's unknown outcome", async (user
   afterEach(world.clerk, "execute", () => losses-- > 0 && Promise.reject(new ClerkError("unknown", "planned")));
   assertEquals([await users.count(red), losses <= 0], [9, true]);
   losses = 3;
-  assertEquals([await transact(world.clerk, () => users.count(red)), losses <= 0], [9, true]);
+  assertEquals([await transact(world.clerk, (tx) => users.count({ ...red, tx })), losses <= 0], [9, true]);
 });
 
 test("a changed index is a second one, until a prune drops the first", async (users, world) => {

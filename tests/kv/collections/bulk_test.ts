@@ -5,7 +5,7 @@ import { ClerkError, KvServer } from "../../../mod.ts";
 import { overrideThresholds } from "../../../raft/common/hooks/thresholds.ts";
 import { slow } from "../../support/slow.ts";
 import { assertBetween, fail, never, numbers } from "../client/queue/world.ts";
-import { afterEach, errorOf, importRecords, name, outcomeOf, outside, red, test, testBoth, usersOf } from "./shop.ts";
+import { afterEach, errorOf, importRecords, name, outcomeOf, red, test, testBoth, usersOf } from "./shop.ts";
 
 const smallBatches = () => overrideThresholds((name) => name === "collectionBatch.records" ? 4 : undefined);
 const idOf = (n) => String(n).padStart(2, "0");
@@ -112,7 +112,7 @@ test("migrations that race with each other and with updates lose and repeat noth
   const update = (key) => pending.delete(key) && users.update(key.slice(-2), increment);
   const updateAll = (entries) => Promise.all(entries.map(({ key }) => update(key)));
   for (const one of [clerk, world.clerkOn("w2")]) {
-    afterEach(one, "records", (_, page) => outside(updateAll, page.entries));
+    afterEach(one, "records", (_, page) => updateAll(page.entries));
   }
   await Promise.all(["w1", "w2"].map((machine) => usersOf(world.clerkOn(machine)).migrate("add", addHundred)));
   assertEquals(await nsOf(users), numbers(12).map((n) => n + 101));

@@ -24,12 +24,12 @@ slow.test("an order of 1,200 lines with eight indexes of UUIDs commits with its 
   await lines.sync();
   const name = "white hanging heart t-light holder";
   await products.insertMany(numbers(1_200).map((sku) => ({ id: uuid(), sku, name, cents: 50, stock: 9 })));
-  await transact(clerk, () =>
+  await transact(clerk, (tx) =>
     Promise.all(
       numbers(1_200).map(async (sku) => {
-        const { id } = (await products.getBy("sku", sku))!;
-        await products.update(id, (old) => ({ ...old, stock: old.stock - 1 }));
-        await lines.insert(lineOf(8));
+        const { id } = (await products.getBy("sku", sku, { tx }))!;
+        await products.update(id, (old) => ({ ...old, stock: old.stock - 1 }), { tx });
+        await lines.insert(lineOf(8), { tx });
       }),
     ));
   assertEquals([await lines.count(), (await products.getBy("sku", 7))?.stock], [1_200, 8]);
@@ -40,9 +40,12 @@ slow.test("10,000 new index entries fit, or 5,000 changed ones, and a refusal sa
   await using clerk = server.clerk();
   const lines = collection(clerk, "shop/lines", { indexes: indexesOf(4) });
   await lines.sync();
-  const added = await transact(clerk, () => Promise.all(numbers(2_500).map(() => lines.insert(lineOf(4)))));
+  const added = await transact(clerk, (tx) => Promise.all(numbers(2_500).map(() => lines.insert(lineOf(4), { tx }))));
   const change = (count: number) =>
-    transact(clerk, () => Promise.all(added.slice(0, count).map(({ id }) => lines.put({ ...lineOf(4), id }))));
+    transact(
+      clerk,
+      (tx) => Promise.all(added.slice(0, count).map(({ id }) => lines.put({ ...lineOf(4), id }, { tx }))),
+    );
   await change(1_250);
   const { message } = await errorOf(change(2_500));
   const fitted = Number(/after (\d+) of its 2500 operations\); split it/.exec(message)?.[1]);

@@ -80,13 +80,16 @@ class Run {
     const options = expires ? { ttlMs } : {};
     const users = this.#users;
     const writes = {
-      insert: [(model) => model.get(id) ? "taken" : model.put(record, expires), () => users.insert(record, options)],
-      put: [(model) => model.put(record, expires), () => users.put(record, options)],
+      insert: [
+        (model) => model.get(id) ? "taken" : model.put(record, expires),
+        (tx) => users.insert(record, { ...options, tx }),
+      ],
+      put: [(model) => model.put(record, expires), (tx) => users.put(record, { ...options, tx })],
       update: [
         (model) => model.get(id) ? model.put(record, expires || model.rows.get(id).expires) : "ok",
-        () => users.update(id, () => record, options),
+        (tx) => users.update(id, () => record, { ...options, tx }),
       ],
-      delete: [(model) => void model.rows.delete(id) ?? "ok", () => users.delete(id)],
+      delete: [(model) => void model.rows.delete(id) ?? "ok", (tx) => users.delete(id, { tx })],
     };
     const kind = this.#random.pick(Object.keys(writes));
     // Only a lone insert may be repeated.
@@ -120,16 +123,21 @@ class Run {
     const throws = this.#random.chance(0.2);
     const draft = new Model();
     let results;
-    const outcome = await outcomeOf(transact(this.#world.clerk, async () => {
+    const outcome = await outcomeOf(transact(this.#world.clerk, async (tx) => {
       draft.rows = new Map(this.#model.rows);
       results = [];
       for (const { kind, expect, call, query } of steps) {
-        const outcome = await outcomeOf(call());
+        const outcome = await outcomeOf(call(tx));
         const expected = expect(draft);
         // The store admits a duplicate that a later write removes. Stopping here makes the function run again instead.
         if (outcome === "ok" && expected === "taken") fail();
         assertEquals(outcome, expected);
-        results.push([`${kind} in a transaction`, outcome, await this.#answers(query), this.#expected(draft, query)]);
+        results.push([
+          `${kind} in a transaction`,
+          outcome,
+          await this.#answers(query, tx),
+          this.#expected(draft, query),
+        ]);
       }
       if (throws) throw Object.assign(new Error("planned"), { code: "planned" });
     }));
@@ -185,16 +193,17 @@ class Run {
     assertEquals(await this.#answers(query), this.#expected(this.#model, query), JSON.stringify(query));
   }
 
-  async #answers({ selection, reverse, limit, email }) {
+  async #answers({ selection, reverse, limit, email }, tx?) {
     const users = this.#users;
     const records = [];
     let cursor = null;
     do {
-      const page = await users.list({ ...selection, reverse, limit, cursor });
+      const page = await users.list({ ...selection, reverse, limit, cursor, tx });
       records.push(...page.records);
       cursor = page.cursor;
     } while (cursor !== null);
-    return [records, ...await Promise.all([users.count(selection), users.getBy("email", email), users.getMany(ids)])];
+    const others = [users.count({ ...selection, tx }), users.getBy("email", email, { tx }), users.getMany(ids, { tx })];
+    return [records, ...await Promise.all(others)];
   }
 
   #expected(model: Model, { selection, reverse, email }) {

@@ -50,12 +50,12 @@ test("a record expires with its entries; an update keeps its TTL, and a put repl
   await users.update("a", change);
   await users.put({ id: "b", email: "b", team: "red" });
   await users.update("c", (old) => old, { ttlMs: 60_000 });
-  await transact(clerk, async () => {
-    await users.update("d", change);
-    await users.put({ id: "e", email: "e", team: "red" });
-    await users.update("e", change);
-    await users.insert({ id: "g", email: "g", team: "red" }, { ttlMs: 5_000 });
-    await users.update("g", change);
+  await transact(clerk, async (tx) => {
+    await users.update("d", change, { tx });
+    await users.put({ id: "e", email: "e", team: "red" }, { tx });
+    await users.update("e", change, { tx });
+    await users.insert({ id: "g", email: "g", team: "red" }, { tx, ttlMs: 5_000 });
+    await users.update("g", change, { tx });
   });
   await users.insert({ id: "h", email: "h", team: "red" }, { ttlMs: 5_000 });
   await users.migrate("all", (old) => ({ ...old, n: 2 }));

@@ -25,9 +25,9 @@ testBoth("a transaction sees its own writes, and commits collections and jobs wh
   const seen = await transact(clerk, async (tx) => {
     await users.delete(ada.id, { tx });
     await users.insert({ id: "b", email: "a" }, { tx });
-    return [await users.get(ada.id, { tx }), await users.get("b"), await outside(() => users.get("b"))];
+    return [await users.get(ada.id, { tx }), await users.get("b", { tx }), await users.getMany(["b"], { tx: null })];
   });
-  assertEquals(seen, [null, { id: "b", email: "a" }, null]);
+  assertEquals(seen, [null, { id: "b", email: "a" }, [null]]);
   assertEquals((await users.getBy("email", "a")).id, "b");
 });
 
@@ -126,22 +126,22 @@ test("misuse and excess are refused, and write nothing", async (users, world) =>
     [() => users.insert({ email: "a" }, { tx: leaked }), /it has ended/],
     [() => leaked.add({}), /it has ended/],
     [() => users.insert({ email: "a" }, { tx: {} }), /not from a transact/],
-    [(tx) => usersOf(world.clerkOn("w1")).get("a", { tx }), /this collection's Clerk/],
-    [() => usersOf(world.clerkOn("w1")).insert({}), /in a transact\(\) of another Clerk/],
-    [() => transact(world.clerkOn("w1"), () => {}), /in a transact\(\) of another Clerk/],
-    [() => transact(clerk, () => {}, { job: {} }), /give the job to the outer one/],
-    [() => users.drop(), /takes many commits/],
-    [() => users.migrate("m", increment), /takes many commits/],
-    [() => void users.insertMany([{}, {}]).catch(() => {}), /still running; await it/],
-    [() => users.insert({}, { signal: AbortSignal.abort() }).catch(() => {}), /has timed out or was aborted/],
-    [() => users.insert({ email: {} }), /cannot hold the record/],
+    [(tx) => usersOf(world.clerkOn("w1")).get("a", { tx }), /tx is of another Clerk/],
+    [() => usersOf(world.clerkOn("w1")).insert({}), /without \{ tx \}/],
+    [(tx) => transact(world.clerkOn("w1"), () => {}, { tx }), /tx is of another Clerk/],
+    [(tx) => transact(clerk, () => {}, { tx, job: {} }), /give the job to the outer one/],
+    [() => users.drop(), /within transact\(\)/],
+    [() => users.migrate("m", increment), /within transact\(\)/],
+    [(tx) => void users.insertMany([{}, {}], { tx }).catch(() => {}), /still running; await it/],
+    [(tx) => users.insert({}, { tx, signal: AbortSignal.abort() }).catch(() => {}), /has timed out or was aborted/],
+    [(tx) => users.insert({ email: {} }, { tx }), /cannot hold the record/],
     [(tx) => users.delete("a", tx), /unknown; use tx, /],
     [(tx) => tx.add({ else: [] }), /option "else"/],
     [(tx) => numbers(2).forEach(() => tx.add(queue.prepare(null, { id: "j" }))), /two jobs with one id/],
     [(tx) => tx.add({ then: Array(10_001).fill(step.delete("a")) }), /at most 10000/],
   ];
   for (const [body, pattern] of refusals) {
-    const { code, message } = await errorOf(transact(clerk, body));
+    const { code, message } = await errorOf(transact(clerk, (tx) => body(tx)));
     assertEquals(code, "invalid");
     assertMatch(message, pattern);
   }
@@ -160,7 +160,7 @@ test("timeoutMs and signal bound a body, and a transaction that always loses", a
   assertEquals(await Promise.all(outcomes), ["timeout", "aborted"]);
   assertBetween(simulation.nowMs - startMs, 300, 310);
 
-  const loses = () => users.get("a").then(() => outside(() => users.update("a", increment)));
+  const loses = (tx) => users.get("a", { tx }).then(() => outside(() => users.update("a", increment)));
   assertEquals(await outcomeOf(transact(clerk, loses, { timeoutMs: 2_000 })), "timeout");
   assertBetween((await users.get("a")).n, 20, 60);
 });
@@ -190,8 +190,8 @@ testBoth("a job commits a swap of unique values, in one attempt", async (users, 
   await users.insertMany([{ id: "a", email: "a" }, { id: "b", email: "b" }]);
   await world.add("j");
   const clerk = world.clerkOn("w1");
-  const rename = (id, email) => usersOf(clerk).update(id, (old) => ({ ...old, email }));
-  world.work((job) => transact(clerk, () => rename("a", "b").then(() => rename("b", "a")), { job }));
+  const rename = (tx, id, email) => usersOf(clerk).update(id, (old) => ({ ...old, email }), { tx });
+  world.work((job) => transact(clerk, (tx) => rename(tx, "a", "b").then(() => rename(tx, "b", "a")), { job }));
   await world.drained();
   assertEquals([emailsOf(await users.list()), world.runs.length, world.errors], [["b", "a"], 1, []]);
 });
@@ -199,17 +199,17 @@ testBoth("a job commits a swap of unique values, in one attempt", async (users, 
 test("a job's swap runs again if another swap has overtaken it", async (users, world) => {
   await users.insertMany(["a", "b", "c"].map((id) => ({ id, email: id })));
   await world.add("j");
-  const swap = async (records, ids) => {
-    const [one, other] = await records.getMany(ids);
-    await records.update(one.id, (old) => ({ ...old, email: other.email }));
-    await records.update(other.id, (old) => ({ ...old, email: one.email }));
+  const swap = async (tx, records, ids) => {
+    const [one, other] = await records.getMany(ids, { tx });
+    await records.update(one.id, (old) => ({ ...old, email: other.email }), { tx });
+    await records.update(other.id, (old) => ({ ...old, email: one.email }), { tx });
   };
   const clerk = world.clerkOn("w1");
   const [swapped, overtaken] = [Promise.withResolvers(), Promise.withResolvers()];
-  const body = () => swap(usersOf(clerk), ["a", "b"]).then(swapped.resolve).then(() => overtaken.promise);
+  const body = (tx) => swap(tx, usersOf(clerk), ["a", "b"]).then(swapped.resolve).then(() => overtaken.promise);
   world.work((job) => transact(clerk, body, { job }));
   await swapped.promise;
-  await transact(world.clerk, () => swap(users, ["b", "c"]));
+  await transact(world.clerk, (tx) => swap(tx, users, ["b", "c"]));
   overtaken.resolve();
   await world.drained();
   assertEquals([emailsOf(await users.list()), world.runs.length, world.errors], [["c", "a", "b"], 1, []]);
@@ -220,7 +220,8 @@ test("a handler may also catch the failure to build an index that its transactio
   await world.add("j");
   const clerk = world.clerkOn("w1");
   const outcomes = [];
-  const signUp = () => usersOf(clerk).insert({ email: "c" }).then(() => collection(clerk, name).insert({}));
+  const signUp = (tx) =>
+    usersOf(clerk).insert({ email: "c" }, { tx }).then(() => collection(clerk, name).insert({}, { tx }));
   world.work(async (job) => outcomes.push(await outcomeOf(transact(clerk, signUp, { job }))));
   await world.drained();
   assertEquals([outcomes, world.errors, await users.count()], [["unbuildable"], [], 2]);
@@ -233,7 +234,7 @@ async function errorWithJob(world, prepare, options = {}) {
   await users.sync();
   await world.add("j");
   const { promise, resolve } = Promise.withResolvers();
-  const body = () => users.insert({ email: "a" });
+  const body = (tx) => users.insert({ email: "a" }, { tx });
   world.work(async (job) => {
     await prepare(job);
     resolve(errorOf(transact(clerk, body, { job, ...options })));
@@ -261,7 +262,7 @@ slow(test)("a job commits 300 inserts and a count, whose lookups share their rou
   world.work(async (job) => {
     const startMs = world.simulation.nowMs;
     const records = numbers(300).map((n) => ({ id: `${n}`, email: `${n}` }));
-    await transact(clerk, () => own.count(red).then(() => own.insertMany(records)), { job });
+    await transact(clerk, (tx) => own.count({ ...red, tx }).then(() => own.insertMany(records, { tx })), { job });
     tookMs = world.simulation.nowMs - startMs;
   });
   await world.drained();

@@ -38,8 +38,8 @@ slow.test("collections: below cluster version 11, each call fails at once with t
       () => users.list(red),
       () => users.migrate("m", (old) => ({ ...old, n: 1 })),
       () => users.drop(),
-      () => transact(clerk, () => users.delete("a")),
-      () => transact(clerk, () => users.insertMany(numbers(200).map(() => ({})))),
+      () => transact(clerk, (tx) => users.delete("a", { tx })),
+      () => transact(clerk, (tx) => users.insertMany(numbers(200).map(() => ({})), { tx })),
     ];
     // First all nodes are old, then some, and then none, while the delay of the upgrade lasts.
     for (const upgraded of [[], ["n1", "n2"], ["n3"]]) {

@@ -5,6 +5,7 @@
  */
 import {
   collection,
+  type RecordOptions,
   type RecordWriteOptions,
   type SyncOptions,
   transact,
@@ -24,9 +25,9 @@ interface Users {
   put(doc: Doc, options: RecordWriteOptions): Promise<Doc>;
   insertMany(docs: readonly Doc[]): Promise<number>;
   update(id: string, change: (old: Doc) => Doc, options: RecordWriteOptions): Promise<Doc | null>;
-  delete(id: string): Promise<boolean>;
+  delete(id: string, options: RecordOptions): Promise<boolean>;
   migrate(name: string, change: (old: Doc) => Doc): Promise<void>;
-  getBy(index: string, value: unknown): Promise<Doc | null>;
+  getBy(index: string, value: unknown, options: RecordOptions): Promise<Doc | null>;
   count(query: object): Promise<number>;
   list(query: object): Promise<{ records: Doc[]; cursor: string | null }>;
   scan(query: object): AsyncIterable<Doc>;
@@ -102,29 +103,31 @@ export class Instance implements Caller {
       transact(this.clerk, async (tx) => {
         tx.add({ then: [step.put(markKey, String(operation.position))] });
         await also?.(tx, operation);
-        return await this.#runAll(steps);
+        return await this.#runAll(steps, tx);
       }, { job }));
   }
 
   /** A list may take several requests, so the steps run together only if there is none. */
-  async #runAll(steps: readonly Step[]): Promise<unknown[]> {
-    if (steps.every(({ kind }) => kind !== "list")) return await Promise.all(steps.map((one) => this.#run(one)));
+  async #runAll(steps: readonly Step[], tx: Tx): Promise<unknown[]> {
+    if (steps.every(({ kind }) => kind !== "list")) return await Promise.all(steps.map((one) => this.#run(one, tx)));
     const results: unknown[] = [];
-    for (const one of steps) results.push(await this.#run(one));
+    for (const one of steps) results.push(await this.#run(one, tx));
     return results;
   }
 
-  #run(one: Step): Promise<unknown> {
+  #run(one: Step, tx?: Tx): Promise<unknown> {
     const users = this.#users;
     if ("query" in one) {
       const { equals } = one.query;
-      if (one.kind === "getBy") return users.getBy(this.#nameOf(one)!, equals.length === 1 ? equals[0] : equals);
-      return one.kind === "count" ? users.count(this.#queryOf(one)) : Array.fromAsync(users.scan(this.#queryOf(one)));
+      const value = equals.length === 1 ? equals[0] : equals;
+      if (one.kind === "getBy") return users.getBy(this.#nameOf(one)!, value, { tx });
+      const query = { ...this.#queryOf(one), tx };
+      return one.kind === "count" ? users.count(query) : Array.fromAsync(users.scan(query));
     }
     const { kind, id, fields } = one;
-    const options = { ttlMs: fields.ttlMs as number | undefined };
+    const options = { tx, ttlMs: fields.ttlMs as number | undefined };
     if (kind === "insert" || kind === "put") return users[kind]({ id, ...fields }, options);
-    return kind === "update" ? users.update(id, (old) => updated(old, fields), options) : users.delete(id);
+    return kind === "update" ? users.update(id, (old) => updated(old, fields), options) : users.delete(id, { tx });
   }
 
   #alone(one: Step): Promise<Operation> {
@@ -173,7 +176,7 @@ export class Instance implements Caller {
     const read = drawRead(random, this.declared);
     if (random.chance(0.8)) return read.kind === "list" ? this.pages(read) : this.#alone(read);
     const steps = [read, drawRead(random, this.declared)];
-    const call = (): Promise<unknown> => transact(this.clerk, () => this.#runAll(steps));
+    const call = (): Promise<unknown> => transact(this.clerk, (tx) => this.#runAll(steps, tx));
     return this.#history.record(this, { kind: "transact", steps }, call);
   }
 

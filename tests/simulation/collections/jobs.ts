@@ -4,7 +4,7 @@
  *
  * @module
  */
-import { collection, typed } from "../../../kv/collections/mod.ts";
+import { collection, type Tx, typed } from "../../../kv/collections/mod.ts";
 import type { KeyCalls, RunningJob } from "../../../kv/mod.ts";
 import type { Counters } from "../reports/counters.ts";
 import { type AnyClerk, queueName } from "../queues/store.ts";
@@ -31,7 +31,7 @@ export class Jobs {
     const queue = clerk.queue<number>(queueName);
     const receipts = receiptsOf(instance.clerk);
     const handle = async (job: RunningJob<number>): Promise<void> => {
-      const also = (): Promise<unknown> => receipts.insert({ job: job.data });
+      const also = (tx: Tx): Promise<unknown> => receipts.insert({ job: job.data }, { tx });
       const ended = await instance.transact({ also, job }).catch(this.#fail);
       // Returning would complete the job without a receipt.
       if (ended?.error !== undefined) throw ended.error;

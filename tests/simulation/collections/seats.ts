@@ -26,11 +26,11 @@ export class Seats {
     for (;;) {
       const room = Math.floor(clerk.clock.wallMs() / roomMs) + 1;
       await sleep(clerk.clock, room * roomMs - clerk.clock.wallMs());
-      const query = { index: "byRoom", equals: [room] } as const;
       try {
-        const seat = await transact(clerk, async () => {
+        const seat = await transact(clerk, async (tx) => {
+          const query = { index: "byRoom", equals: [room], tx } as const;
           const taken = room % 2 === 0 ? await seats.count(query) : (await Array.fromAsync(seats.scan(query))).length;
-          return taken < cap ? await seats.insert({ room }) : null;
+          return taken < cap ? await seats.insert({ room }, { tx }) : null;
         });
         if (seat === null) this.#full.add(room);
       } catch (error) {

@@ -40,7 +40,10 @@ export const collectionTrials: readonly Trial[] = [{
     const notes = collection(clerk, "{notes}", { indexes: { a: ["a"], b: ["b"], c: ["c"] } });
     await notes.sync();
     const insertMany = (length: number): Promise<unknown> =>
-      transact(clerk, () => Promise.all(Array.from({ length }, (_, n) => notes.insert({ a: n, b: n, c: n }))));
+      transact(
+        clerk,
+        (tx) => Promise.all(Array.from({ length }, (_, n) => notes.insert({ a: n, b: n, c: n }, { tx }))),
+      );
     await times(8, 2, () => insertMany(4_000));
     await assertRejects(() => insertMany(4_999), Error, "split it");
     assertEquals(await notes.count(), 32_000);
