@@ -9,6 +9,8 @@ import { ClerkError } from "../errors.ts";
 import type { StepValue, Transaction, TransactionComparison, TransactionStep } from "../options.ts";
 import type { TransactionResult } from "../../state/results.ts";
 import type { Value } from "../../values.ts";
+import { printable } from "../../../raft/common/encoding/printable.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 /** Maximum size of a transaction's JSON, in bytes. */
 export const maxTransactionJsonBytes: number = 2 * 1024 * 1024;
@@ -96,11 +98,11 @@ function readComparison(members: Members): TransactionComparison[] {
   if (members.has("absent")) {
     if (members.get("absent") === true && expected.length === 0) return [{ key, absent: true }];
     throw parseError(
-      `"absent" of ${JSON.stringify(key)} can only be true, and cannot be combined with "value" or "version"`,
+      `"absent" of ${quote(key)} can only be true, and cannot be combined with "value" or "version"`,
     );
   }
   if (expected.length > 0) return expected;
-  throw parseError(`the comparison of ${JSON.stringify(key)} has neither "value" nor "version" nor "absent":true`);
+  throw parseError(`the comparison of ${quote(key)} has neither "value" nor "version" nor "absent":true`);
 }
 
 function readStep(members: Members): TransactionStep {
@@ -146,7 +148,7 @@ class Members {
     if (unknown === undefined) return;
     const hint = this.#suggest(unknown, names);
     throw parseError(
-      `"${unknown}" is not known in ${what}${hint === "" ? `, whose fields are ${names.join(", ")}` : `;${hint}`}`,
+      `${quote(unknown)} is not known in ${what}${hint === "" ? `, whose fields are ${names.join(", ")}` : `;${hint}`}`,
     );
   }
 
@@ -187,8 +189,6 @@ class Members {
 }
 
 function parseError(reason: string): ClerkError {
-  return new ClerkError(
-    "invalid",
-    `Cannot read the transaction: ${reason}${reason.endsWith("?") ? "" : ";"} write it as '${transactionExample}'`,
-  );
+  const advice = `${reason.endsWith("?") ? "" : ";"} write it as '${transactionExample}'`;
+  return new ClerkError("invalid", `Cannot read the transaction: ${printable(reason)}${advice}`);
 }

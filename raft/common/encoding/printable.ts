@@ -1,0 +1,16 @@
+/**
+ * Makes a message safe to print, whatever input it contains.
+ *
+ * @module
+ */
+
+/**
+ * Escapes what could end a log line, control a terminal or reverse the text. `quote` escapes only what JSON must, and
+ * cannot do more, because replicated results contain its output.
+ */
+export function printable(message: string): string {
+  return message.replace(
+    /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]/gu,
+    (control) => `\\u${control.charCodeAt(0).toString(16).padStart(4, "0")}`,
+  );
+}
