@@ -9,7 +9,7 @@ import { Call } from "./call.ts";
 import { CollectionError } from "./errors.ts";
 import type { Handle } from "./handle.ts";
 import { commit, readAll } from "./requests.ts";
-import { type Insert, insertOf, isRepeat, writeAlone } from "./writes.ts";
+import { type Insert, insertOf, isRepeat, type Ttl, writeAlone } from "./writes.ts";
 import { type CallOptions, ClerkError } from "../client/mod.ts";
 import type { InternalClerkError } from "../client/errors.ts";
 import { defineThresholds } from "../../raft/common/hooks/thresholds.ts";
@@ -31,7 +31,7 @@ export const isTooMuchWork = (error: unknown): boolean =>
 
 type Batch = (Insert & { readonly json: string })[];
 type OpenBatch = { readonly batch: Batch; readonly ids: Set<string>; length: number };
-type Options = CallOptions & { readonly ttlMs?: number | undefined };
+type Options = CallOptions & { readonly ttlMs?: Ttl };
 
 /** One call of `insertMany`. */
 export class Load {
@@ -119,8 +119,9 @@ export class Load {
   /** Returns false if one of the records cannot be stored, or they are too many. */
   async #commit(call: Call, batch: Batch): Promise<boolean> {
     const handle = this.#handle;
-    const { ttlMs } = this.#options;
-    const then = batch.map(({ id, json }) => ({ kind: "put", key: handle.records + id, value: json, ttlMs } as const));
+    const then = batch.map((
+      { id, json, ttlMs },
+    ) => ({ kind: "put", key: handle.records + id, value: json, ttlMs } as const));
     const compare = handle.guardsOf(handle.unique).concat(then.map(({ key }) => ({ key, version: 0 })));
     try {
       if (await commit(call, { compare, then })) return true;

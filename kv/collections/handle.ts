@@ -6,7 +6,9 @@
 import type { Schema } from "./schema.ts";
 import { ClerkError, type KeyCalls, type ReadResult, type TransactionComparison, type Value } from "../client/mod.ts";
 import type { RecordRange } from "../operations/records.ts";
+import { indexesSuffix } from "../state/collections/catalog.ts";
 import { type Definition, type Indexer, indexerOf, parseObject, specOf } from "../state/collections/index_keys.ts";
+import { printable } from "../../raft/common/encoding/printable.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 export type Doc = Record<string, unknown> & { id: string };
@@ -41,6 +43,8 @@ export class Handle {
   readonly indexes: readonly Index[];
   /** The indexes that the store must keep before this program inserts or changes a record. */
   readonly unique: readonly Index[];
+  /** The others. Their prefix is as long as the store's, because it counts toward the limit of a key. */
+  readonly nonUnique: readonly Index[];
 
   constructor(clerk: KeyCalls, name: string, schema: Schema, indexes: readonly Index[]) {
     this.clerk = clerk;
@@ -49,6 +53,8 @@ export class Handle {
     this.schema = schema;
     this.indexes = indexes;
     this.unique = indexes.filter(({ unique }) => unique);
+    const prefix = `${name}${indexesSuffix}00000000/`;
+    this.nonUnique = indexes.filter(({ unique }) => !unique).map((index) => ({ ...index, prefix }));
   }
 
   /** Returns the comparisons that the collection is declared, and that the store keeps these indexes. */
@@ -62,11 +68,16 @@ export class Handle {
   }
 
   parse(id: string, stored: Value): Doc {
-    const doc = parseObject(stored);
-    if (doc === null) {
-      throw new ClerkError("wrongType", `Cannot read ${quote(this.records + id)}: it is no JSON object; correct it`);
-    }
+    const doc = this.parseAsStored(id, stored);
     doc.id = id;
     return doc as Doc;
+  }
+
+  /** A key that predates the collection may hold anything. */
+  parseAsStored(id: string, stored: Value): Record<string, unknown> {
+    const doc = parseObject(stored);
+    if (doc !== null) return doc;
+    const key = printable(quote(this.records + id));
+    throw new ClerkError("wrongType", `Cannot read ${key}: it is no JSON object; correct it`);
   }
 }

@@ -12,11 +12,11 @@ import { takeStep } from "./builder.ts";
 import { batchLimits, isTooMuchWork, lengthOf } from "./bulk.ts";
 import { Call } from "./call.ts";
 import { CollectionError } from "./errors.ts";
-import { byId, type Doc, type Handle } from "./handle.ts";
+import type { Doc, Handle } from "./handle.ts";
 import { find } from "./queries.ts";
-import { after, type Range } from "./ranges.ts";
+import { after, allIds, type Range } from "./ranges.ts";
+import { jsonToUpdate } from "./record_json.ts";
 import { commit } from "./requests.ts";
-import { jsonToUpdate } from "./schema.ts";
 import { runAttempts } from "./transact.ts";
 import { checkFree, lookUp } from "./tx_reads.ts";
 import { isRepeat } from "./writes.ts";
@@ -24,7 +24,10 @@ import { type CallOptions, ClerkError, type ReadResult, step } from "../client/m
 import { parseObject } from "../state/collections/index_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
-/** Settings of `Collection.migrate`. `timeoutMs` applies to each batch. */
+/**
+ * Settings of `Collection.migrate`. `timeoutMs` applies to each batch. There is no limit by default, so the call waits
+ * for a cluster that is starting.
+ */
 export interface MigrateOptions extends CallOptions {
   /** Called after each batch, with the number of records that are done and an estimate of all. It ends the call if it throws. */
   readonly onProgress?: ((progress: { done: number; total: number }) => unknown) | undefined;
@@ -35,8 +38,7 @@ type Migration = { readonly handle: Handle; readonly key: string; change(old: Do
 
 const migrationsSuffix = "@migrations/";
 
-const idsAfter = (id: string, limit: number): Range =>
-  after({ index: byId, prefix: "", from: "", to: null, limit, reverse: false }, id);
+const idsAfter = (id: string, limit: number): Range => after({ ...allIds, limit }, id);
 
 /** See `Collection.migrate`. */
 export async function migrate(
@@ -54,7 +56,7 @@ export async function migrate(
     let position: Position | null;
     try {
       let runs = 0;
-      position = await runAttempts(new Call(clerk, limits), async (tx) => {
+      position = await runAttempts(new Call(clerk, limits, Infinity), async (tx) => {
         // A smaller batch is less likely to meet a concurrent update again.
         if (runs++ > 0) size = Math.ceil(size / 2);
         const saved = (parseObject(await tx.read(migration.key)) ?? { after: "", done: 0 }) as Position;
@@ -73,7 +75,7 @@ export async function migrate(
     isOver = position.after === null;
     size = Math.min(2 * size, batchLimits.records);
     if (!onProgress) continue;
-    total ??= (await find(new Call(clerk, limits), handle, idsAfter("", 0))).count;
+    total ??= (await find(new Call(clerk, limits, Infinity), handle, allIds)).count;
     await onProgress({ done: position.done, total: isOver ? position.done : Math.max(position.done, total) });
   }
 }
@@ -104,8 +106,7 @@ async function migrateBatch(tx: Attempt, migration: Migration, saved: Position, 
 
 async function changed(tx: Attempt, { handle, change }: Migration, id: string, entry: ReadResult): Promise<string> {
   try {
-    handle.parse(id, entry.value);
-    return await jsonToUpdate(handle.schema, id, entry.value as string, change);
+    return await jsonToUpdate(handle, id, entry.value, change);
   } catch (error) {
     // The error counts only if the record is still the same.
     tx.saw(handle.records + id, entry);

@@ -14,8 +14,9 @@ import {
   type TransactionComparison,
 } from "../client/mod.ts";
 import type { InternalClerkError } from "../client/errors.ts";
-import { maxManyKeys } from "../limits.ts";
+import { maxManyKeys, maxRecordEntries } from "../limits.ts";
 import { labelOf } from "../state/collections/refusals.ts";
+import { printable } from "../../raft/common/encoding/printable.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
 
 const upgradeStep = "Collections need cluster version 11. Upgrade a separate cluster before its apps, and run " +
@@ -24,10 +25,14 @@ const upgradeStep = "Collections need cluster version 11. Upgrade a separate clu
 /** Returns the error that a program gets for one of its Clerk. `handle` and `id` are those of the write, if known. */
 export function explained(error: unknown, handle?: Handle, id?: string): unknown {
   if (!(error instanceof ClerkError)) return error;
-  const { code, message, refusal, refused }: InternalClerkError = error;
+  const { code, message, refusal, refused, stepProblem }: InternalClerkError = error;
   if (refusal !== undefined) return new CollectionError("unsupported", `${message}. ${upgradeStep}`, { cause: error });
-  if (code === "invalidRecord") return invalid(message);
-  if (refused?.code !== "taken") return error;
+  if (refused?.code === "unindexable" && id !== undefined) return unfit(id, refused.label);
+  // A call on one record is a transaction only to the store.
+  const isOfRecord = id !== undefined && stepProblem !== undefined;
+  const reworded = isOfRecord ? printable(`Cannot store ${quote(id)}: ${stepProblem}`) : message;
+  if (code === "invalidRecord") return invalid(reworded);
+  if (refused?.code !== "taken") return isOfRecord ? new ClerkError(code, reworded, { cause: error }) : error;
   const { label, holder } = refused;
   const index = handle?.unique.find((index) => labelOf(index) === label)?.name ?? label;
   if (handle === undefined || id === undefined) return new CollectionError("taken", message, { index, holder });
@@ -38,6 +43,16 @@ export function explained(error: unknown, handle?: Handle, id?: string): unknown
 export function taken({ records }: Handle, id: string, index: string, label: string, holder: string): Error {
   const problem = `${quote(records + holder)} has the same ${label.replaceAll(",", " and ")}`;
   return new CollectionError("taken", `Cannot store ${quote(id)}: ${problem}`, { index, holder });
+}
+
+/** Returns the error for a record that an index cannot hold. */
+export function unfit(id: string, label: string): Error {
+  return invalid(
+    `Cannot store ${
+      quote(id)
+    }: the index on ${label} cannot hold the record; give strings, numbers, booleans or null, ` +
+      `with less than 4 KiB for an entry, and at most ${maxRecordEntries} entries`,
+  );
 }
 
 /** Returns false if a comparison has failed. */

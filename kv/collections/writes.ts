@@ -6,16 +6,20 @@
 import type { Attempt } from "./attempt.ts";
 import { ensureIndexes } from "./builder.ts";
 import type { Call } from "./call.ts";
-import { CollectionError, invalid } from "./errors.ts";
+import { cannotStore, CollectionError } from "./errors.ts";
 import { type Doc, type Handle, storedOf } from "./handle.ts";
+import { isSame } from "./json_values.ts";
+import { jsonToInsert, jsonToUpdate } from "./record_json.ts";
 import { commit, explained } from "./requests.ts";
-import { isSame, jsonToInsert, jsonToUpdate } from "./schema.ts";
 import { endTurn, takeTurn } from "./turns.ts";
 import { checkFree, lookUp, uniqueIndexesOf } from "./tx_reads.ts";
 import type { KeyCalls, ReadResult, Value } from "../client/mod.ts";
 import { randomName } from "../client/queue/layout.ts";
 import { nameProblem, parseObject } from "../state/collections/index_keys.ts";
 import { quote } from "../../raft/common/encoding/truncate.ts";
+
+/** A record's new TTL. Null stands for none. Undefined does too, except that an update then keeps the old one. */
+export type Ttl = number | null | undefined;
 
 /** A record to store, which its schema has checked or is checking. */
 export interface Insert {
@@ -28,7 +32,7 @@ export interface Insert {
 
 export type Write =
   | Insert
-  | { readonly kind: "update"; readonly id: string; readonly ttlMs?: number | undefined; change(old: Doc): unknown }
+  | { readonly kind: "update"; readonly id: string; readonly ttlMs: Ttl; change(old: Doc): unknown }
   | { readonly kind: "delete"; readonly id: string; readonly ttlMs?: undefined };
 
 /** The record's JSON after an insert or update. After a deletion, null unless the record existed. */
@@ -48,21 +52,24 @@ function newId(clerk: KeyCalls): string {
 }
 
 /** Checks a record at once, because the caller may change its object before the call's turn comes. */
-export function insertOf(handle: Handle, kind: Insert["kind"], fields: unknown, ttlMs: number | undefined): Insert {
+export function insertOf(handle: Handle, kind: Insert["kind"], fields: unknown, ttlMs: Ttl): Insert {
   const given = (fields as Partial<Doc> | null)?.id ?? undefined;
   const isNewId = given === undefined && kind === "insert";
   const id = isNewId ? newId(handle.clerk) : given as string;
   const problem = isNewId ? null : nameProblem("the id", id);
-  if (problem !== null) throw invalid(`Cannot store the record: ${problem}`);
-  const json = jsonToInsert(handle.schema, id, fields);
+  if (problem !== null) throw cannotStore(problem);
+  const json = jsonToInsert(handle, id, fields);
   // The failure of an async schema is reported in the call's turn.
   if (typeof json !== "string") json.catch(() => {});
   return { kind, id, isNewId, json, ttlMs: ttlMs ?? undefined };
 }
 
 /** Whether a stored record equals `json`, in any order of its fields. */
-export const isRepeat = (id: string, json: string, stored: Value): boolean =>
-  stored === json || isSame(JSON.parse(json), { ...parseObject(stored) ?? { id: null }, id });
+export function isRepeat(id: string, json: string, stored: Value): boolean {
+  if (stored === json) return true;
+  const doc = parseObject(stored);
+  return doc !== null && isSame({ ...JSON.parse(json), id }, { ...doc, id });
+}
 
 const idTaken = (id: string): Error =>
   new CollectionError("taken", `Cannot store ${quote(id)}: that id is in use`, { index: "id", holder: id });
@@ -70,10 +77,7 @@ const idTaken = (id: string): Error =>
 /** Returns a record's next JSON, or null if it will be missing. */
 function nextOf(handle: Handle, write: Write, old: Value | null): string | Promise<string> | null {
   if (write.kind !== "update") return write.kind === "delete" ? null : write.json;
-  if (old === null) return null;
-  // A key that predates the collection may hold anything.
-  handle.parse(write.id, old);
-  return jsonToUpdate(handle.schema, write.id, old as string, write.change);
+  return old === null ? null : jsonToUpdate(handle, write.id, old, write.change);
 }
 
 /** An insert, a put and a deletion take one round trip, and an update two. */
@@ -103,7 +107,8 @@ export async function writeAlone(call: Call, handle: Handle, write: Write): Prom
       if (value === stored && ttlMs === undefined) return value;
       const compare = handle.guardsOf(handle.unique);
       if (kind !== "put") compare.push({ key, version });
-      const put = { kind: "put", key, value, ttlMs, keepTtl: kind === "update" && ttlMs === undefined } as const;
+      const keepTtl = kind === "update" && ttlMs === undefined;
+      const put = { kind: "put", key, value, ttlMs: ttlMs ?? undefined, keepTtl } as const;
       if (await commit(call, { compare, then: [put] }, handle, id)) return value;
 
       if (round > 0) await call.pause();
@@ -145,13 +150,15 @@ export function writeInTx(tx: Attempt, handle: Handle, write: Write): Promise<Wr
     const stored = await reading;
     const own = tx.writesIn(handle).byId.get(id);
     const old = own === undefined ? stored : own.next;
-    const next = await tx.enter(() => nextOf(handle, write, old), true);
+    const next = await tx.enter(() => nextOf(handle, write, old));
     if (kind === "insert" && old !== null) throw idTaken(id);
     const isUnchanged = next === old && kind !== "put" && (next === null || ttlMs === undefined);
     if (isUnchanged) return next;
     if (isChecked && next !== null) checkFree(tx, handle, id, await lookUp(tx, handle, id, next, old));
     else if (isChecked) await uniqueIndexesOf(tx, handle, []);
-    const ttl = kind === "update" && ttlMs === undefined ? own?.ttl ?? { keepTtl: true } : { ttlMs };
+    const ttl = kind === "update" && ttlMs === undefined
+      ? own?.ttl ?? { keepTtl: true }
+      : { ttlMs: ttlMs ?? undefined };
     tx.write(handle, id, { stored, next, ttl });
     return next ?? old;
   });

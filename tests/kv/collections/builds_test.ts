@@ -26,15 +26,18 @@ async function indexesOf(clerk) {
 const shortSteps = () => overrideThresholds((name) => name === "kvWork.step" ? 1 : undefined);
 const entriesOf = (clerk) => clerk.count({ prefix: `${name}@i/` });
 
-testBoth("a call builds only the indexes that it needs", async (users, world) => {
+testBoth("the first write declares all indexes, and a later call only those that it needs", async (users, world) => {
   const { clerk } = world;
   await importRecords(world, 70);
   await users.delete("00000");
   await users.list();
   assertEquals(await clerk.count({ prefix: `${name}@` }), 0);
   assertEquals(await outcomeOf(users.insert({ email: "69" })), "taken");
-  assertEquals(await indexesOf(clerk), ["email"]);
-  assertEquals([await users.count(red), await indexesOf(clerk)], [69, ["email", "team,n"]]);
+  assertEquals([await indexesOf(clerk), await users.count(red)], [["email", "team,n"], 69]);
+  const next = collection(clerk, name, { unique: { n: ["n"] }, indexes: { team: ["team"] } });
+  await next.insert({});
+  assertEquals(await indexesOf(clerk), ["email", "team,n", "n"]);
+  assertEquals([await next.count({ index: "team" }), await indexesOf(clerk)], [70, ["email", "team,n", "n", "team"]]);
 });
 
 test("a build reports its progress, and the store finishes it when its caller has gone", async (_, world) => {
@@ -57,6 +60,7 @@ test("a build reports its progress, and the store finishes it when its caller ha
 test("calls share a build, and each waits only within its own limits", async (users, world) => {
   const { clerk, simulation } = world;
   await importRecords(world, 3);
+  await collection(clerk, name).sync();
   let steps = 0;
   afterEach(clerk, "execute", () => simulation.sleep(12_000).then(() => steps++));
   const stop = new AbortController();

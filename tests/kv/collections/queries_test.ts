@@ -1,6 +1,8 @@
 /** `list`, `scan`, `count` and `getBy`. */
 import { assertEquals, assertMatch } from "@std/assert";
-import { collection } from "../../../kv/collections/mod.ts";
+import { Handle, indexOf } from "../../../kv/collections/handle.ts";
+import { collection, typed } from "../../../kv/collections/mod.ts";
+import { pagesOf as boundPages } from "../../../kv/collections/ranges.ts";
 import { KvServer } from "../../../mod.ts";
 import { slow } from "../../support/slow.ts";
 import { numbers } from "../client/queue/world.ts";
@@ -48,18 +50,19 @@ test("a lone bound selects only values of its type, and null is no bound", async
   assertEquals(emailsOf(await users.list({ index: "byTeam", equals: ["red", null] })), ["redundefined"]);
 });
 
-test("no cursor, and no missing value, leaves its tenant", async (users) => {
+test("no cursor, and no missing value, leaves its tenant", async (users, { clerk }) => {
+  const byTeam = indexOf({ fields: ["team", "n"], unique: false }, "byTeam");
   await insertTeams(users, ["re", "red", "red#", "s"]);
-  const foreign = await Promise.all([users.list({ index: "byTeam", limit: 10 }), users.list({ limit: 1 })]);
-  for (
-    const cursor of [...foreign.map(({ cursor }) => cursor), "", "AA", btoa("users/"), btoa("~~~").replace("+", "-")]
-  ) {
+  // A forger knows the checksum.
+  const whole = { index: "byTeam", equals: ["red"], from: 2, to: 3 };
+  for (const position of ["", "\0", "users/", "~~~"]) {
     for (const reverse of [false, true]) {
-      const { records } = await users.list({ ...red, from: 2, to: 3, cursor, reverse });
+      const { range, cursorAfter } = boundPages(new Handle(clerk, name, typed(), [byTeam]), { ...whole, reverse }, 1);
+      const { records } = await users.list({ ...whole, reverse, cursor: cursorAfter(range.prefix + position) });
       assertEquals(records.filter(({ email }) => email !== "red2"), []);
     }
   }
-  assertMatch(foreign[0].cursor, /^[\w-]+$/);
+  assertMatch((await users.list({ index: "byTeam", limit: 10 })).cursor, /^[\w-]+$/);
   for (
     const wrong of [{ equals: undefined }, { equals: [undefined] }, { equal: ["red"] }, { ...red, index: undefined }]
   ) {

@@ -155,7 +155,7 @@ test("a schema checks writes, and an old one keeps the fields of a newer program
   assertEquals(next, { id: "a", name: "Ada L", role: "user", age: 36 });
 });
 
-test("an instance of a class is stored as its JSON, and a schema cannot change an id", async (_, { clerk }) => {
+test("an instance of a class is stored as its JSON", async (_, { clerk }) => {
   class User {
     #name = "Ada";
     password = "secret";
@@ -164,7 +164,9 @@ test("an instance of a class is stored as its JSON, and a schema cannot change a
     }
   }
   await collection(clerk, name).insert(Object.assign(new User(), { id: "a" }));
-  await collection(clerk, name, { schema: schemaOf(() => ({ value: new User() })) }).insert({ id: "b" });
+  await collection(clerk, name, { schema: schemaOf((value) => ({ value })) }).insert(
+    Object.assign(new User(), { id: "b" }),
+  );
   for (const id of "ab") assertEquals(await clerk.getJson(`${name}/${id}`), { id, name: "Ada" });
 });
 

@@ -1,7 +1,12 @@
 /** What a schema does to a write. tests/ecosystem/schemas_long_test.ts runs the real libraries. */
 import { assert, assertEquals, assertRejects, assertThrows } from "@std/assert";
+import { stub } from "@std/testing/mock";
 import { CollectionError, typed } from "../../../kv/collections/mod.ts";
-import { jsonToInsert, jsonToUpdate } from "../../../kv/collections/schema.ts";
+import { Handle } from "../../../kv/collections/handle.ts";
+import * as json from "../../../kv/collections/record_json.ts";
+
+const jsonToInsert = (schema, ...rest) => json.jsonToInsert(new Handle(null, "c", schema, []), ...rest);
+const jsonToUpdate = (schema, ...rest) => json.jsonToUpdate(new Handle(null, "c", schema, []), ...rest);
 
 const schemaOf = (validate) => ({ "~standard": { validate } });
 const mapping = (transform) => schemaOf((given) => ({ value: transform(given) }));
@@ -13,14 +18,14 @@ const assertRefused = (write, text) => assertThrows(write, CollectionError, text
 Deno.test("schemas: one that would change or reject its own output is refused at the first write", () => {
   const cents = mapping(({ price }) => ({ price: price * 100 }));
   assertRefused(() => inserted(cents, { price: 5 }), 'at each update, the schema would change "price" again');
-  assertRefused(() => updated(cents, { price: 500 }, (old) => old), "convert such values before the call");
+  assertRefused(() => updated(cents, { price: 500 }, () => ({ price: 6 })), "convert such values before the call");
   const dated = schemaOf((value) => value.at instanceof Date ? { value } : rejection("at"));
   assertRefused(() => inserted(dated, { at: new Date(0) }), "would reject it (at: is wrong)");
   const inPlace = mapping((given) => Object.assign(given, { n: given.n + 1 }));
   assertRefused(() => inserted(inPlace, { n: 1 }), 'change "n" again');
 
   const stable = mapping(({ at, home }) => ({
-    at: new Date(at),
+    at: new Date(at).toISOString(),
     home: Object.fromEntries(Object.entries(home).reverse()),
   }));
   assertEquals(inserted(stable, { at: 0, home: { a: 1, b: 2 } }), {
@@ -98,8 +103,81 @@ Deno.test("schemas: a rule for the id applies, and a strict schema needs none", 
 
 Deno.test("schemas: only an async schema makes a write wait", async () => {
   assertEquals(jsonToInsert(typed(), "a", { n: 1 }), '{"id":"a","n":1}');
-  assertEquals(jsonToUpdate(typed(), "a", '{"id":"b","n":1}', (old) => old), '{"id":"a","n":1}');
+  assertEquals(jsonToUpdate(typed(), "a", '{"id":"b","n":1}', (old) => old), '{"id":"b","n":1}');
   const pending = jsonToInsert(schemaOf((value) => Promise.resolve({ value })), "a", { n: 1 });
   assert(pending instanceof Promise);
   assertEquals(await pending, '{"id":"a","n":1}');
+});
+
+Deno.test("schemas: one that makes an instance of the stored JSON is refused", () => {
+  class Money {
+    cents = 1;
+  }
+  const dated = mapping(({ lines }) => ({ lines: lines.map(({ at }) => ({ at: new Date(at) })) }));
+  assertRefused(() => inserted(dated, { lines: [{ at: 0 }] }), 'makes "lines.0.at" an instance of Date');
+  assertRefused(() => updated(dated, { lines: [{ at: 0 }] }, (old) => old), "an instance of Date");
+  assertRefused(() => inserted(mapping(() => new Money()), {}), "makes it an instance of Money");
+  // A field that may hold anything promises no Date.
+  assertEquals(inserted(mapping((given) => given), { at: new Date(0) }).at, "1970-01-01T00:00:00.000Z");
+});
+
+/** A strict object, as ArkType checks it: an optional field must not be undefined. */
+const strictOf = (rules) => (value) => {
+  const issues = Object.keys(value).flatMap((name) => {
+    if (!(name in rules)) return [{ path: [name], message: `${name} must be removed` }];
+    return rules[name](value[name]) ? [] : [{ path: [name], message: `${name} is wrong` }];
+  });
+  return issues.length > 0 ? { issues } : { value };
+};
+
+Deno.test("schemas: the verdict on an id counts, whatever was stored before", () => {
+  const kind = () => true;
+  const ping = strictOf({ kind });
+  const order = strictOf({ kind, id: (id) => id?.startsWith("u") });
+  const events = schemaOf((value) => value.kind === "ping" ? ping(value) : order(value));
+  for (const _ of [1, 2]) {
+    assertRefused(() => inserted(events, { kind: "order" }, "x"), "id: id is wrong");
+    assertEquals(inserted(events, { kind: "order" }, "u"), { id: "u", kind: "order" });
+    assertEquals(inserted(events, { kind: "ping" }, "x"), { id: "x", kind: "ping" });
+    assertRefused(() => inserted(events, { kind: "ping", more: 1 }), "record: more: more must be removed");
+  }
+  const optional = strictOf({ id: (id) => id === undefined || id === "u" });
+  const vague = schemaOf((value) => optional(value).issues ? { issues: [{ message: "Invalid input" }] } : { value });
+  assertRefused(() => inserted(vague, {}, "x"), "Invalid input");
+});
+
+Deno.test("schemas: an update converts only the fields that its function has changed", () => {
+  const lower = (text) => text.toLowerCase();
+  const schema = mapping(({ title, state, tags, home }) => ({
+    title: title.trim(),
+    slug: lower(title.trim()),
+    state: state === "open" ? state : undefined,
+    tags: tags.map(lower),
+    home: { city: lower(home.city), zip: lower(home.zip) },
+  }));
+  const old = { id: "a", title: " A", slug: "a", state: "newer", tags: ["X", "Y"], home: { city: "C", zip: "Z" } };
+  assertEquals(updated(schema, old, (old) => old), old);
+  assertEquals(
+    updated(schema, old, (old) => ({ ...old, title: " B", tags: ["N", "Y", "X"], home: { ...old.home, zip: "Q" } })),
+    { ...old, title: "B", slug: "b", tags: ["n", "Y", "X"], home: { city: "C", zip: "q" } },
+  );
+  const sorted = mapping(({ tags }) => ({ tags: tags.toSorted() }));
+  assertEquals(updated(sorted, { tags: [..."cab"] }, (old) => old).tags, [..."cab"]);
+  assertEquals(updated(sorted, { tags: [..."cab"] }, () => ({ tags: [..."caz"] })).tags, [..."acz"]);
+});
+
+Deno.test("schemas: the work for unknown fields grows as their array does", () => {
+  const schema = mapping(({ lines }) => ({ lines: lines.map(({ n }) => ({ n })) }));
+  function conversionsFor(length, unknownOf) {
+    const lines = Array.from({ length }, (_, n) => ({ n, ...unknownOf(n) }));
+    const edit = (lines) => lines.map((line) => ({ ...line, n: line.n + 0.5 })).reverse();
+    const stringify = JSON.stringify;
+    let conversions = 0;
+    using _ = stub(JSON, "stringify", (...args) => ++conversions && stringify(...args));
+    assertEquals(updated(schema, { lines }, (old) => ({ lines: edit(old.lines) })).lines, edit(lines));
+    return conversions;
+  }
+  for (const unknownOf of [(n) => ({ added: n }), (n) => ({ same: 1, added: n }), (n) => ({ [`f${n}`]: 1 })]) {
+    assert(conversionsFor(200, unknownOf) < 5 * conversionsFor(50, unknownOf));
+  }
 });

@@ -1,0 +1,38 @@
+/** Which calls create a collection, and what its declared indexes refuse before they are built. */
+import { assertEquals, assertMatch } from "@std/assert";
+import { collection, transact } from "../../../kv/collections/mod.ts";
+import { errorOf, name, outcomeOf, red, test, testBoth } from "./shop.ts";
+
+testBoth("no read creates a collection", async (users, { clerk }) => {
+  await clerk.putJson(`${name}/nested/a`, {});
+  for (const consistency of ["linearizable", "stale"]) {
+    const found = [
+      await users.getBy("email", "a", { consistency }),
+      await users.list({ ...red, consistency }),
+      await Array.fromAsync(users.scan({ ...red, consistency })),
+      await users.count({ ...red, consistency }),
+      await users.update("a", (old) => old),
+    ];
+    assertEquals(found, [null, { records: [], cursor: null }, [], 0, null]);
+  }
+  assertEquals(await clerk.count(), 1);
+});
+
+test("a record that a declared index cannot hold is refused before any query", async (_, { clerk }) => {
+  const issues = collection(clerk, name, { indexes: { byLabel: ["labels[]"] } });
+  await issues.insert({ id: "a", labels: ["bug"] });
+  assertEquals(await outcomeOf(clerk.putJson(`${name}/b`, { labels: [{}] })), "invalidRecord");
+
+  // The next release adds an index, and does not call sync().
+  const next = collection(clerk, name, { indexes: { byTitle: ["title"] } });
+  const title = "x".repeat(4_085);
+  const writes = [
+    () => next.insert({ title }),
+    () => next.insertMany([{ title }, {}]),
+    () => next.update("a", () => ({ title })),
+    () => transact(clerk, (tx) => next.put({ id: "a", title }, { tx })),
+  ];
+  for (const write of writes) assertMatch((await errorOf(write())).message, /the index on title cannot hold/);
+  await next.insertMany([{ title: new Date(0) }, { title: undefined }]);
+  assertEquals(await next.count({ index: "byTitle" }), 3);
+});
