@@ -82,12 +82,6 @@ export class WatchArchive {
     this.#current.add(change, maxBytes);
   }
 
-  /** Removes the changes at and after a position, because they were undone. */
-  rollBack(position: WatchPosition): void {
-    this.#previous.rollBack(position);
-    this.#current.rollBack(position);
-  }
-
   /** Returns the changes of the selected keys from a position on, in order. Returns null if some may be missing. */
   read(selection: WatchSelection, from: WatchPosition): readonly PlacedChange[] | null {
     const generations = [this.#previous, this.#current].filter(({ lastIndex }) => lastIndex >= from.index);
@@ -139,12 +133,6 @@ class Generation {
     this.#gaps = items.filter((item) => "lastKey" in item);
     this.#lastGap = undefined;
     this.#bytes = totalWeightOf(items);
-  }
-
-  rollBack(position: WatchPosition): void {
-    const length = this.#countBefore(position);
-    this.#bytes -= totalWeightOf(this.#changes.splice(length));
-    this.#keys.truncate(length);
   }
 
   /** Returns the stored changes of the selected keys from a position on, in order. */

@@ -116,21 +116,23 @@ Deno.test("WatchHistory: a read selects by key or prefix, and stops at the size 
 
 Deno.test(`WatchHistory: a read of dropped changes returns "compacted", even if only some changes of an entry were dropped`, () => {
   for (const options of [{ maxEvents: 4 }, { maxHistoryBytes: 4 * 66 }]) {
-    const { machine, write } = machineWith(options);
-    for (const key of ["a", "b", "c", "d"]) write(put(key, "1"));
-    assertEquals(changesOf(machine.history.read(everything, { index: 1, offset: 0 }, 1e6)).length, 4);
-    write({ kind: "transaction", comparisons: [], then: [put("e", "1"), put("f", "1"), put("g", "1")], else: [] });
-    write({ kind: "increment", key: "a", by: 1 });
-    assertEquals(machine.history.read(everything, { index: 5, offset: 0 }, 1e6), { kind: "compacted", firstIndex: 6 });
-    const known = changesOf(machine.history.read(everything, { index: 6, offset: 0 }, 1e6));
-    assertEquals(known.map(({ key }) => key), ["e", "f", "g", "a"]);
-    write(put("h", "1"));
-    assertEquals(
-      machine.history.read(everything, { index: 6, offset: 0 }, 1e6).kind,
-      "compacted",
-      "the change to key e was dropped",
-    );
-    assertEquals(changesOf(machine.history.read(everything, { index: 7, offset: 0 }, 1e6)).length, 2);
+    const operations: Operation[] = [
+      ...["a", "b", "c", "d"].map((key) => put(key, "1")),
+      { kind: "transaction", comparisons: [], then: [put("e", "1"), put("f", "1"), put("g", "1")], else: [] },
+      { kind: "increment", key: "a", by: 1 },
+      put("h", "1"),
+    ];
+    // Each read has its own history, because one that has been read would borrow memory for the transaction.
+    const readAfter = (count: number, index: number): WatchReading => {
+      const { machine, write } = machineWith(options);
+      operations.slice(0, count).forEach(write);
+      return machine.history.read(everything, { index, offset: 0 }, 1e6);
+    };
+    assertEquals(changesOf(readAfter(4, 1)).length, 4);
+    assertEquals(readAfter(6, 5), { kind: "compacted", firstIndex: 6 });
+    assertEquals(changesOf(readAfter(6, 6)).map(({ key }) => key), ["e", "f", "g", "a"]);
+    assertEquals(readAfter(7, 6).kind, "compacted", "the change to key e was dropped");
+    assertEquals(changesOf(readAfter(7, 7)).length, 2);
   }
 });
 
