@@ -24,7 +24,7 @@ export class JsonWatch<Type = unknown> implements AsyncIterableIterator<JsonWatc
    * @internal
    */
   constructor(watch: Watch) {
-    this.#watch = watch;
+    this.#watch = watch["ofData"]();
     this.started = watch.started;
   }
 

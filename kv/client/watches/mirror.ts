@@ -47,7 +47,7 @@ const checkMs = 500;
 /**
  * A read-only map of the keys with a prefix; see `Clerk.mirror`. Reads are synchronous, and lag slightly behind the
  * store. The changes of a transaction appear together. While the cluster is unreachable, the mirror keeps its last
- * contents and reports {@link isStale}.
+ * contents and reports {@link isStale}. Of a collection, it has only the records.
  */
 export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
   readonly #clock: Clock;
@@ -92,7 +92,7 @@ export class Mirror implements Iterable<[string, Value]>, AsyncDisposable {
     const { signal } = options;
     const timeoutMs = checkedTimeout(options.timeoutMs ?? defaultTimeoutMs);
     const { prefix } = target;
-    const watch = clerk.watch({ prefix }, { snapshot: "first", ...signal && { signal } });
+    const watch = clerk.watch({ prefix }, { snapshot: "first", ...signal && { signal } })["ofData"]();
     let isLate = false;
     const timer = timeoutMs === Infinity ? null : clerk.clock.after(timeoutMs, () => {
       isLate = true;

@@ -13,6 +13,7 @@ import {
   findIndex,
   formatCatalog,
   type InternalClerkError,
+  isDerived,
   nameOfCatalog,
   numberOf,
   parseCatalog,
@@ -22,18 +23,11 @@ import type { ImportedKey } from "./entries.ts";
 import { CommandFailed } from "../../common/failure.ts";
 import { call, type ShellContext } from "../../common/session.ts";
 
-/** The keys of entries and of a build's progress. They come before their catalog, so only their form can identify them. */
-const derivedKey = /^[^@]+@(?:i\/[0-9a-z]{1,8}\/(?:(?:-|b[01]|n[0-9a-f]*|s[^#]*)#|~progress$)|meta\/progress$)/;
-
 /** Returns what an export holds of a key: null for an index, and a catalog without the state of its builds. */
 export function portable(entry: ImportedKey): ImportedKey | null {
   const { key, value } = entry;
   if (!key.includes("@")) return entry;
-  if (derivedKey.test(key) && typeof value === "string") {
-    const isProgress = /^\{"(tag|after)":.*"done":\d/s.test(value);
-    const isEntry = key.includes("#") && !value.includes("/") && (key.endsWith("#") || key.endsWith(`#${value}`));
-    if (isProgress || isEntry) return null;
-  }
+  if (isDerived(key, value)) return null;
   const catalog = nameOfCatalog(key) === null ? null : parseCatalog(value);
   if (catalog === null) return entry;
   const indexes = catalog.indexes.map(({ tag, fields, unique }) => ({ tag, fields, unique, ready: false }));
