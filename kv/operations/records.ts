@@ -208,7 +208,7 @@ function count(state: KvState, live: ReadableKeys, source: Source, mustStop: () 
   }
   work.visit(expired, "sorted");
   for (const key of mustStop() ? [] : expiries.expired(live.expiredByMs ?? 0, expired)) {
-    if (store.collections.ownerOf(key) !== collection || !key.startsWith(records)) continue;
+    if (store.collections.ownerOf(key)?.name !== collection?.name || !key.startsWith(records)) continue;
     const id = key.slice(records.length);
     const { value } = store.read(key);
     work.parse(key, value);

@@ -179,9 +179,9 @@ export class Writes {
     }
     const undos = [this.#remember(it.key), this.#remember(name + progressSuffix)];
     store.collections.work.parse(it.key, undos[0]?.entry?.value ?? null);
-    const failure = declare(this.#state, name, given.indexes, isOldClient ? "extend" : "add", this.#context.sequence);
+    const change = isOldClient ? "extend" : "add";
+    const failure = declare(this.#state, name, given.indexes, change, this.#context.sequence, position);
     for (const undo of undos) undo.isChange = store.versionOf(undo.key) !== (undo.entry?.version ?? 0);
-    if (failure?.kind === "refused") return refused("reserved", position);
     return failure ?? store.versionOf(it.key);
   }
 }

@@ -11,6 +11,7 @@
  * @module
  */
 import { type Definition, isObject, nameProblem, parseObject, specOf } from "./index_keys.ts";
+import { fieldText } from "./refusals.ts";
 import { maxIndexes, maxSpecBytes } from "../../limits.ts";
 import type { Value } from "../../values.ts";
 import { utf8Bytes } from "../../../raft/common/encoding/fields.ts";
@@ -24,7 +25,10 @@ export const progressSuffix = "@meta/progress";
 
 const failureCodes = ["taken", "notAnObject", "unindexable", "leased", "storeFull"] as const;
 
-/** Why a build has ended at the record `id`. `holder` is the record that has the same unique value. */
+/**
+ * Why a build has ended at the record `id`. `holder` is the record that has the same unique value, or with
+ * "unindexable", a long integer that the index cannot tell from this one's.
+ */
 export interface BuildFailure {
   readonly code: typeof failureCodes[number];
   readonly id: string;
@@ -119,10 +123,16 @@ export const findFailure = (catalog: Catalog | null, definition: Definition): Bu
 /** Words a failure for a client. The store never uses it. */
 export function describeFailure(name: string, { fields }: Definition, { code, id, holder }: BuildFailure): string {
   if (code === "storeFull") return "the store is full";
+  const names = fields.map(fieldText);
+  const other = quote(`${name}/${holder}`);
+  if (code === "unindexable" && holder !== undefined) {
+    return `${quote(`${name}/${id}`)} and ${other} have integers beyond 2^53 in ${names.join(" or ")}, which an ` +
+      "index cannot tell apart unless they are stored as strings";
+  }
   const problem = {
-    taken: `has the same ${fields.join(" and ")} as ${quote(`${name}/${holder}`)}`,
+    taken: `has the same ${names.join(" and ")} as ${other}`,
     notAnObject: "is no JSON object",
-    unindexable: `has an object or over 4 KiB in ${fields.join(" or ")}, or too many index entries`,
+    unindexable: `has an object or over 4 KiB in ${names.join(" or ")}, or too many index entries`,
     leased: "has a lease",
   }[code];
   return `${quote(`${name}/${id}`)} ${problem}`;

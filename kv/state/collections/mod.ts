@@ -17,15 +17,28 @@
  *    nothing.
  * 8. **Only the store changes the keys below `NAME@i/` and `NAME@meta/`.** `kv/operations/writes.ts` and
  *    `kv/operations/delete_prefix.ts` have the exceptions. A lifetime from before the declaration still ends.
+ * 9. **From cluster version 12, a collection deletes no *foreign key***: one that a program has stored there earlier. The
+ *    first declaration is refused if there is any. Those beside a collection of release 0.15 are not swept, unless
+ *    they lie in the folder of one of its indexes.
  *
  * @module
  */
-import { type Catalog, indexesSuffix, metaSuffix, nameOfCatalog, parseCatalog, type StoredIndex } from "./catalog.ts";
+import {
+  type Catalog,
+  catalogSuffix,
+  indexesSuffix,
+  metaSuffix,
+  nameOfCatalog,
+  parseCatalog,
+  type StoredIndex,
+} from "./catalog.ts";
 import { endsWithId, type Indexer, indexerOf, specOf } from "./index_keys.ts";
+import { isDerived } from "./internal_keys.ts";
 import { NestedCounts } from "./nested_counts.ts";
+import { CatalogSlot } from "./parsed_catalogs.ts";
 import { Work } from "./work.ts";
 import { endOfPrefix, type Value } from "../../values.ts";
-import { collectionsSince } from "../../version.ts";
+import { collectionsSince, foreignKeysSince } from "../../version.ts";
 import type { OrderedMapView } from "../../../raft/common/collections/ordered_map.ts";
 
 /** An index, prepared for use. */
@@ -35,7 +48,7 @@ export interface Index extends Indexer {
   readonly isKept: boolean;
 }
 
-/** A declared collection. */
+/** A declared collection. Two lookups may return different objects, so compare the names. */
 export interface Collection {
   readonly name: string;
   /** `NAME/`. */
@@ -51,11 +64,17 @@ export interface Collection {
   readonly building: Index | undefined;
 }
 
-/** The part of `ClusterSettings` that decides which catalogs declare a collection. */
+/** The part of `ClusterSettings` that collections use. */
 interface Cluster {
   clusterVersion(): number;
+  quotaBytes(): number;
   readonly group?: { isInOneShard(prefix: string): boolean };
 }
+
+type Keys = Pick<OrderedMapView<unknown>, "range" | "count">;
+
+/** The search for stray keys ends after this many foreign keys or folders, which bounds its work. Replicated. */
+const maxForeignFolders = 1_000;
 
 const slash = 0x2f;
 const atSign = 0x40;
@@ -73,8 +92,9 @@ export class Collections {
   /** The work of the current command. */
   readonly work: Work = new Work();
   readonly nested: NestedCounts;
-  readonly #keys: Pick<OrderedMapView<unknown>, "range" | "count">;
-  readonly #byName = new Map<string, Collection>();
+  readonly #keys: Keys;
+  readonly #read: (key: string) => Value;
+  readonly #byName = new Map<string, CatalogSlot<Collection>>();
   /** Includes every collection that has a step to take. */
   readonly #maybeDue = new Set<string>();
   /**
@@ -84,21 +104,29 @@ export class Collections {
   readonly #lengths: number[] = [];
   readonly #marks = new Uint8Array(256);
 
-  constructor(keys: Pick<OrderedMapView<unknown>, "range" | "count">) {
+  constructor(keys: Keys, read: (key: string) => Value) {
     this.#keys = keys;
+    this.#read = read;
     this.nested = new NestedCounts(keys);
+  }
+
+  /** Whether commands run under at least this cluster version. */
+  hasVersion(since: number): boolean {
+    return (this.cluster?.clusterVersion() ?? 0) >= since;
   }
 
   /** Whether a catalog with this name would declare a collection. */
   allows(name: string): boolean {
-    const { cluster } = this;
-    if (cluster === undefined || cluster.clusterVersion() < collectionsSince) return false;
-    return cluster.group === undefined || cluster.group.isInOneShard(name);
+    return this.hasVersion(collectionsSince) && (this.cluster?.group?.isInOneShard(name) ?? true);
   }
 
   get(name: string): Collection | undefined {
-    const collection = this.#byName.get(name);
-    return collection !== undefined && this.allows(name) ? collection : undefined;
+    const slot = this.#byName.get(name);
+    if (slot === undefined || !this.allows(name)) return undefined;
+    if (slot.parsed === undefined) {
+      this.#parse(slot, name, this.#read(name + catalogSuffix));
+    }
+    return slot.parsed;
   }
 
   /** The names of all collections, in any order. */
@@ -129,26 +157,54 @@ export class Collections {
     return name !== null && this.allows(name) ? name : null;
   }
 
-  /** Yields the ranges below `NAME@i/` that have keys, but belong to no index. */
-  *strayRanges({ name, indexes }: Collection): Generator<readonly [from: string, until: string | undefined]> {
-    const all = name + indexesSuffix;
-    let from = all;
-    for (const until of [...indexes.map(({ prefix }) => prefix).sort(), endOfPrefix(all) as string]) {
-      if (this.#keys.count(from, until) > 0) yield [from, until];
-      from = endOfPrefix(until) as string;
+  /** Yields the keys to sweep: those below `NAME@i/` that belong to no index, and are not foreign. */
+  *strayKeys(collection: Collection): Generator<string> {
+    const sparesForeignKeys = this.hasVersion(foreignKeysSince);
+    const start = collection.name.length + indexesSuffix.length;
+    let foreignFolders = 0;
+    for (const [first, until] of rangesBetweenIndexes(collection)) {
+      for (let from = first; from < until;) {
+        const range = this.#keys.range(from, until);
+        from = until;
+        for (const [key] of range) {
+          if (sparesForeignKeys && !isDerived(key, this.#read(key))) {
+            from = afterFolder(key, start);
+            break;
+          }
+          yield key;
+        }
+        if (from < until && ++foreignFolders === maxForeignFolders) return;
+      }
     }
+  }
+
+  /**
+   * Whether a collection that is not declared yet would take over a foreign key. What a former collection has left
+   * behind is not foreign, unless it is too much to check in one command.
+   */
+  hasForeignKeys(name: string): boolean {
+    if (!this.hasVersion(foreignKeysSince)) return false;
+    for (const prefix of [name + indexesSuffix, name + metaSuffix]) {
+      for (const [key] of this.#keys.range(prefix, endOfPrefix(prefix))) {
+        if (key === name + catalogSuffix) continue;
+        const value = this.#read(key);
+        this.work.write(key, value.length);
+        if (this.work.isExceeded || !isDerived(key, value)) return true;
+      }
+    }
+    return false;
   }
 
   /** Whether a collection has an index to build, or entries to sweep. */
   isDue(name: string): boolean {
     const collection = this.get(name);
     if (collection === undefined) return false;
-    return collection.building !== undefined || !this.strayRanges(collection).next().done;
+    return collection.building !== undefined || !this.strayKeys(collection).next().done;
   }
 
   /** Returns the name of a collection that is due, or null. This is cheap enough to ask after each command. */
   nextDue(): string | null {
-    if (this.#maybeDue.size === 0 || (this.cluster?.clusterVersion() ?? 0) < collectionsSince) return null;
+    if (this.#maybeDue.size === 0 || !this.hasVersion(collectionsSince)) return null;
     for (const name of this.#maybeDue) {
       if (this.isDue(name)) return name;
       this.#maybeDue.delete(name);
@@ -158,21 +214,51 @@ export class Collections {
 
   /** The store calls this whenever it sets, loads or deletes a key of which `nameOfCatalog` returns a name. */
   catalogChanged(name: string, stored: Value | null): void {
-    const parsed = parseCatalog(stored);
-    if (parsed === null) {
+    const slot = this.#byName.get(name) ?? new CatalogSlot<Collection>();
+    this.#parse(slot, name, stored);
+    if (slot.parsed === undefined) {
       this.#byName.delete(name);
       this.#maybeDue.delete(name);
       return;
     }
-    const catalog = { ...parsed, indexes: parsed.indexes.toSorted((left, right) => rankOf(left) - rankOf(right)) };
-    const indexes = catalog.indexes.map((stored): Index => {
-      const { prefix, paths, unique } = indexerOf(stored, `${name}${indexesSuffix}${stored.tag}/`);
-      return { prefix, paths, unique, stored, spec: specOf(stored), isKept: stored.kept === true };
-    });
-    const building = indexes.find(({ stored }) => rankOf(stored) === 1);
-    this.#byName.set(name, { name, records: `${name}/`, catalog, indexes, building });
+    this.#byName.set(name, slot);
     this.#maybeDue.add(name);
     this.#marks[markOf(name, name.length)] = 1;
     if (!this.#lengths.includes(name.length)) this.#lengths.push(name.length);
   }
+
+  /** Leaves the slot empty unless the value is a catalog. */
+  #parse(slot: CatalogSlot<Collection>, name: string, stored: Value | null): void {
+    const catalog = parseCatalog(stored);
+    if (catalog === null || stored === null) return slot.clear();
+    // Each index has the name in its prefix.
+    const length = stored.length + name.length;
+    slot.fill(collectionOf(name, catalog), length, this.cluster?.quotaBytes() ?? 0);
+  }
+}
+
+function collectionOf(name: string, parsed: Catalog): Collection {
+  const catalog = { ...parsed, indexes: parsed.indexes.toSorted((left, right) => rankOf(left) - rankOf(right)) };
+  const indexes = catalog.indexes.map((stored): Index => {
+    const { prefix, paths, unique } = indexerOf(stored, `${name}${indexesSuffix}${stored.tag}/`);
+    return { prefix, paths, unique, stored, spec: specOf(stored), isKept: stored.kept === true };
+  });
+  const building = indexes.find(({ stored }) => rankOf(stored) === 1);
+  return { name, records: `${name}/`, catalog, indexes, building };
+}
+
+/** Yields the ranges below `NAME@i/` that belong to no index. */
+function* rangesBetweenIndexes({ name, indexes }: Collection): Generator<readonly [from: string, until: string]> {
+  const all = name + indexesSuffix;
+  let from = all;
+  for (const until of [...indexes.map(({ prefix }) => prefix).sort(), endOfPrefix(all) as string]) {
+    yield [from, until];
+    from = endOfPrefix(until) as string;
+  }
+}
+
+/** Returns the least string after a key, and after its folder if it has a "/" from `start` on. */
+function afterFolder(key: string, start: number): string {
+  const end = key.indexOf("/", start);
+  return end < 0 ? `${key}\0` : endOfPrefix(key.slice(0, end + 1)) as string;
 }

@@ -5,6 +5,7 @@
  * @module
  */
 import type { Definition } from "./index_keys.ts";
+import { quote } from "../../../raft/common/encoding/truncate.ts";
 
 const codes = [
   /** Another record has the same value in a unique index. */
@@ -19,6 +20,10 @@ const codes = [
   "reserved",
   /** The transaction exceeds `maxCommandWork`. */
   "tooMuchWork",
+  /** A new collection would take over keys that are not its own. Since cluster version 12. */
+  "occupied",
+  /** A unique index cannot tell a long integer from another record's. Since cluster version 12. */
+  "longInteger",
 ] as const;
 
 /** A refused command has changed nothing. */
@@ -26,14 +31,29 @@ export interface Refusal {
   readonly code: typeof codes[number];
   /** The transaction's last step that wrote the key; 0 for any other command. */
   readonly position: number;
-  /** For "taken" and "unindexable", the {@link labelOf} the index; otherwise "". */
+  /** For "taken", "unindexable" and "longInteger", the {@link labelOf} the index; otherwise "". */
   readonly label: string;
-  /** For "taken", the id of the record that has the value; otherwise "". */
+  /** For "taken", the id of the record that has the value, if the caller may read that record; otherwise "". */
   readonly holder: string;
 }
 
 /** Names an index in a refusal. Cutting may leave a lone surrogate, which an outcome cannot hold. */
 export const labelOf = ({ fields }: Definition): string => fields.join().slice(0, 100).toWellFormed();
+
+/** Words a field or a label for a message. One that could be taken for a part of the message is quoted. */
+export const fieldText = (field: string): string => /^[\w.,[\]-]{1,100}$/.test(field) ? field : quote(field);
+
+/** The outcome of a refused command. */
+export interface Refused {
+  readonly kind: "refused";
+  readonly message: string;
+}
+
+/**
+ * The keys of the records that refusals name. The caller's command cannot supply them: a session answers a repeated
+ * serial number with its first result, whatever command comes with it.
+ */
+const holderKeys = new WeakMap<Refused, string>();
 
 /** Returns the outcome for a refusal. */
 export function refused(
@@ -41,8 +61,25 @@ export function refused(
   position = 0,
   label = "",
   holder = "",
-): { readonly kind: "refused"; readonly message: string } {
+): Refused {
   return { kind: "refused", message: `${code} ${position} ${label}/${holder}` };
+}
+
+/** Returns the outcome for a unique value that the record `holder` has. `records` is `NAME/`. */
+export function refusedAsTaken(position: number, label: string, records: string, holder: string): Refused {
+  const outcome = refused("taken", position, label, holder);
+  holderKeys.set(outcome, records + holder);
+  return outcome;
+}
+
+/**
+ * Removes the id of a record that the caller may not read. An outcome that comes from a snapshot has lost that record's
+ * key, so the caller must be allowed to read all keys, which "" stands for.
+ */
+export function withoutSecretHolder(outcome: Refused, mayRead: (key: string) => boolean): Refused {
+  const refusal = parseRefusal(outcome.message);
+  if (refusal?.code !== "taken" || mayRead(holderKeys.get(outcome) ?? "")) return outcome;
+  return refused("taken", refusal.position, refusal.label);
 }
 
 /** Returns null if the message of a "refused" outcome is not from {@link refused}. A label may contain a "/". */

@@ -17,6 +17,7 @@ import {
 import { childrenOf } from "./children.ts";
 import { saveCatalog } from "./declare.ts";
 import { entriesIn, EntryChanges, type Tables, writeReserved } from "./entries.ts";
+import { isRoundingCollision } from "./long_integers.ts";
 import { endsWithId } from "../collections/index_keys.ts";
 import type { Collection, Index } from "../collections/mod.ts";
 import { valueOf } from "../entry.ts";
@@ -47,15 +48,13 @@ export function takeStep(tables: Tables, name: string, nowMs: number): void {
 }
 
 function sweep(tables: Tables, name: string): void {
-  const { collections, entries } = tables.store;
+  const { collections } = tables.store;
   const collection = collections.get(name);
   const keys: string[] = [];
-  for (const [from, until] of collection === undefined ? [] : collections.strayRanges(collection)) {
-    for (const [key] of entries.range(from, until)) {
-      if (collections.work.isStepDone) break;
-      collections.work.write(key);
-      keys.push(key);
-    }
+  for (const key of collection === undefined ? [] : collections.strayKeys(collection)) {
+    if (collections.work.isStepDone) break;
+    collections.work.write(key);
+    keys.push(key);
   }
   for (const key of keys) writeReserved(tables, key, null);
 }
@@ -135,6 +134,9 @@ function fill(build: Build, progress: Progress, nowMs: number): Progress | Build
   }
   changes.sort();
   const taken = changes.findTaken(nowMs);
+  const isRounded = taken !== null && isRoundingCollision(store, taken);
+  // Clients of release 0.16 would not see a failure with a new code, and declare the index again and again.
+  if (isRounded) return { code: "unindexable", id: taken.id, holder: taken.holder };
   if (taken !== null) return { code: "taken", id: taken.id, holder: taken.holder };
   if (store.exceedsQuota(changes.bytes)) return { code: "storeFull", id };
   changes.apply();

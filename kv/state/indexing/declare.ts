@@ -31,6 +31,8 @@ export function saveCatalog(tables: Tables, name: string, catalog: Catalog): voi
  * - "add" tries again those of them whose build has failed.
  * - "prune" does so too, and removes all other indexes and failures.
  * - "extend" leaves failures as they are.
+ *
+ * `position` is that of the step in a transaction.
  */
 export function declare(
   tables: Tables,
@@ -38,9 +40,11 @@ export function declare(
   definitions: readonly Definition[],
   change: "add" | "prune" | "extend",
   sequence: number,
+  position = 0,
 ): OperationFailure | null {
   const { store } = tables;
   const old = store.collections.get(name)?.catalog;
+  if (old === undefined && store.collections.hasForeignKeys(name)) return refused("occupied", position);
   const wanted = new Map(definitions.map((definition) => [specOf(definition), definition]));
   const isWanted = (definition: Definition): boolean => wanted.has(specOf(definition));
   const isRetried = (definition: Definition): boolean => change !== "extend" && isWanted(definition);
@@ -48,7 +52,7 @@ export function declare(
   const indexes = (old?.indexes ?? []).filter((index) => change !== "prune" || isWanted(index))
     .map(({ failure, ...index }): StoredIndex => failure && !isRetried(index) ? { ...index, failure } : index);
   for (const index of indexes) wanted.delete(specOf(index));
-  if (indexes.length + wanted.size > maxIndexes) return refused("reserved");
+  if (indexes.length + wanted.size > maxIndexes) return refused("reserved", position);
   const tags = freeTags(store, name, old?.indexes ?? [], sequence);
   for (const { fields, unique } of wanted.values()) {
     indexes.push({ tag: tags.next().value, fields, unique, ready: false });

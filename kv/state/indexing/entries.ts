@@ -6,7 +6,8 @@
  */
 import { endsWithId, entriesOf, type IndexEntry } from "../collections/index_keys.ts";
 import type { Collection, Index } from "../collections/mod.ts";
-import { labelOf, refused } from "../collections/refusals.ts";
+import { labelOf, refused, refusedAsTaken } from "../collections/refusals.ts";
+import { isRoundingCollision } from "./long_integers.ts";
 import { parseRecord } from "./parse.ts";
 import type { ExpiryTable } from "../expiries.ts";
 import type { LeaseTable } from "../leases.ts";
@@ -182,7 +183,11 @@ export function settle(
     if (work.isExceeded) return refused("tooMuchWork", position);
   }
   const taken = entries.findTaken(nowMs);
-  return taken === null ? entries : refused("taken", taken.position, labelOf(taken.index.stored), taken.holder);
+  if (taken === null) return entries;
+  const { position, index, records, holder } = taken;
+  const label = labelOf(index.stored);
+  if (isRoundingCollision(store, taken)) return refused("longInteger", position, label);
+  return refusedAsTaken(position, label, records, holder);
 }
 
 /**

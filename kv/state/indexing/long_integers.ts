@@ -1,0 +1,45 @@
+/**
+ * An index holds numbers as 64-bit floats, so integers beyond 2^53 that differ may have the same entry. This tells such
+ * a collision from a duplicate. Replicated.
+ *
+ * @module
+ */
+import { entriesOf } from "../collections/index_keys.ts";
+import type { Index } from "../collections/mod.ts";
+import { parseRecord } from "./parse.ts";
+import type { Store } from "../store.ts";
+import { longIntegersSince } from "../../version.ts";
+
+/** Two records that have the same entry in a unique index. */
+interface Collision {
+  readonly index: Index;
+  /** `NAME/`. */
+  readonly records: string;
+  readonly id: string;
+  readonly holder: string;
+}
+
+/** The strings and numbers of well-formed JSON. A reviver would recurse, and replicas differ in their stacks. */
+const token = /"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][-+.\deE]*/g;
+
+/** Whether the records have no value in common once their integers are compared by all digits. */
+export function isRoundingCollision(store: Store, { index, records, id, holder }: Collision): boolean {
+  if (!store.collections.hasVersion(longIntegersSince)) return false;
+  const own = exactKeysOf(store, index, records, id);
+  const other = exactKeysOf(store, index, records, holder);
+  return own !== null && other !== null && own.isDisjointFrom(other);
+}
+
+/** Returns a record's unique keys as if its long integers were strings; null if the index could not hold those. */
+function exactKeysOf(store: Store, index: Index, records: string, id: string): Set<string> | null {
+  const { value } = store.read(records + id);
+  const doc = typeof value === "string" ? parseRecord(value.replace(token, quoteIfLong), [index]) : null;
+  const entries = doc === null ? undefined : entriesOf([index], id, doc)[0];
+  return entries === undefined ? null : new Set(entries.filter(({ isUnique }) => isUnique).map(({ key }) => key));
+}
+
+/** The NUL keeps the result apart from a record's own string of digits. */
+function quoteIfLong(text: string): string {
+  const isLong = text.length >= 16 && /^-?\d+$/.test(text) && !Number.isSafeInteger(Number(text));
+  return isLong ? `"\\u0000${text}"` : text;
+}
