@@ -3,6 +3,7 @@ import { assert, assertEquals, assertRejects } from "@std/assert";
 import { parseCatalog } from "../../kv/state/collections/catalog.ts";
 import { collectionsSince } from "../../kv/version.ts";
 import type { Clerk } from "../../mod.ts";
+import { currentVersion } from "../../raft/core/version.ts";
 import { Simulation } from "../../raft/testing/mod.ts";
 import { importBundle, importOldestPeer, type ReleaseModule } from "../support/oldest_peer.ts";
 import { KvCluster } from "../support/simulated_cluster.ts";
@@ -100,7 +101,7 @@ test("the switch waits for all members and for the delay, and a node can go back
   await scene.restart("n1");
   await scene.untilSettled("users");
   await scene.assertUsers(bob, eve, { ...ada, age: 9 });
-  assertEquals(scene.versions, [collectionsSince]);
+  assertEquals(scene.versions, [currentVersion]);
 });
 
 test("its client reads and writes after the switch", 1, async (scene) => {
