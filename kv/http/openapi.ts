@@ -51,7 +51,7 @@ const schemas = {
     ttlMs: {
       ...integer,
       nullable: true,
-      description: "For put, increment and expire. Null makes expire remove the TTL",
+      description: "For put, increment and expire. Null removes the TTL",
     },
     lease: integer,
     keepTtl: boolean,
