@@ -10,8 +10,8 @@ import type { Attempt } from "./attempt.ts";
 import { ensureIndexes, loadState } from "./builder.ts";
 import { type Handle, type Index, indexOf } from "./handle.ts";
 import { entriesIn, type Position } from "./own_writes.ts";
-import { find, type Found } from "./queries.ts";
-import { contains, type Range, rangeAt, upTo } from "./ranges.ts";
+import { find, type Found, runQuery } from "./queries.ts";
+import { allIds, contains, type Range, rangeAt, upTo } from "./ranges.ts";
 import { taken } from "./requests.ts";
 import { ClerkError, type Value } from "../client/mod.ts";
 import { maxPageKeys } from "../limits.ts";
@@ -43,21 +43,21 @@ function tiedKeyOf({ index, from, to, reverse }: Range): string | null {
 export function findInTx(tx: Attempt, handle: Handle, asked: Range): Promise<Found> {
   const tiedKey = tiedKeyOf(asked);
   const range = tiedKey === null || asked.reverse ? asked : { ...asked, from: tiedKey };
-  const reading = find(tx.call, handle, range);
+  const reading = runQuery(tx.call, handle, range);
   reading.catch(() => {});
   return tx.inTurn(async () => {
     let found = await reading;
     const { removed, added } = tx.writesIn(handle).overlayOf(range.index);
     const removedCount = removed.within(range).length;
     if (range.limit === 0) {
-      tx.counted(handle, range, found.count);
+      tx.counted(handle, found.isVacant ? allIds : range, found.count);
       return { ...found, count: found.count - removedCount + added.within(range).length };
     }
     if (removedCount > 0 && found.cursor !== null) {
       found = await find(tx.call, handle, { ...range, limit: Math.min(range.limit + removedCount, maxPageKeys) });
     }
     const covered = upTo(range, found.cursor);
-    tx.counted(handle, covered, found.entries.length);
+    tx.counted(handle, found.isVacant ? allIds : covered, found.entries.length);
     for (const entry of found.entries) tx.saw(entry.key, entry);
     if (tiedKey === null && tx.writesIn(handle).byId.size === 0) return found;
     const rows = rowsOf(tx, handle, covered, found);

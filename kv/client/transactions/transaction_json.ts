@@ -114,13 +114,14 @@ function readStep(members: Members): TransactionStep {
   members.check(["kind", ...names], kind);
   if (names.includes("key")) members.text("key");
   if (names.includes("value")) members.value(kind);
-  if (members.has("ttlMs") && members.has("lease")) throw parseError('a put cannot have both "ttlMs" and "lease"');
+  const hasTtl = members.has("ttlMs") && members.get("ttlMs") !== null;
+  if (hasTtl && members.has("lease")) throw parseError('a put cannot have both "ttlMs" and "lease"');
   if (kind === "expire" && !members.has("ttlMs")) throw parseError('expire needs "ttlMs", or "ttlMs":null for no TTL');
   const fields = names.filter((name) => members.has(name)).map((name) => [name, members.get(name)] as const);
   for (const [name, value] of fields) {
     const type = fieldTypes[name] ?? "string";
     const found = typeof value;
-    const isNullable = name === "cursor" || kind === "expire";
+    const isNullable = name === "cursor" || name === "ttlMs";
     if (value === null && isNullable) continue;
     if (found !== type) throw parseError(`"${name}" is not a ${type}`);
   }

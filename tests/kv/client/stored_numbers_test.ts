@@ -1,7 +1,8 @@
 /** The numbers that an update leaves alone keep their text. */
-import { assertEquals, assertThrows } from "@std/assert";
+import { assertEquals, assertRejects, assertThrows } from "@std/assert";
 import { ClerkError } from "../../../kv/client/errors.ts";
 import { withStoredNumbers } from "../../../kv/client/stored_numbers.ts";
+import { testBothClerks } from "./both_clerks.ts";
 
 /** `a` and `b` round to the same double. */
 const a = "1524753829371840599";
@@ -48,4 +49,12 @@ Deno.test("stored numbers: two that round to one value are never confused", () =
     [ranked, ([first]) => [{ ...first, n: 2 }]],
   ];
   for (const [stored, change] of uncertain) assertThrows(() => updated(stored, change), ClerkError, "cannot tell");
+});
+
+testBothClerks("updateJson keeps the numbers that it leaves alone, and its refusal has a way out", async (clerk) => {
+  await clerk.put("post", `{"ids":[${a},${b}]}`);
+  await clerk.updateJson("post", (old) => ({ ...old, likes: 1 }));
+  assertEquals(await clerk.get("post"), `{"ids":[${a},${b}],"likes":1}`);
+  await assertRejects(() => clerk.updateJson("post", ({ ids }) => ids.slice(1)), ClerkError, "the Clerk's update()");
+  assertEquals(await clerk.update("post", (old) => old.replace(`${a},`, "")), `{"ids":[${b}],"likes":1}`);
 });

@@ -18,6 +18,22 @@ testBoth("no read creates a collection", async (users, { clerk }) => {
   assertEquals(await clerk.count(), 1);
 });
 
+test("a transaction's query creates no collection either, but notices its first record", async (users, world) => {
+  const { clerk } = world;
+  const reads = [(tx) => users.count({ ...red, tx }), async (tx) => (await users.list({ ...red, tx })).records.length];
+  for (const read of reads) {
+    assertEquals([await transact(clerk, read), await clerk.count()], [0, 0]);
+    let runs = 0;
+    const count = await transact(clerk, async (tx) => {
+      const count = await read(tx);
+      if (runs++ === 0) await world.clerkOn("w1").putJson(`${name}/a`, { team: "red" });
+      return count;
+    });
+    assertEquals(count, 1);
+    await users.drop();
+  }
+});
+
 test("a record that a declared index cannot hold is refused before any query", async (_, { clerk }) => {
   const issues = collection(clerk, name, { indexes: { byLabel: ["labels[]"] } });
   await issues.insert({ id: "a", labels: ["bug"] });
