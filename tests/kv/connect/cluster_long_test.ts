@@ -1,5 +1,6 @@
 import { assert, assertEquals } from "@std/assert";
-import { answer, ConnectClient } from "../../../kv/connect/http.ts";
+import { answer } from "../../../kv/connect/calls.ts";
+import { ConnectClient } from "../../../kv/connect/client.ts";
 import {
   atomicWrite,
   atomicWriteOutput,

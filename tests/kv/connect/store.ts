@@ -3,7 +3,7 @@
  *
  * @module
  */
-import type { ConnectStore } from "../../../kv/connect/http.ts";
+import type { ConnectStore } from "../../../kv/connect/calls.ts";
 import {
   type AtomicWrite,
   type Check,

@@ -1,10 +1,16 @@
-/** How a watch of `Deno.openKv` ends. */
-import { assert, assertEquals } from "@std/assert";
+/** How a watch of `Deno.openKv` ends, and what it outlasts. */
+import { assert, assertEquals, assertRejects } from "@std/assert";
 import { connectHandler } from "../../../kv/connect/http.ts";
 import { type TableAnswer, type TableQuery, watch, watchOutput } from "../../../kv/state/open_kv/messages.ts";
 import { CallError, type CallErrorReason } from "../../../raft/mod.ts";
+import { ManualClock, settle } from "../../support/manual_clock.ts";
 import { until } from "../../support/until.ts";
 import { bytesOf, LocalTable, mutation } from "./store.ts";
+
+function watchRequest(): Request {
+  const body = watch.encode({ keys: [{ key: "a" }] }) as BodyInit;
+  return new Request("http://127.0.0.1/v3/watch", { method: "POST", headers: { authorization: "Bearer abc" }, body });
+}
 
 /** A table whose reads can fail, behind a gateway. */
 class FailingTable extends LocalTable {
@@ -19,9 +25,7 @@ class FailingTable extends LocalTable {
   }
 
   watch(): Promise<Response> {
-    const body = watch.encode({ keys: [{ key: "a" }] }) as BodyInit;
-    const init = { method: "POST", headers: { authorization: "Bearer abc" }, body };
-    return this.#handle(new Request("http://127.0.0.1/v3/watch", init), { remoteAddr: { port: 1 } });
+    return this.#handle(watchRequest(), { remoteAddr: { port: 1 } });
   }
 
   untilPolled(): Promise<void> {
@@ -79,3 +83,28 @@ Deno.test("KV Connect: a watch that is cancelled does not wait for another poll"
   await reader.cancel();
   assertEquals(table.reads, reads);
 });
+
+for (const when of ["before", "after"]) {
+  Deno.test(`KV Connect: a watch sends keepalives during an outage that begins ${when} its first frame`, async () => {
+    const clock = new ManualClock();
+    const table = new LocalTable();
+    const recovery = Promise.withResolvers<void>();
+    const read = async (query: TableQuery): Promise<TableAnswer> => {
+      if (when === "before" || query.unless.length > 0) await recovery.promise;
+      return table.read(query);
+    };
+    const frames: Uint8Array[] = [];
+    const reading = new AbortController();
+    const piped = connectHandler({ read, write: (write) => table.write(write) }, { clock })(watchRequest())
+      .then(({ body }) => body!.pipeTo(new WritableStream({ write: (frame) => void frames.push(frame) }), reading));
+    await clock.advance(31_000);
+    assertEquals(frames.filter(({ length }) => length === 4).length, when === "before" ? 5 : 6);
+    const version = table.do([mutation("set", "a", bytesOf("1"))]);
+    recovery.resolve();
+    await settle();
+    assertEquals(watchOutput.decode(frames.at(-1)!.subarray(4)).keys[0]?.entry?.version, version);
+    reading.abort();
+    await assertRejects(() => piped);
+    assertEquals(clock.pendingTimers, 0);
+  });
+}

@@ -1,5 +1,5 @@
 /** Tests whom `balsa connect` serves, and how it ends. */
-import { assert, assertEquals, assertStringIncludes } from "@std/assert";
+import { assert, assertEquals, assertMatch, assertStringIncludes } from "@std/assert";
 import { KvServer } from "../../../mod.ts";
 import { drainMs } from "../../../shell/cli/connect.ts";
 import { runProgram } from "../../../shell/program.ts";
@@ -39,6 +39,30 @@ for (const [what, program, exitCode] of [["0", [], 0], ["its program's code", ["
     assert(!/error/i.test(proxy.printed), proxy.printed);
   });
 }
+
+slow.test("connect fails a write that is waiting when it stops, so that Deno does not resend it", async () => {
+  await using stack = new AsyncDisposableStack();
+  const server = await startServer(stack);
+  const env = { DENO_KV_ACCESS_TOKEN: "shared" };
+  const proxy = stack.use(new RunningCommand(["connect", ...flagsFor(server)], { env }));
+  const urlPattern = /http:\/\/[\d.]+:\d+/;
+  await proxy.until("the URL", () => urlPattern.test(proxy.printed));
+  const program = `
+    const kv = await Deno.openKv("${urlPattern.exec(proxy.printed)?.[0]}");
+    console.log((await kv.set(["a"], 1)).ok);
+    await Deno.stdin.readable.getReader().read();
+    await kv.set(["a"], 2).catch((error) => console.log(error.message));`;
+  const app = stack.use(new Subprocess(evaluate(program), { env, stdin: "piped" }));
+  assertEquals(await app.line(), "true");
+  await server.close();
+  await app.process.stdin.close();
+  await proxy.until("the write to wait", () => proxy.printed.includes("Calls are waiting"));
+
+  assertEquals(await proxy.stop("SIGTERM"), 0, proxy.printed);
+  await app.until("the write to fail", () => app.printed.includes("failed to call"));
+  // Only these statuses show that the write has been answered. After 503, it has certainly not been executed.
+  assertMatch(app.printed, /^true\n.*status=(409|503)/);
+});
 
 slow.test("connect leaves no timer that throws after its end", async () => {
   await using stack = new AsyncDisposableStack();

@@ -6,7 +6,8 @@
  */
 import { Buffer } from "node:buffer";
 import { expectAnswer } from "../../../kv/client/results.ts";
-import { answer, ConnectClient } from "../../../kv/connect/http.ts";
+import { answer } from "../../../kv/connect/calls.ts";
+import { ConnectClient } from "../../../kv/connect/client.ts";
 import { mutationTypes, type ReadRange, snapshotRead, snapshotReadOutput } from "../../../kv/state/open_kv/messages.ts";
 import { type OpenKvEntry, setMutationOf } from "../../../kv/state/open_kv/snapshot_entries.ts";
 import type { Client } from "./client.ts";
