@@ -74,6 +74,19 @@ test("another request's refusal does not fail the transaction", async (users, { 
   assertEquals(emailsOf(await users.list()), ["a"]);
 });
 
+test("a slow function gives up its turn at a record to a write that it waits for", async (users, { clerk }) => {
+  await users.insert({ id: "a", n: 0 });
+  const add = (by, tx) => users.update("a", (old) => ({ ...old, n: old.n + by }), { tx });
+  let runs = 0;
+  await transact(clerk, async (tx) => {
+    // The second run has the turn, and stands behind another request's write, as in a limiter.
+    if (++runs === 2) await add(10, null);
+    await add(1, tx);
+    if (runs === 1) await add(100, null);
+  });
+  assertEquals([runs, (await users.get("a")).n], [2, 111]);
+});
+
 test("a function without a parameter is refused before it runs", async (_, { clerk }) => {
   let runs = 0;
   assertMatch((await errorOf(transact(clerk, () => runs++))).message, /write \(tx\) => …, and give each call \{ tx \}/);
