@@ -13,6 +13,7 @@
  */
 import type { Clock } from "../ports/clock.ts";
 import {
+  AddressError,
   connectError,
   ConnectionRefusedError,
   formatAddress,
@@ -25,6 +26,9 @@ import {
 import { addressStaggerMs, discardSocket, race, socketOrError } from "./race.ts";
 import { describeLookupError, type Resolver } from "./resolver.ts";
 import { isError } from "../errors/errors.ts";
+
+const portlessAdvice =
+  "a node without `listen` has no port; use server.clerk() or server.saveBackup(), or restart it with `listen`";
 
 /**
  * Timeout of a shared attempt, in milliseconds. It is long enough for a lookup to wait for two dead name servers and
@@ -80,7 +84,8 @@ export class HostConnector {
   /** See `Network.connect`. */
   async connect(address: string, options: NetworkConnectOptions = {}): Promise<Socket> {
     const { signal, ip } = options;
-    const { hostname } = parseAddress(address);
+    const { hostname, port } = parseAddress(address);
+    if (port === 0) throw new AddressError(`Cannot connect to ${address}: ${portlessAdvice}`);
     signal?.throwIfAborted();
     if (ip !== undefined || isIpAddress(hostname)) return await this.#open(address, ip ?? hostname, signal);
     const { ips, problem } = await this.resolve(address, options);

@@ -5,6 +5,7 @@ import { WrongAddresses } from "../../../../../../raft/rsm/service/client/server
 import type { HelloReply } from "../../../../../../raft/wire/hello.ts";
 import { RpcConnectError } from "../../../../../../raft/wire/rpc_client.ts";
 import { captureWarnings } from "../../../../../support/warnings.ts";
+import { portlessAddress } from "../../../../../../raft/server/single_node.ts";
 import { inWorld } from "../../../../../kv/shards/in_world.ts";
 
 const single = { id: "n1", listen: "127.0.0.1:0", peers: { n1: "127.0.0.1:0" } };
@@ -20,6 +21,7 @@ Deno.test("a call fails with the cause, not with a timeout, if all addresses are
     const [addresses, cause] of [
       [["http://127.0.0.1:7001"], /it is a URL/],
       [["127.0.0.1"], /it has no port/],
+      [[portlessAddress], /without `listen` has no port; use server\.clerk\(\)/],
       [["127.0.0.1:1,127.0.0.1:2"], /it is a list/],
       [[api], /speaks HTTP; give the node's --listen port/],
       [["127.0.0.1", api, api], /it has no port; .* speaks HTTP/],
