@@ -13,6 +13,7 @@ Deno.test("bench: every mix and every steady load has a result", async () => {
     const [mixes, steady, single, bulk, recovery, ...growing] = sections.map(({ tables }) => tables[0].rows);
     const rowCounts = ["Balsa", "Balsa, lease reads"].map((name) => mixes.filter((row) => row[1] === name).length);
     assertEquals(rowCounts, [8, 2]);
+    assertEquals(sections[0].tables[1].rows.map((row) => parseFloat(row[1]) > 0), [true, true]);
     assertEquals([steady[0], ...single, ...bulk, ...recovery].map(([name]) => name), [
       "Balsa",
       "Balsa",

@@ -4,7 +4,7 @@
  * @module
  */
 import { CommandLine } from "../support/command_line.ts";
-import { allMixes } from "./records/workloads.ts";
+import { allMixes, webAppLetter } from "./records/workloads.ts";
 
 /** The workload sizes of the parts. */
 export interface Sizes {
@@ -42,7 +42,7 @@ export interface Sizes {
   readonly scale: number;
 }
 
-const mixLetters = allMixes.map((mix) => mix.letter);
+const mixLetters = [...allMixes.map((mix) => mix.letter), webAppLetter];
 
 /** The default sizes. A run takes several minutes. */
 export const defaultSizes: Sizes = {

@@ -59,6 +59,9 @@ export const allMixes: readonly Mix[] = [
   { ...usual, letter: "L", name: "puts of 100 kB", readShare: 0, write: "large", record: record.repeat(100) },
 ];
 
+/** Selects the mix of `web_app.ts`, which only Balsa runs. */
+export const webAppLetter = "W";
+
 /** A store's client in this process. */
 export interface RecordClient {
   get(key: string): Promise<unknown>;
@@ -78,7 +81,7 @@ function skewedKey(keys: number): string {
   return keyOf(Math.floor(keys ** Math.random()) - 1);
 }
 
-function randomBelow(bound: number): number {
+export function randomBelow(bound: number): number {
   return Math.floor(bound * Math.random());
 }
 

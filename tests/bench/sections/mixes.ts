@@ -15,7 +15,8 @@ import { inTurns, median } from "../measure.ts";
 import { showStep } from "../progress.ts";
 import { untilNextSnapshots } from "../records/snapshot_cycles.ts";
 import { allStores, type Store } from "../records/stores.ts";
-import { allMixes, inFlight, type Mix, record } from "../records/workloads.ts";
+import { webAppMix } from "../records/web_app.ts";
+import { allMixes, inFlight, type Mix, record, webAppLetter } from "../records/workloads.ts";
 import { type Findings, shownNumber, shownRange, type Table } from "../report.ts";
 import type { Sizes } from "../sizes.ts";
 
@@ -92,26 +93,33 @@ async function measureMix(mix: Mix, all: readonly Store[], turns: number, second
   ]);
 }
 
-/** Measures each mix on each store for at least `seconds` in all. */
-export async function mixes({ keys, seconds, trials, mixes: letters }: Sizes): Promise<Findings> {
-  const chosen = allMixes.filter(({ letter }) => letters.includes(letter));
+async function compareStores(chosen: readonly Mix[], keys: number, turns: number, seconds: number): Promise<Table> {
   await using stack = new AsyncDisposableStack();
   const stores: Store[] = [];
   for (const start of await allStores()) stores.push(await start(stack, { keys, record }));
   if (stores[0]?.byLease) stores.push(stores[0].byLease);
-  const turns = Math.min(trials, maxTurns);
   const rows: Table["rows"][number][] = [];
   for (const mix of chosen) {
     showStep(mix.name);
-    rows.push(...await measureMix(mix, stores, turns, seconds / turns));
+    rows.push(...await measureMix(mix, stores, turns, seconds));
   }
   return {
-    tables: [{
-      title: "Mixes of reads and writes",
-      note: `${shownNumber(keys)} records of 1 kB; ${inFlight} calls in flight; Valkey's reads confirm no leader`,
-      columns: ["mix", "store", "calls/s (range)", "p99 ms", "servers' µs", "whole cycles", "Balsa's speed (range)"],
-      rows,
-    }],
-    charts: [],
+    title: "Mixes of reads and writes",
+    note: `${shownNumber(keys)} records of 1 kB; ${inFlight} calls in flight; Valkey's reads confirm no leader`,
+    columns: ["mix", "store", "calls/s (range)", "p99 ms", "servers' µs", "whole cycles", "Balsa's speed (range)"],
+    rows,
   };
+}
+
+/** Measures each mix on each store for at least `seconds` in all. */
+export async function mixes({ keys, seconds, trials, mixes: letters }: Sizes): Promise<Findings> {
+  const chosen = allMixes.filter(({ letter }) => letters.includes(letter));
+  const turns = Math.min(trials, maxTurns);
+  const tables: Table[] = [];
+  if (chosen.length > 0) tables.push(await compareStores(chosen, keys, turns, seconds / turns));
+  if (letters.includes(webAppLetter)) {
+    showStep("a web app");
+    tables.push(await webAppMix(keys, turns, seconds / turns));
+  }
+  return { tables, charts: [] };
 }
